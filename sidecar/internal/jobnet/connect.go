@@ -37,6 +37,9 @@ type ConnectRequest struct {
 
 	// ListsSockets asks where the unix:// providers are, of all scopes. The one response has SocketPatterns.
 	ListsSockets bool `json:"lists_sockets,omitempty"`
+	// WatchesPorts asks for a response with Ports now, and for one more whenever they may have changed. The run
+	// acknowledges each with an empty RunMessage. Set ListsSockets too, so that an older sidecar responds once.
+	WatchesPorts bool `json:"watches_ports,omitempty"`
 	// SocketPaths are set in place of To. They match such patterns, and all lead to the socket that the job has dialled.
 	SocketPaths []string `json:"socket_paths,omitempty"`
 }
@@ -93,6 +96,15 @@ type ConnectResponse struct {
 
 	SocketPatterns []string `json:"socket_patterns,omitempty"` // for filepath.Glob
 	Container      string   `json:"container,omitempty"`       // its id
+
+	Ports *PortList `json:"ports,omitempty"`
+}
+
+// PortList has the paths in the labels of devices. The run resolves them, because the sidecar may see another /dev.
+type PortList struct {
+	// Devices has them by scope, for each device that the node may hold. It is nil if the sidecar does not know them.
+	Devices map[string][]string `json:"devices"`
+	Own     []string            `json:"own,omitempty"` // of the devices that the job holds
 }
 
 // RunMessage is what the run sends after its request.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxLine bounds a message of a Stream, in bytes.
-const maxLine = 64 << 10
+// maxLine bounds a message of a Stream, in bytes. The longest is the PortList of a full inventory.
+const maxLine = 1 << 20
 
 var (
 	// ErrOlderSidecar says that the sidecar does not know the path of a request.

@@ -13,6 +13,8 @@
 // connects to the real socket, and passes both to the sidecar. docs/reference/runs.md has the steps for
 // these sockets, and the limits. DESIGN 6.10 has the steps for other connections.
 //
+// The local ports of other devices are covered too, by a file that cannot be opened (DESIGN 4.11).
+//
 // Tests whose names begin with TestConfine start the whole command forgeyard, and are in its package.
 //
 // # Guarantees
@@ -37,6 +39,8 @@
 //   - If the sidecar dies, the job's containers in the foreground are killed
 //     (TestSocketCall_KillsTheContainersOfASidecarThatHasDied).
 //   - The log names an engine that is no provider once (TestSocketCall_ToAnEngineThatIsNoProviderIsExplainedOnce).
+//   - A job opens the ports of the devices that it holds, and no others
+//     (e2e/suites/devices: TestPorts_ConfinedJobReachesOnlyItsOwnBoards).
 //   - The command keeps its user and gains no capability (TestConfineKeepsTheProcessAsItIs).
 //   - Check names why a machine allows no namespace, and what to do
 //     (TestEachRefusalNamesItsCause, TestConfineRefusesBeforeItWaits).

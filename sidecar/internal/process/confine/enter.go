@@ -108,7 +108,7 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		_ = run.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
 	mounts := newMounter()
-	for _, err := range append(mounts.mountForDaemons(run, p), mounts.mountForSSH(), mounts.mountForResolvers(run)) {
+	for _, err := range append(mounts.mountForDaemons(run, p), mounts.mountForPorts(run, p), mounts.mountForSSH(), mounts.mountForResolvers(run)) {
 		if err != nil {
 			_ = run.tell(noticeRequest, err.Error())
 		}

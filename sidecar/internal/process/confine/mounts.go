@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -36,6 +37,45 @@ func enterMountNamespace() error {
 		return err
 	}
 	return unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
+}
+
+// allowLaterMounts gives the job a mount namespace, in which the run can cover files while the job runs.
+func (m mounter) allowLaterMounts(run runConn) error {
+	if err := m.enterNamespace(); err != nil {
+		return err
+	}
+	return run.tell(mountsRequest, "")
+}
+
+// watchFolders calls update in the background: at once, and after each new entry in a folder, until the job ends.
+func (n *Network) watchFolders(listFolders func() []string, update func()) error {
+	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+	if err != nil {
+		return fmt.Errorf("inotify: %w", err)
+	}
+	n.readUntilJobEnds(os.NewFile(uintptr(fd), "inotify"), func(events *os.File) {
+		buffer := make([]byte, 4<<10)
+		for {
+			addFolderWatches(fd, listFolders)
+			update()
+			if _, err := events.Read(buffer); err != nil {
+				return
+			}
+		}
+	})
+	return nil
+}
+
+// addFolderWatches repeats until no folder is new, because one can appear before its parent is watched.
+func addFolderWatches(inotify int, listFolders func() []string) {
+	var watched []string
+	for folders := listFolders(); !slices.Equal(folders, watched); folders = listFolders() {
+		for _, folder := range folders {
+			// It fails for a folder that is gone, or that this user may not read.
+			_, _ = unix.InotifyAddWatch(inotify, folder, unix.IN_CREATE|unix.IN_MOVED_TO|unix.IN_ONLYDIR)
+		}
+		watched = folders
+	}
 }
 
 func (m mounter) hideFile(path string) error { return m.coverFile(path, os.DevNull) }

@@ -56,6 +56,9 @@ type Network struct {
 	watcher    *watcher
 	relay      *relay
 	sockets    *socketRelay
+	ports      *portCovers
+
+	hasMountNamespace bool // of the job; it is set before the job starts
 
 	ctx              context.Context // ends with the job
 	endJob, endRelay context.CancelFunc
@@ -70,7 +73,11 @@ func New(cfg Config) (*Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.sockets.planCovers(); err != nil {
+	err = n.sockets.planCovers()
+	if err == nil {
+		err = n.ports.planCovers()
+	}
+	if err != nil {
 		unix.Close(n.plan.FD)
 		n.Close()
 		return nil, err
@@ -124,6 +131,7 @@ func (n *Network) assemble() {
 	untilClose, n.endRelay = context.WithCancel(context.Background())
 	n.relay = newRelay(untilClose, n.cfg, n.explainer)
 	n.sockets = newSocketRelay(n)
+	n.ports = &portCovers{network: n, covered: map[string]*os.File{}}
 }
 
 // isListed reports whether a provider has this very name, at any port.
@@ -169,6 +177,7 @@ func (n *Network) Serve() {
 		err := n.awaitReady()
 		if err == nil && n.setup.Send(control.Accepted, nil) == nil {
 			n.sockets.watchSockets()
+			n.ports.watchPorts()
 			err = n.awaitReady() // it ends with the execve, or with the reason why that has failed
 		}
 		n.setup.Close()
@@ -232,6 +241,7 @@ func (n *Network) Close() {
 	<-n.watcher.done()
 	n.running.Wait()
 	n.sockets.close()
+	n.ports.close()
 	n.relay.close()
 	n.handshaker.close()
 }

@@ -33,6 +33,8 @@ type plan struct {
 	Sockets     []string // of daemons, to be covered
 	// WatchesSockets asks for a mount namespace, in which the run can cover further sockets later.
 	WatchesSockets bool
+	Ports          []string // of other devices, to be covered
+	WatchesPorts   bool     // as WatchesSockets
 	// WatchesPrograms asks for a notice when the job starts a program that needs other user ids.
 	WatchesPrograms bool
 }

@@ -71,7 +71,7 @@ func (n *Network) handleSetupRequest(request setupRequest, text string, file *os
 	case daemonRequest:
 		return n.sockets.addListener(text, file)
 	case mountsRequest:
-		n.sockets.hasMountNamespace = true
+		n.hasMountNamespace = true
 	case controlRequest:
 		return n.serveListener(file, n.serveOffers)
 	default:

@@ -85,9 +85,12 @@ func expandPatterns(patterns ...string) []string {
 }
 
 // listFolders returns each folder in which a new entry can make the socket of a provider appear.
-func (s socketPaths) listFolders() []string {
-	wanted := slices.Clone(s.patterns)
-	for _, path := range expandPatterns(s.patterns...) {
+func (s socketPaths) listFolders() []string { return listFoldersAbove(s.patterns) }
+
+// listFoldersAbove returns each folder in which a new entry can make a pattern lead to another file.
+func listFoldersAbove(patterns []string) []string {
+	wanted := slices.Clone(patterns)
+	for _, path := range expandPatterns(patterns...) {
 		if target := readLink(path); target != "" { // which may not exist yet
 			wanted = append(wanted, target)
 		}

@@ -36,9 +36,8 @@ type socketRelay struct {
 	network *Network
 
 	// These are set before the job starts.
-	paths             socketPaths
-	isSidecarOlder    bool
-	hasMountNamespace bool
+	paths          socketPaths
+	isSidecarOlder bool
 
 	mu     sync.Mutex // held over each accept(2), so that a connection is in the kernel's queue or in calls
 	covers map[string]*cover
@@ -71,17 +70,26 @@ func (r *socketRelay) planCovers() error {
 	return nil
 }
 
-func (r *socketRelay) askForPatterns() ([]string, error) {
-	n := r.network
+func (r *socketRelay) askForPatterns() (patterns []string, err error) {
+	err = r.network.retryDuringRestart(func(ctx context.Context) error {
+		response, err := r.network.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
+		patterns = response.SocketPatterns
+		return err
+	})
+	return patterns, err
+}
+
+// retryDuringRestart repeats a question to the sidecar until it responds, for at most listTimeout.
+func (n *Network) retryDuringRestart(ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(n.ctx, listTimeout)
 	defer cancel()
 	for {
-		response, err := n.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
+		err := ask(ctx)
 		if err == nil || errors.Is(err, jobnet.ErrOlderSidecar) {
-			return response.SocketPatterns, err
+			return err
 		}
 		if clock.Wait(ctx, n.cfg.Clock, sidecarPause) != nil {
-			return nil, err
+			return err
 		}
 	}
 }
@@ -137,11 +145,7 @@ func (m mounter) mountForDaemons(run runConn, p plan) (errs []error) {
 	if !p.WatchesSockets {
 		return errs
 	}
-	err := m.enterNamespace()
-	if err == nil {
-		err = run.tell(mountsRequest, "")
-	}
-	return append(errs, explainUnwatched(err))
+	return append(errs, explainUnwatched(m.allowLaterMounts(run)))
 }
 
 // explainUncovered returns nil if the socket is covered, or gone.
@@ -177,38 +181,17 @@ func (r *socketRelay) addListener(path string, listener *os.File) error {
 // watchSockets covers the sockets that appear until the job ends. Linux removes a mount when the file below it is
 // deleted (mount_namespaces(7)), as by a daemon that restarts.
 func (r *socketRelay) watchSockets() {
-	if !r.hasMountNamespace {
-		return
-	}
 	n := r.network
-	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
-	if err != nil {
-		n.cfg.Say("--confine: %v", explainUnwatched(fmt.Errorf("inotify: %w", err)))
+	if !n.plan.WatchesSockets || !n.hasMountNamespace {
 		return
 	}
-	n.readUntilJobEnds(os.NewFile(uintptr(fd), "inotify"), func(events *os.File) {
-		buffer := make([]byte, 4<<10)
-		for {
-			r.watchFolders(fd)
-			for _, path := range r.addNewSockets() {
-				r.coverLater(path)
-			}
-			if _, err := events.Read(buffer); err != nil {
-				return
-			}
+	err := n.watchFolders(r.paths.listFolders, func() {
+		for _, path := range r.addNewSockets() {
+			r.coverLater(path)
 		}
 	})
-}
-
-// watchFolders repeats until no folder is new, because one can appear before its parent is watched.
-func (r *socketRelay) watchFolders(inotify int) {
-	var watched []string
-	for folders := r.paths.listFolders(); !slices.Equal(folders, watched); folders = r.paths.listFolders() {
-		for _, folder := range folders {
-			// It fails for a folder that is gone, or that this user may not read.
-			_, _ = unix.InotifyAddWatch(inotify, folder, unix.IN_CREATE|unix.IN_MOVED_TO|unix.IN_ONLYDIR)
-		}
-		watched = folders
+	if err != nil {
+		n.cfg.Say("--confine: %v", explainUnwatched(err))
 	}
 }
 

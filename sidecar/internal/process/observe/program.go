@@ -2,6 +2,7 @@ package observe
 
 import (
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,13 +39,28 @@ func IsOwnProgramPID1() bool {
 // HasSocket reports whether a process has the socket with this inode open. It is false for one that has
 // ended, or belongs to another user.
 func HasSocket(pid int, inode uint32) bool {
-	dir := procDir(pid) + "/fd/"
-	link := fmt.Sprintf("socket:[%d]", inode)
-	entries, _ := os.ReadDir(dir)
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		target, _ := os.Readlink(dir + e.Name()) // it may have been closed
-		return target == link
-	})
+	wanted := fmt.Sprintf("socket:[%d]", inode)
+	for _, target := range Descriptors(pid) {
+		if target == wanted {
+			return true
+		}
+	}
+	return false
+}
+
+// Descriptors yields the link in /proc of each descriptor of a process, with its target. It yields none for a
+// process that has ended, or belongs to another user.
+func Descriptors(pid int) iter.Seq2[string, string] {
+	return func(yield func(link, target string) bool) {
+		dir := procDir(pid) + "/fd/"
+		entries, _ := os.ReadDir(dir)
+		for _, e := range entries {
+			target, err := os.Readlink(dir + e.Name()) // it may have been closed
+			if err == nil && !yield(dir+e.Name(), target) {
+				return
+			}
+		}
+	}
 }
 
 // CatchesSignal reports whether a process has a handler for sig.

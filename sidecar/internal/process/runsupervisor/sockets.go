@@ -24,8 +24,8 @@ import (
 // mountRequest begins such a request. It is no address family.
 const mountRequest = "mount\x00"
 
-// FormatMountRequest asks to cover path with the file source. Send it only to a supervisor with a mount
-// namespace of its own.
+// FormatMountRequest asks to cover path with the file source. An empty source removes the cover. Send it only to
+// a supervisor with a mount namespace of its own.
 func FormatMountRequest(source, path string) string { return mountRequest + source + "\x00" + path }
 
 // ConfinedArguments returns the command line of an inner supervisor that also makes sockets. inner are the
@@ -87,8 +87,15 @@ func serveRequest(run int, request string) error {
 		return sendSocket(run, int(request[0]))
 	}
 	source, path, _ := strings.Cut(paths, "\x00")
-	errno, _ := errors.AsType[unix.Errno](unix.Mount(source, path, "", unix.MS_BIND, "")) // 0 after a success
+	errno, _ := errors.AsType[unix.Errno](changeCover(source, path)) // 0 after a success
 	return unix.Sendmsg(run, []byte{byte(errno)}, nil, nil, unix.MSG_NOSIGNAL)
+}
+
+func changeCover(source, path string) error {
+	if source == "" {
+		return unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+	}
+	return unix.Mount(source, path, "", unix.MS_BIND, "")
 }
 
 func sendSocket(run, family int) error {

@@ -1,0 +1,48 @@
+package portguard
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
+)
+
+func TestJudge_KillsOnlyOnProof(t *testing.T) {
+	t.Parallel()
+	caller := observe.Process{PID: 7, StartTime: 1}
+	record := grantRecord{Lease: "L1", IsComplete: true, Residents: []string{"ser2net"}, Callers: []observe.Process{caller}}
+	for name, c := range map[string]struct {
+		user                 ports.User
+		complete, incomplete verdict
+	}{
+		"tool of a step":          {ports.User{Environment: []string{"FORGEYARD_2_LEASE=L1"}}, kill, kill},
+		"tool of a later step":    {ports.User{Environment: []string{"FORGEYARD_ACQUIRED=acme/device:a=L1"}}, kill, kill},
+		"tool like a resident":    {ports.User{Command: "ser2net", Environment: []string{"FORGEYARD_LEASE=L1"}}, kill, kill},
+		"tool of another lease":   {ports.User{Environment: []string{"FORGEYARD_LEASE=L2", "NOTE=L1"}}, await, ignore},
+		"resident":                {ports.User{Command: "ser2net"}, ignore, ignore},
+		"caller like a resident":  {ports.User{Process: caller, Command: "ser2net"}, await, ignore},
+		"opened during the lease": {ports.User{Command: "picocom"}, await, ignore},
+	} {
+		require.Equal(t, c.complete, record.judge(c.user), name)
+		require.Equal(t, c.incomplete, grantRecord{Lease: "L1"}.judge(c.user), name)
+	}
+}
+
+func TestMergeHeldDevices_KeepsThePathsOfTheGrant(t *testing.T) {
+	t.Parallel()
+	listed := map[string][]string{"changed": {"/new"}, "new-name": {"/usb1", "/usb2"}}
+	held := map[string][]string{"changed": {"/usb0"}, "old-name": {"/usb1"}}
+	want := map[string][]string{"changed": {"/usb0"}, "old-name": {"/usb1"}, "new-name": {"/usb2"}}
+	require.Equal(t, want, mergeHeldDevices(listed, held))
+}
+
+func TestDescribeBlindness_NamesAJobInAnotherPIDNamespace(t *testing.T) {
+	t.Parallel()
+	paths, uid := []string{"/usb0"}, uint32(os.Geteuid())
+	require.Contains(t, describeBlindness(paths, uid, 0), "PID namespace")
+	require.Empty(t, describeBlindness(paths, uid, 7))
+	require.Empty(t, describeBlindness(nil, uid, 0))
+}

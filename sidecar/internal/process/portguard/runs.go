@@ -1,0 +1,193 @@
+package portguard
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+const (
+	// refreshInterval is how soon a confined job that is running learns of a changed inventory.
+	refreshInterval = 5 * time.Second
+	// responseTimeout bounds the wait for the authority, and for a run that may be paused.
+	responseTimeout = 10 * time.Second
+)
+
+// inventory is the last list of the authority.
+type inventory struct {
+	mu      sync.Mutex
+	paths   map[string][]string // by scope; nil before the first list. It is never changed in place
+	askedAt boottime.Instant    // when the last query began
+}
+
+// refreshInventory asks the authority, unless the last query is younger than maxAge. After a failure the
+// former list stays.
+func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
+	inv := &g.inventory
+	inv.mu.Lock()
+	now := g.cfg.Clock.Boot()
+	isFresh := now.Sub(inv.askedAt) < maxAge
+	if !isFresh {
+		inv.askedAt = now
+	}
+	inv.mu.Unlock()
+	if isFresh {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	defer cancel()
+	paths, err := g.cfg.ListDevicePaths(ctx)
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	switch {
+	case err == nil:
+		inv.paths = paths
+	case inv.paths == nil:
+		g.warnOnce("the authority has not listed the ports of devices. Until it does, confined jobs can open all of them, and only the "+
+			"processes that were started under a lease delay its release. If the authority is of an earlier release, upgrade it", zap.Error(err))
+	}
+}
+
+// listDevices returns the paths of each device of this node, or nil if they are not known. The caller may
+// change the map.
+func (g *Guard) listDevices() map[string][]string {
+	g.inventory.mu.Lock()
+	listed := g.inventory.paths
+	g.inventory.mu.Unlock()
+	if listed == nil {
+		return nil
+	}
+	held := map[string][]string{}
+	if g.hasRecords() {
+		for _, h := range g.cfg.Holds.View().Holds {
+			if paths := h.Term.Grant.Labels.Paths(); len(paths) > 0 {
+				held[h.Term.Scope.String()] = paths
+			}
+		}
+	}
+	return mergeHeldDevices(listed, held)
+}
+
+// hasRecords is false on a node whose jobs have had no port, which need not go through its holds.
+func (g *Guard) hasRecords() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.records) > 0
+}
+
+// mergeHeldDevices gives each held device the paths of its grant. If such a device was renamed, its new entry must
+// not make its port look shared.
+func mergeHeldDevices(listed, held map[string][]string) map[string][]string {
+	var ofRenamed []string
+	for device, paths := range held {
+		if listed[device] == nil {
+			ofRenamed = append(ofRenamed, paths...)
+		}
+	}
+	merged := map[string][]string{}
+	for device, paths := range listed {
+		merged[device] = slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return slices.Contains(ofRenamed, path) })
+	}
+	maps.Copy(merged, held)
+	return merged
+}
+
+// confinedRun is the stream to a run that covers ports for its job.
+type confinedRun struct {
+	stream *jobnet.Stream
+	keys   []ownership.Key
+
+	sending      sync.Mutex    // held from a list until its acknowledgement
+	acknowledged chan struct{} // gets one value for each list
+	ended        context.Context
+}
+
+// ServeRun sends the ports to the run of a confined job, until that closes the stream or stops responding. uid is
+// its user, and holdKeys are its holds.
+func (g *Guard) ServeRun(stream *jobnet.Stream, uid uint32, holdKeys []string) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	run := &confinedRun{stream: stream, acknowledged: make(chan struct{}, 1), ended: ctx}
+	for _, text := range holdKeys {
+		if key, err := ownership.ParseKey(text); err == nil && g.cfg.Holds.Term(key).UID == uid {
+			run.keys = append(run.keys, key)
+		}
+	}
+	go func() {
+		defer cancel()
+		run.receiveAcknowledgements()
+	}()
+	g.refreshInventory(ctx, 0)
+	g.runs.Store(run, nil)
+	defer g.runs.Delete(run)
+	timer := g.cfg.Clock.NewTimer(refreshInterval)
+	defer timer.Stop()
+	for {
+		g.sendPorts(run)
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		}
+		g.refreshInventory(ctx, refreshInterval/2)
+		timer.Reset(refreshInterval)
+	}
+}
+
+// receiveAcknowledgements returns when the stream has ended.
+func (r *confinedRun) receiveAcknowledgements() {
+	for r.stream.Receive(&jobnet.RunMessage{}) == nil {
+		select {
+		case r.acknowledged <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// updateRuns blocks until the covers of each confined job match the present holds.
+func (g *Guard) updateRuns() {
+	var sent sync.WaitGroup
+	for run := range g.runs.Range {
+		sent.Go(func() { g.sendPorts(run.(*confinedRun)) })
+	}
+	sent.Wait()
+}
+
+// sendPorts waits for the acknowledgement. It closes the stream of a run that sends none, so a paused run delays
+// only one grant. That run opens a new stream when it continues.
+func (g *Guard) sendPorts(run *confinedRun) {
+	run.sending.Lock()
+	defer run.sending.Unlock()
+	timeout := time.AfterFunc(responseTimeout, func() {
+		g.cfg.Log.Warn("a confined run does not respond, so its job may still reach the port of a device that it does not hold")
+		run.stream.Close()
+	})
+	defer timeout.Stop()
+	list := jobnet.PortList{Devices: g.listDevices(), Own: g.listOwnPaths(run.keys)}
+	if run.stream.Send(jobnet.ConnectResponse{Ports: &list}) != nil {
+		return
+	}
+	select {
+	case <-run.acknowledged:
+	case <-run.ended.Done():
+	}
+}
+
+// listOwnPaths returns the paths of the devices that the job of some holds has now (DESIGN 4.10).
+func (g *Guard) listOwnPaths(keys []ownership.Key) (paths []string) {
+	for _, key := range keys {
+		holds, _ := g.cfg.Holds.ListJobHolds(key, func(t ownership.Term) bool { return t.State.IsHeld() }) // only a lost one is refused
+		for _, t := range holds {
+			paths = append(paths, t.Grant.Labels.Paths()...)
+		}
+	}
+	return paths
+}
