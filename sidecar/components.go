@@ -66,6 +66,7 @@ func (s *Sidecar) buildComponents() error {
 	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
 		return err
 	}
+	s.ports = s.newPortGuard()
 	s.health = s.newRenewalMonitor()
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
@@ -154,7 +155,7 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		Alive:         observe.MayRun,
 		Children:      localapi.Children,
 		Kill:          localapi.KillCommand,
-		Search:        localapi.SearchProcesses,
+		Search:        s.searchProcesses,
 		Cleaner:       s.resetHooks,
 		Health:        s.health,
 		Tracer:        s.traces.Tracer(),
@@ -266,6 +267,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Explain:       up.Explain,
 		ListenForJob:  s.listenForJob,
 		ServeJob:      s.serveJob,
+		PreparePorts:  s.ports.Prepare,
 		CountAdmitted: s.gate.CountAdmitted,
 		Term:          s.gate.Term,
 		AwaitVerdict:  s.gate.AwaitVerdict,

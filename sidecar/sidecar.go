@@ -25,6 +25,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/portguard"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
@@ -61,6 +62,7 @@ type Sidecar struct {
 	reloads       chan func() (Config, error)
 	reloadWarning atomic.Pointer[string] // nil: the last reload has applied everything
 	resetHooks    *resethook.Runner
+	ports         *portguard.Guard
 	former        atomic.Pointer[targets.Former]
 	once          *once.Attempts
 	uplink        *uplink.Uplink // nil until the node has enrolled

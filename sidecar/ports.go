@@ -1,0 +1,40 @@
+package sidecar
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/portguard"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+func (s *Sidecar) newPortGuard() *portguard.Guard {
+	return portguard.New(portguard.Config{
+		Dir:   filepath.Join(s.cfg.DataDir, "ports"),
+		Holds: s.gate,
+		Clock: s.clock,
+		Log:   s.log.With(zap.String("node", s.cfg.Node)),
+		ListDevicePaths: func(ctx context.Context) (map[string][]string, error) {
+			return s.uplink.ListDevicePaths(ctx) // the uplink is made later, and before the local API
+		},
+	})
+}
+
+// searchProcesses finds the processes of an ended hold, and those that have a port of its device open.
+func (s *Sidecar) searchProcesses(search node.Search) []node.Survivor {
+	found := localapi.SearchProcesses(search)
+	if search.Ports == nil {
+		return found
+	}
+	for _, user := range s.ports.Search(*search.Ports) {
+		isListed := slices.ContainsFunc(found, func(known node.Survivor) bool { return known.PID == user.PID })
+		if !isListed {
+			found = append(found, user)
+		}
+	}
+	return found
+}
