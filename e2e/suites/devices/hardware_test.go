@@ -62,19 +62,25 @@ func respondToADB(conn net.Conn, serial string) {
 // its serial number.
 func serveConsole(t *testing.T, serial string) string {
 	t.Helper()
-	board, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	require.NoError(t, err)
-	require.NoError(t, unix.IoctlSetPointerInt(int(board.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetInt(int(board.Fd()), unix.TIOCGPTN)
-	require.NoError(t, err)
-	path := fmt.Sprint("/dev/pts/", number)
-	line, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0) // the line stays up between two users
-	require.NoError(t, err)
-	t.Cleanup(func() { line.Close(); board.Close() })
+	board, line := openPty(t)
 	go func() {
 		for in := bufio.NewScanner(board); in.Scan(); {
 			fmt.Fprintln(board, serial)
 		}
 	}()
-	return path
+	return line.Name()
+}
+
+// openPty returns both ends of a serial line.
+func openPty(t *testing.T) (board, line *os.File) {
+	t.Helper()
+	board, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(t, err)
+	require.NoError(t, unix.IoctlSetPointerInt(int(board.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(board.Fd()), unix.TIOCGPTN)
+	require.NoError(t, err)
+	line, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0) // the line stays up between two users
+	require.NoError(t, err)
+	t.Cleanup(func() { line.Close(); board.Close() })
+	return board, line
 }
