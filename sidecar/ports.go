@@ -9,19 +9,26 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/portguard"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 func (s *Sidecar) newPortGuard() *portguard.Guard {
 	return portguard.New(portguard.Config{
-		Dir:   filepath.Join(s.cfg.DataDir, "ports"),
-		Holds: s.gate,
-		Clock: s.clock,
-		Log:   s.log.With(zap.String("node", s.cfg.Node)),
-		ListDevicePaths: func(ctx context.Context) (map[string][]string, error) {
-			return s.uplink.ListDevicePaths(ctx) // the uplink is made later, and before the local API
-		},
+		Dir:             filepath.Join(s.cfg.DataDir, "ports"),
+		Holds:           s.gate,
+		Clock:           s.clock,
+		Log:             s.log.With(zap.String("node", s.cfg.Node)),
+		ListDevicePaths: s.listDevicePaths,
 	})
+}
+
+// listDevicePaths does not wait for a connection, so that an outage delays no confined job.
+func (s *Sidecar) listDevicePaths(ctx context.Context) (map[string][]string, error) {
+	if s.uplink.Address() == "" {
+		return nil, keeper.ErrUnreachable
+	}
+	return s.uplink.ListDevicePaths(ctx)
 }
 
 // searchProcesses finds the processes of an ended hold, and those that have a port of its device open.

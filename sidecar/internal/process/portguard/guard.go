@@ -61,6 +61,9 @@ func (g *Guard) Prepare(ctx context.Context, t ownership.Term, callerPID int) (w
 	}
 	g.storeRecord(t.Scope, record, caller)
 	g.updateRuns()
+	if path := g.awaitUncovered(ctx, paths, callerPID); path != "" {
+		return "the job cannot open " + path + ", because the confined run around it has not removed its cover. Acquire the device before that run starts"
+	}
 	present := slices.DeleteFunc(slices.Clone(record.Paths), ports.IsAbsent)
 	warning = describeBlindness(present, t.UID, callerPID)
 	if warning != "" {

@@ -10,7 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -18,7 +20,8 @@ const (
 	// refreshInterval is how soon a confined job that is running learns of a changed inventory.
 	refreshInterval = 5 * time.Second
 	// responseTimeout bounds the wait for the authority, and for a run that may be paused.
-	responseTimeout = 10 * time.Second
+	responseTimeout   = 10 * time.Second
+	coverPollInterval = 50 * time.Millisecond
 )
 
 // inventory is the last list of the authority.
@@ -166,11 +169,13 @@ func (g *Guard) updateRuns() {
 func (g *Guard) sendPorts(run *confinedRun) {
 	run.sending.Lock()
 	defer run.sending.Unlock()
-	timeout := time.AfterFunc(responseTimeout, func() {
+	late, cancel := context.WithTimeout(context.Background(), responseTimeout)
+	defer cancel()
+	stop := context.AfterFunc(late, func() {
 		g.cfg.Log.Warn("a confined run does not respond, so its job may still reach the port of a device that it does not hold")
 		run.stream.Close()
 	})
-	defer timeout.Stop()
+	defer stop()
 	list := jobnet.PortList{Devices: g.listDevices(), Own: g.listOwnPaths(run.keys)}
 	if run.stream.Send(jobnet.ConnectResponse{Ports: &list}) != nil {
 		return
@@ -190,4 +195,19 @@ func (g *Guard) listOwnPaths(keys []ownership.Key) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// awaitUncovered waits for a run around the caller that has no stream, as just after a restart of the sidecar. It
+// returns a path that stays covered, or "".
+func (g *Guard) awaitUncovered(ctx context.Context, paths []string, callerPID int) string {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	defer cancel()
+	for _, path := range paths {
+		for ports.IsCoveredFor(callerPID, path) {
+			if clock.Wait(ctx, g.cfg.Clock, coverPollInterval) != nil {
+				return path
+			}
+		}
+	}
+	return ""
 }

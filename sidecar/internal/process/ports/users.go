@@ -3,6 +3,7 @@ package ports
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -39,6 +40,17 @@ func FindUsers(paths []string) (users []User, err error) {
 		users = append(users, User{Process: process, Port: open.label, Command: hex.EncodeToString(digest[:]), Environment: observe.Environment(pid)})
 	}
 	return users, err
+}
+
+// IsCoveredFor reports whether a process finds a cover in place of the port to which a path leads. It is false for
+// a process that this one may not inspect.
+func IsCoveredFor(pid int, path string) bool {
+	p, isPort := resolvePort(path)
+	if !isPort {
+		return false
+	}
+	info, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", pid, p.file))
+	return err == nil && info.Mode().Type() == os.ModeSocket
 }
 
 func findOpenPort(pid int, ports []port) (port, bool) {
