@@ -426,7 +426,8 @@ func (n *survivors) sendSurvivorReport(h *hold, names string) bool {
 	if h.isUse() {
 		ref = h.delegation.LeaseRef
 	}
-	if n.isLeaseHeldByOther(h) || !n.session.isActive() || n.reporting[ref.Lease] {
+	isStillHeld := n.isLeaseHeldByOther(h)
+	if isStillHeld || !n.session.isActive() || n.reporting[ref.Lease] {
 		return false
 	}
 	n.reporting[ref.Lease] = true
