@@ -77,7 +77,8 @@ type Grant struct {
 
 	isUnlisted   bool // see classifyName
 	maySkipReset bool
-	wasReset     bool // a reset hook has succeeded under it
+	wasReset     bool   // a reset hook has succeeded under it
+	undoes       *touch // the last one before its reset hook began
 
 	grantedOrdinal uint64 // a lease that its node has restored has none
 
@@ -106,6 +107,7 @@ type ledger struct {
 	undone  []*Grant // by a recovery; they are not in all
 	last    map[int]*Grant
 	traces  []trace
+	touch   *touch // that no reset has followed
 	crossed bool   // its epochs at the two sites have no order
 	unseen  bool   // nobody has looked since a take-over
 	at      string // names the site
@@ -166,6 +168,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	j.noteAccounts(c.Audit)
 	j.countDelegations(c.Audit)
 	j.countResets(c.Audit)
+	j.noteTouches(&c)
 	for _, r := range c.Scopes {
 		if of := j.ledgerOf(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
@@ -243,6 +246,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 	j.checkNotFrozen(g, j.TransactionBegan)
 	j.checkJobNotFrozen(g, j.TransactionBegan)
 	j.checkTraces(g, by.Ended)
+	j.checkInService(g)
 	of.setLastGrant(g)
 	of.held = append(of.held, g)
 	if l.Session != "" {

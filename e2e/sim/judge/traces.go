@@ -46,6 +46,7 @@ func (g *Grant) Answered(effect string) {
 func (g *Grant) Reset() {
 	g.wasReset = true
 	g.countFirstReset()
+	g.undoTouch()
 	all := g.lease.Purpose == lease.Clean
 	for _, of := range g.judge.listLedgers(g.lease.Scope) {
 		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.under == g || all || t.hasSkippedReset() })
@@ -109,6 +110,7 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 
 // Accepted notes that a person answers for whatever the leases of a scope up to an epoch leave.
 func (j *Judge) Accepted(s scope.Scope, upTo epoch.Epoch) {
+	j.ledgerOf(s).touch = nil
 	for _, g := range j.ledgerOf(s).all {
 		g.excused = g.excused || g.lease.Epoch <= upTo
 	}
@@ -145,6 +147,7 @@ func (j *Judge) forgetAllHooks() {
 	for _, site := range j.listJudges() {
 		for _, of := range site.scopes {
 			of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.awaitsHook })
+			of.touch = nil
 		}
 	}
 }

@@ -56,6 +56,7 @@ func (p *process) startReset(t ownership.Term) {
 		}
 	}
 	p.watch.checkNoSurvivorIsReset(r.grant)
+	r.grant.BeginReset()
 	p.resets = append(p.resets, r)
 	p.notes.Say("%s starts the reset hook under %s", p.name, r.grant)
 	p.kernel.After(takes, func() { p.endReset(r, result) })
