@@ -4,13 +4,19 @@ import "testing"
 
 // resetGuards keep a device that has a hook closed until it is reset (FC-82).
 func resetGuards() []mutant {
-	const due, healing, keep = "shared/lease/reset.go", "shared/lease/reset.go", "shared/lease/keep.go"
+	const due, healing, keep = "shared/lease/service.go", "shared/lease/reset.go", "shared/lease/keep.go"
 	const unlisted = "authority/internal/engine/decide/reset.go"
 	return []mutant{
-		{"a use without a hook needs a reset", due, "case p.ResetHook == NoResetHook, !how.clean, how.hookRan:", "case true:", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},
-		{"a reopening is no reset", due, "return c.Scope.State == Open", "return false", storyBreaks("device-reopened-after-a-failed-reset", "FC-82")},
+		{"a use without a hook needs a reset", due, "return l.isTouchedSinceReset(how.hook)", "return false", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},
+		{"a reopening is no reset", due, "l.Purpose == Reconcile && c.Scope.State != Open", "l.Purpose == Reconcile", storyBreaks("device-reopened-after-a-failed-reset", "FC-82")},
 		{"a keep passes the due reset on", keep, `k.setMark(markResetDue, "")`, "", storyBreaks("device-kept-on-a-node-without-a-hook", "FC-82")},
 		{"a failed reset that is retried closes the device", healing, "rec.State, rec.Reason = Blocked, failure", "l.Unsettled = false", storyBreaks("device-heals", "FC-82")},
+		{"a reset follows a drain", due, "		return hasEnded\n", "		return false\n", storyBreaks("device-undrained", "FC-82")},
+		{"a reset follows an unused reservation", due, "return tookWholeScope && hasEnded && hasBegun", "return tookWholeScope && hasBegun && false", storyBreaks("device-reserved-and-unused", "FC-82")},
+		{"a reset that began before the lift does not count", due, "return l.hasMark(markTouched)", "return false", storyBreaks("device-undrained-during-its-reset", "FC-82")},
+		{"a keep remembers the lift", due, "		return marked\n", "		return Change{}\n", storyBreaks("device-undrained-while-kept", "FC-82")},
+		{"the reset after a lift ends no keep", due, " && units < p.Slots()", "", storyBreaks("device-undrained-while-kept", "expect")},
+		{"retries never stop", healing, "if p.ResetHook != HealingHook || ", "if CountFailedResets(c.Unsettled) >= 9 || p.ResetHook != HealingHook || ", storyBreaks("device-heals-after-a-power-cut", "expect")},
 		{"a name that was granted before keeps its hook", unlisted, "if before.Epoch == 0 {", "if !isUnlisted {", storyBreaks("unlisted-device-keeps-its-hook", "FC-82")},
 		{"a name that is listed later gets its first reset", "authority/internal/engine/decide/reset.go", "case inventory.HasSkippedReset(rec):", "case false:", storyBreaks("unlisted-name-is-listed-later", "FC-82")},
 		{"an unclaimed grant leaves a skipped reset due", unlisted, "s.rememberOwedReset(ch, *granted)", "", storyBreaks("unlisted-name-is-listed-during-a-keep", "FC-82")},

@@ -159,17 +159,27 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 		detail := fmt.Sprintf("effects left to resolve: %d", len(c.Evidence))
 		return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch, Detail: detail}
 	}
-	if refused := cmp.Or(checkNoSurvivors(c), checkCanReopen(c, r)); refused != nil {
-		return Change{}, *refused
+	reopened, a := f.reopenAfterCheck(p, c, l, by, r)
+	if a.Code != Done {
+		return Change{}, a
 	}
-	opened := f.openScope(c, by, "scope-reopened", r.auditReason())
-	ch = ch.merge(opened)
-	ch = ch.merge(f.endOperatorLease(p, c.Apply(opened), &l, by))
+	return ch.merge(reopened), a
+}
+
+// reopenAfterCheck is the last step of Resolve. l is the lease of the reconciler.
+func (f Facts) reopenAfterCheck(p Policy, c Case, l Lease, by string, r ResolveRequest) (Change, Answer) {
 	a := Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch, Detail: "the scope is open"}
 	if p.ResetHook != NoResetHook {
 		a.Detail = "the scope opens when its reset hook has run"
 	}
-	return ch, a
+	if p.leavesEffectsToHook(c) {
+		return f.returnToHook(p, c, &l, by, r.auditReason()), a
+	}
+	if refused := cmp.Or(checkNoSurvivors(c), checkCanReopen(c, r)); refused != nil {
+		return Change{}, *refused
+	}
+	opened := f.openScope(c, by, "scope-reopened", r.auditReason())
+	return opened.merge(f.endOperatorLease(p, c.Apply(opened), &l, by)), a
 }
 
 // rejectReopenByNode is the response to a node that reconciles under OnlyOperatorsReopen.

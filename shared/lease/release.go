@@ -44,11 +44,11 @@ type ReleaseRequest struct {
 // A retry answers AlreadyEnded and changes nothing (FC-10). If another process has resumed the session,
 // the former one is refused with WrongNonce: its report says nothing about the gate of the new process.
 func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
-	return f.releaseLease(p, c, r, false)
+	return f.releaseLease(p, c, r, hookNotRun)
 }
 
-// releaseLease is Release. hookRan says that the node has run the reset hook under the lease.
-func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (Change, Answer) {
+// releaseLease is Release. hook says what the reset hook has done under the lease.
+func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hook hookResult) (Change, Answer) {
 	if refused := r.checkFields(); refused != nil {
 		return Change{}, *refused
 	}
@@ -74,7 +74,7 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (C
 		receipt:   r.Quiescence,
 		accounted: !r.Quiescence.Partial,
 		clean:     r.Quiescence.Unknown == 0 && !r.Quiescence.Partial,
-		hookRan:   hookRan,
+		hook:      hook,
 	}
 	if r.Unfenced && how.clean && l.State == Live {
 		how.detail = "its sidecar fenced no request"
@@ -142,6 +142,8 @@ type ResultRequest struct {
 	// Survivors names processes that still run under the lease. Such a request says nothing else, and comes
 	// before the release.
 	Survivors string
+	// StandInID is a fresh lease id, which the authority sets. Without it, no HealingHook retries on an open scope.
+	StandInID string `json:"-"`
 }
 
 // namesLease reports whether r is about l, and l is a lease of the node that has sent r.
@@ -156,8 +158,8 @@ func RecordResult(f Facts, c Case, r ResultRequest) (Change, Answer) {
 	return f.RecordResult(Policy{}, c, r)
 }
 
-// RecordResult is the function RecordResult under a policy. The failure of a HealingHook quarantines no scope
-// that is blocked, or that the end of its lease will block: the hook runs again there.
+// RecordResult is the function RecordResult under a policy. The failure of a HealingHook quarantines no scope:
+// the hook runs again.
 func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	switch {
@@ -184,7 +186,7 @@ func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) 
 	isRetried := p.ResetHook == HealingHook && (rec.State == Blocked || isOpenOrUnsettled)
 	hasFailedLast := r.ResetFailed != "" && (isOpenOrUnsettled || r.Epoch >= rec.Epoch)
 	if hasFailedLast && !isRetried && rec.State != Quarantined {
-		ch = ch.merge(f.quarantineAfterFailedReset(c.Apply(ch), by, r.ResetFailed))
+		ch = ch.merge(f.recordLateResetFailure(p, c.Apply(ch), by, r))
 	}
 	if ch.Scope == nil {
 		return ch, Answer{Code: AlreadyEnded, Epoch: rec.Epoch, Detail: "the result of lease " + r.Lease + " changes nothing"}

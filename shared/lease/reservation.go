@@ -141,6 +141,9 @@ func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)
 	}
+	if refused := f.checkMayEndTouch(p, c, before); refused != nil {
+		return ch, *refused
+	}
 	got, err := before.Release(r.Actor, r.Why, f.Calendar(p, c).TimeFor(before, f.Stamp()))
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)

@@ -1,8 +1,10 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,17 +33,23 @@ type CleanedRequest struct {
 // holder has left something too.
 //
 // If the hook has failed and is not retried, the scope is quarantined until an operator has resolved it.
+// If the scope was touched during the lease, it waits for another reset.
 // Like Release, Cleaned answers AlreadyEnded to a retry.
 func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
-	ch, a := f.releaseLease(p, c, r.ReleaseRequest, true)
+	hook := hookSucceeded
+	if r.Failed != "" {
+		hook = hookFailed
+	}
+	ch, a := f.releaseLease(p, c, r.ReleaseRequest, hook)
 	if a.Code != Done {
 		return ch, a
 	}
 	by := "node " + a.Lease.Node
 	after := c.Apply(ch)
 	switch {
-	case r.Failed != "":
+	case hook == hookFailed:
 		ch = ch.merge(f.recordFailedReset(p, after, *a.Lease, r.Failed))
+	case a.Lease.Unsettled && a.Lease.isTouchedSinceReset(hook):
 	case after.Scope.State == Blocked && !mayHaveUnrecordedHolder(after.Scope, *a.Lease):
 		ch = ch.merge(f.settleAfterReset(after, by, *a.Lease))
 		a.Lease.Unsettled = false
@@ -130,46 +138,6 @@ func (f Facts) markEffectsUndone(evidence []Evidence, by string) []Evidence {
 // Undone is what is seen of an effect after the scope was reset.
 const Undone = "undone by the reset hook"
 
-// A scope that has a reset hook on some node is granted only after a successful reset (DESIGN 3, ScopePolicy 3).
-// A use that no reset has followed ends as unsettled, like an unclean end. So the scope is blocked, and any node
-// with the hook resets it.
-
-// markResetDue says that no reset has followed the last use of the scope. An ended lease has it if nothing else
-// is unknown about it. A keep has it from the job before, and passes it to the next one.
-const markResetDue Mark = "reset-due"
-
-// ActionResetDue is the audit action of a scope that is closed only until its reset hook has run.
-const ActionResetDue = "reset-due"
-
-// IsResetDue reports whether l has ended cleanly, and keeps its scope closed only until a reset.
-func (l Lease) IsResetDue() bool { return l.Unsettled && l.hasMark(markResetDue) }
-
-// isResetDueAfter reports whether the end of l leaves its scope to the reset hook, although that end is clean.
-func (p Policy) isResetDueAfter(c Case, l Lease, why EndReason, how endDetails) bool {
-	isPassedOn := why == HandedOff || why == Continued || why == Converted
-	switch {
-	case p.ResetHook == NoResetHook, !how.clean, how.hookRan:
-		return false
-	case isPassedOn, why == ForcedUnreconciled:
-		return false
-	case l.Purpose == Reconcile: // it has reopened the scope
-		return c.Scope.State == Open
-	case l.State == Granted, l.IsKeep(): // nothing has run under it
-		return l.hasMark(markResetDue)
-	}
-	return true
-}
-
-// closeUntilReset blocks an open scope after the end of l.
-func (f Facts) closeUntilReset(rec Record, l Lease) Change {
-	return f.blockUntilReset(rec, l, "it waits for its reset after "+l.Holder.String())
-}
-
-func (f Facts) blockUntilReset(rec Record, l Lease, reason string) Change {
-	rec.State, rec.Reason = Blocked, reason
-	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, ActionResetDue, l, rec.Reason)}}
-}
-
 // postponeReset takes closeUntilReset out of a release that is to make a keep. A reset would end that keep.
 func postponeReset(release Change, l Lease) Change {
 	l.Unsettled = false
@@ -198,24 +166,6 @@ func (l Lease) LeavesUnitsWithoutReset(next Lease) bool {
 	skipsReset := l.EndReason == HandedOff || passesDueResetOn
 	isLeft := func(slot int) bool { return !slices.Contains(next.Slots, slot) }
 	return skipsReset && slices.ContainsFunc(l.Slots, isLeft)
-}
-
-// CloseForMissedReset blocks an open scope whose last use has left no lease that waits for a reset. An ended
-// lease with the given id stands in for that use, so the scope opens like any other that waits for its reset.
-func (f Facts) CloseForMissedReset(p Policy, rec Record, id, why string) (Change, error) {
-	rec, err := f.withNextEpoch(p, rec)
-	if err != nil {
-		return Change{}, err
-	}
-	l := Lease{
-		ID: id, Scope: rec.Scope, Epoch: rec.Epoch, Purpose: Clean, Holder: Holder{Kind: HolderRun, ID: ActionResetDue},
-		State: Ended, AcquiredAt: f.Stamp(), ClaimBy: f.Stamp(), EndedAt: f.Stamp(), Unsettled: true, Accounted: true,
-	}
-	l.setEnd(Released, Authority, why)
-	l.setMark(markResetDue, "")
-	ch := f.blockUntilReset(rec, l, "it waits for its reset, because "+why)
-	ch.Leases = []Lease{l}
-	return ch, nil
 }
 
 // WaitsOnlyForReset reports whether a reset is all that the unsettled leases of a scope need.
@@ -249,18 +199,27 @@ func (f Facts) waitsForMissingHook(p Policy, c Case) bool {
 	return WaitsOnlyForReset(c.Unsettled) && !isTaken && !needsCheck
 }
 
-// Under a HealingHook a failed reset is retried, and an idle scope is checked. Each failed attempt stays as an
-// unsettled lease, so the scope's own records say how often it has failed, and when.
+// Under a HealingHook a failed reset is retried, and an idle scope is checked. The first and the last failed
+// attempt stay as unsettled leases, so the scope's own records say how often it has failed, and when.
 
 // markResetFailed says that the hook has failed under an ended lease, and is retried. The value says why.
 const markResetFailed Mark = "reset-failed"
 
-// ActionResetFailed is the audit action of a failed reset that is retried.
-const ActionResetFailed = "reset-failed"
+// markResetAttempt counts the failed resets in a row, up to the one under its lease.
+const markResetAttempt Mark = "reset-attempt"
 
-// The retries of a failed reset take seven minutes, without the time of the hook itself.
 const (
-	maxResetAttempts  = 10
+	// ActionResetFailed is the audit action of a failed reset that is retried.
+	ActionResetFailed = "reset-failed"
+	// ActionResetOverdue is the audit action of a scope that its reset hook should have opened by now.
+	ActionResetOverdue = "reset-overdue"
+)
+
+// ResetAttemptsUntilOverdue is the number of failures in a row at which an operator is told. The retries go on.
+// The pauses before it take seven minutes.
+const ResetAttemptsUntilOverdue = 10
+
+const (
 	firstResetPause   = 10 * time.Second
 	longestResetPause = time.Minute
 )
@@ -272,33 +231,67 @@ func (c Case) listFailedResets() []Lease {
 	return filter(c.Unsettled, func(l Lease) bool { return l.ResetFailure() != "" })
 }
 
-// countAttempts counts the failed resets of all jobs as one attempt. In a pool, many can fail at once.
-func countAttempts(failed []Lease) int {
-	retries := len(filter(failed, func(l Lease) bool { return l.Purpose == Clean }))
-	if retries < len(failed) {
-		return retries + 1
+// CountFailedResets returns how often in a row the reset of a scope has failed, from its unsettled leases.
+// The failed resets of all jobs count as one attempt. In a pool, many can fail at once.
+func CountFailedResets(unsettled []Lease) int {
+	retries, ofJobs, marked := 0, 0, 0
+	for _, l := range unsettled {
+		attempt, _ := strconv.Atoi(l.Marks[markResetAttempt]) // release 0.4 sets none, and keeps every lease
+		marked = max(marked, attempt)
+		switch {
+		case l.ResetFailure() == "":
+		case l.Purpose == Clean:
+			retries++
+		default:
+			ofJobs = 1
+		}
 	}
-	return retries
+	return max(marked, retries+ofJobs)
 }
 
 // recordFailedReset leaves the scope blocked for another attempt, or quarantines it. l has ended in c.
 func (f Facts) recordFailedReset(p Policy, c Case, l Lease, why string) Change {
 	by := "node " + l.Node
-	attempt := countAttempts(append(c.listFailedResets(), l))
-	switch {
-	case p.ResetHook != HealingHook, c.Scope.State == Quarantined:
+	if p.ResetHook != HealingHook || c.Scope.State == Quarantined {
 		return f.quarantineAfterFailedReset(c, by, why)
-	case attempt >= maxResetAttempts:
-		return f.quarantineAfterFailedReset(c, by, fmt.Sprintf("%s (the last of %d attempts)", why, attempt))
+	}
+	earlier := CountFailedResets(c.Unsettled)
+	attempt := max(earlier, 1)
+	if l.Purpose == Clean {
+		attempt = earlier + 1
 	}
 	l.Unsettled = true
 	l.setMark(markResetFailed, why)
-	failure := fmt.Sprintf("the reset hook on %s failed, and is retried (attempt %d of %d): %s", by, attempt, maxResetAttempts, why)
+	l.setMark(markResetAttempt, strconv.Itoa(attempt))
+	failure := fmt.Sprintf("the reset hook on %s failed, and is retried (attempt %d): %s", by, attempt, why)
 	rec := c.Scope
 	if !rec.Forgotten { // after a data loss, keep the stored reason: it says what an operator has to check
 		rec.State, rec.Reason = Blocked, failure
 	}
-	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(by, ActionResetFailed, l, failure)}}
+	ch := Change{Scope: &rec, Leases: append(c.settleFormerRetries(), l)}
+	ch.Audit = []Audit{f.newAuditLine(by, ActionResetFailed, l, failure)}
+	if attempt == ResetAttemptsUntilOverdue && attempt > earlier {
+		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, ActionResetOverdue, l, failure))
+	}
+	return ch
+}
+
+// settleFormerRetries returns the failed retries as settled, except the first failure. Retries never stop, and
+// each decision on the scope reads its unsettled leases.
+func (c Case) settleFormerRetries() []Lease {
+	failed := c.listFailedResets()
+	if len(failed) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(failed, func(a, b Lease) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	var settled []Lease
+	for _, l := range failed {
+		if l.ID != first.ID && l.Purpose == Clean && l.hasOnlyFailedReset() {
+			l.Unsettled = false
+			settled = append(settled, l)
+		}
+	}
+	return settled
 }
 
 // checkMayRetryReset refuses a lease to clean while its scope is drained, and during the pause after a failure.
@@ -312,7 +305,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 		return &Answer{Code: Rejected, Reason: ScopeDrained, Epoch: c.Scope.Epoch, Detail: "a failed reset is not retried during a drain"}
 	}
 	last := findLastEnded(failed)
-	doublings := min(countAttempts(failed)-1, maxResetAttempts)
+	doublings := min(CountFailedResets(failed)-1, ResetAttemptsUntilOverdue)
 	pause := min(firstResetPause<<doublings, longestResetPause)
 	retryAt := last.EndedAt.Add(pause)
 	if f.isDeadlinePending(retryAt, pause) {

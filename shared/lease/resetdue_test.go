@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
@@ -122,19 +123,74 @@ func TestKeep_PostponesTheResetUntilThePipelineEnds(t *testing.T) {
 	require.Equal(t, lease.Blocked, b.c.Scope.State, "the unclaimed grant had the device as L1 left it")
 }
 
-func TestHealingHook_IsRetriedWithBackoffAndThenQuarantines(t *testing.T) {
+func TestHealingHook_IsRetriedWithBackoffAndWithoutEnd(t *testing.T) {
 	t.Parallel()
 	b := setupDeviceWithHook(t, lease.HealingHook)
 	b.releaseAfterReset("a", "L1", b.acquireAndClaim("a", "L1"), 0, "no cable")
-	for i, seconds := range []time.Duration{10, 20, 40, 60, 60, 60, 60, 60, 60} {
-		require.Equal(t, lease.Blocked, b.c.Scope.State)
+	for i, seconds := range []time.Duration{10, 20, 40, 60, 60, 60, 60, 60, 60, 60, 60} {
 		b.passTimeOnBothNodes((seconds - 1) * time.Second)
 		require.Equal(t, time.Second, b.acquireToClean("b", "early").RetryAfter)
 		b.passTimeOnBothNodes(time.Second)
 		b.runResetHook(fmt.Sprint("R", i), "no cable")
+		require.Equal(t, lease.Blocked, b.c.Scope.State)
+		require.Len(t, b.c.Unsettled, 2, "the first failure and the last one")
 	}
-	require.Equal(t, lease.Quarantined, b.c.Scope.State)
-	require.Equal(t, "the reset hook on node b failed: no cable (the last of 10 attempts)", b.c.Scope.Reason)
+	require.Equal(t, "the reset hook on node b failed, and is retried (attempt 12): no cable", b.c.Scope.Reason)
+	b.passTimeOnBothNodes(time.Minute)
+	b.runResetHook("last", "")
+	require.Equal(t, lease.Open, b.c.Scope.State)
+}
+
+func TestCountFailedResets_CountsTheLeasesOfRelease04(t *testing.T) {
+	t.Parallel()
+	retry := lease.Lease{Purpose: lease.Clean, Marks: lease.Marks{"reset-failed": "no cable"}}
+	job := lease.Lease{Purpose: lease.Work, Marks: retry.Marks}
+	require.Equal(t, 3, lease.CountFailedResets([]lease.Lease{job, job, retry, retry, {Purpose: lease.Clean}}))
+}
+
+func TestRecordResult_LeavesALateFailureToAHealingHook(t *testing.T) {
+	t.Parallel()
+	for hook, want := range map[lease.ResetHook]lease.ScopeState{lease.HealingHook: lease.Blocked, lease.PlainHook: lease.Quarantined} {
+		b := setupDeviceWithHook(t, hook)
+		e := b.acquireAndClaim("a", "L1")
+		b.releaseAfterReset("a", "L1", e, 0, "")
+		late := lease.ResultRequest{Session: "a", Nonce: "a", Lease: "L1", Epoch: e, ResetFailed: "no cable", StandInID: "S1"}
+		b.applyChange(b.facts.RecordResult(b.policy, b.c, late))
+		require.Equal(t, want, b.c.Scope.State)
+	}
+}
+
+func TestResolve_LeavesUnknownEffectsToTheHookThatHasFailed(t *testing.T) {
+	t.Parallel()
+	b := setupDeviceWithHook(t, lease.PlainHook)
+	b.releaseAfterReset("a", "L1", b.acquireAndClaim("a", "L1"), 1, "no power")
+	b.c.Evidence = []lease.Evidence{{Effect: effect.Effect{ID: "E1", Lease: "L1", State: effect.Unknown}}}
+	b.claimAndReopen()
+	require.Equal(t, lease.ScopeBlocked, b.acquireLease("a", "L2").Reason)
+	require.Len(t, b.c.Evidence, 1)
+	b.runResetHook("R1", "")
+	require.Empty(t, b.c.Evidence)
+	require.Equal(t, lease.Acquired, b.acquireLease("a", "L2").Code)
+}
+
+func TestRequireReset_ClosesAPoolThatHasFreeUnits(t *testing.T) {
+	t.Parallel()
+	b := setupDeviceWithHook(t, lease.PlainHook)
+	b.policy.Requirement, b.policy.Capacity = lease.Capacity, 2
+	e := b.acquireAndClaim("a", "L1")
+	b.applyChange(b.facts.RequireReset(b.policy, b.c, "S1", "its drain was lifted"), lease.Answer{})
+	require.Equal(t, lease.Busy, b.acquireToClean("b", "R1").Code, "a job holds a unit")
+	b.releaseAfterReset("a", "L1", e, 0, "")
+	require.Equal(t, lease.ScopeBlocked, b.acquireLease("a", "L2").Reason, "that hook has reset only one unit")
+}
+
+func TestCleaned_KeepsNoDeviceWhoseResetHasFailedAfterATouch(t *testing.T) {
+	t.Parallel()
+	b := setupDeviceWithHook(t, lease.HealingHook)
+	e := b.acquireAndClaim("a", "L1")
+	b.applyChange(b.facts.RequireReset(b.policy, b.c, "S1", "its drain was lifted"), lease.Answer{})
+	require.Equal(t, lease.Open, b.c.Scope.State, "its holder goes on")
+	require.False(t, b.releaseAfterReset("a", "L1", e, 0, "no cable").Lease.IsResetDue(), "a keep postpones a due reset")
 }
 
 func TestHealingHook_PutsTheDeviceBackUnlessItIsDrained(t *testing.T) {
@@ -200,7 +256,7 @@ func TestHealingHook_CountsTheFailuresOfAPoolAsOneAttempt(t *testing.T) {
 	for _, l := range slices.Clone(b.c.Leases) {
 		b.releaseAfterReset("a", l.ID, l.Epoch, 0, "no network")
 	}
-	require.Contains(t, b.c.Scope.Reason, "attempt 1 of 10")
+	require.Contains(t, b.c.Scope.Reason, "(attempt 1)")
 	b.passTimeOnBothNodes(10 * time.Second)
 	b.runResetHook("R1", "")
 	require.Equal(t, lease.Open, b.c.Scope.State)

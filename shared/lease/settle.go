@@ -129,7 +129,7 @@ type endDetails struct {
 	receipt    Quiescence // zero: its node has sent none
 	accounted  bool       // its node has reported what it leaves
 	clean      bool       // quiescent: nothing can be running or unknown under it
-	hookRan    bool       // the reset hook has run under it, with whichever result
+	hook       hookResult
 }
 
 // endLease makes the tombstone, raises the session's set version, and closes the

@@ -192,8 +192,11 @@ func validateSetVersion(c, after Case, old Lease, known bool, l Lease) error {
 }
 
 // isValidInitialState reports whether a lease may come into being in this state. Only work and an
-// operator's lease can be live at once.
+// operator's lease can be live at once, and only a stand-in can have ended.
 func isValidInitialState(l Lease) bool {
+	if l.State == Ended {
+		return l.standsInForTouch()
+	}
 	mayStartLive := l.Purpose == Work || l.isHeldByOperator()
 	return l.State == Granted || (l.State == Live && mayStartLive)
 }

@@ -243,6 +243,7 @@ func Account(s scope.Scope, r lease.AccountRequest) Action {
 func RecordResult(s scope.Scope, r lease.ResultRequest) Action {
 	return Action{Verb: VerbRecordResult, Scope: s, Session: r.Session, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			r.StandInID = deriveLeaseID(f, c.Scope)
 			return f.RecordResult(p, c, r)
 		}}
 }

@@ -218,6 +218,7 @@ func (s *txState) runScopeRule(f lease.Facts, a Action) Result {
 		}}
 	}
 	s.applyChange(a, ch, after)
+	s.requireResetAfterTouch(f, a, ch, &answer)
 	if err := s.applyWitnesses(f, a.Witnesses); err != nil {
 		return defectResult(err)
 	}

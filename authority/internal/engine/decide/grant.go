@@ -255,6 +255,7 @@ func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lea
 	ch := f.Settle(s.policyOf(sc), c)
 	if len(ch.Leases) > 0 || len(ch.Promises) > 0 {
 		s.applyChange(Action{Scope: sc}, ch, c.Apply(ch))
+		s.requireResetAfterTouch(f, Action{Scope: sc}, ch, nil)
 		c = s.buildCase(a)
 	}
 	if s.closeIfResetWasMissed(f, c) {

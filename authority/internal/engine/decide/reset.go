@@ -3,12 +3,14 @@ package decide
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/oklog/ulid/v2"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -120,22 +122,60 @@ func OpenWithoutHook(s scope.Scope) Action {
 	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.OpenWithoutHook}
 }
 
-// closeIfResetWasMissed makes a free scope wait for its reset hook, if no lease of this site asked for the reset
-// after its last use. It reports whether it has closed the scope.
-func (s *txState) closeIfResetWasMissed(f lease.Facts, c lease.Case) bool {
-	rec := c.Scope
-	var why string
+// DescribeMissedReset says why an open scope needs a reset that no lease of this site has asked for, or returns "".
+func DescribeMissedReset(f lease.Facts, rec lease.Record) string {
 	switch {
 	case inventory.HasSkippedReset(rec):
-		rec.Listing = ""
-		why = "it was used before the inventory listed it"
+		return "it was used before the inventory listed it"
 	case f.MayLackResetSinceTakeover(rec):
-		why = "another site may have used it before the takeover"
-	default:
+		return "another site may have used it before the takeover"
+	}
+	return ""
+}
+
+// closeIfResetWasMissed makes a free scope wait for a reset that it has missed. It reports whether it has.
+func (s *txState) closeIfResetWasMissed(f lease.Facts, c lease.Case) bool {
+	why := DescribeMissedReset(f, c.Scope)
+	if why == "" || len(c.Leases) > 0 {
 		return false
 	}
-	c.Scope = rec
-	return len(c.Leases) == 0 && s.closeUntilReset(f, c, why)
+	if inventory.HasSkippedReset(c.Scope) {
+		c.Scope.Listing = ""
+	}
+	return s.closeUntilReset(f, c, why)
+}
+
+// requireResetAfterTouch takes a scope out of service, if the change that was just applied has ended a drain or
+// an unused reservation. It adds that to the response of a lift.
+func (s *txState) requireResetAfterTouch(f lease.Facts, a Action, applied lease.Change, response *lease.Answer) {
+	if len(applied.Promises) == 0 || a.Scope.IsZero() {
+		return
+	}
+	p := s.policyOf(a.Scope)
+	isLift := a.Verb == VerbUnreserve // a merge or a handover only repeats a lift
+	at := slices.IndexFunc(applied.Promises, func(r reservation.Reservation) bool {
+		return p.EndsTouch(r) && (isLift || r.Kind == reservation.Units)
+	})
+	if at < 0 || !s.mayRequireReset(f, a.Scope) {
+		return
+	}
+	why := "its reservation has ended"
+	if applied.Promises[at].Kind == reservation.Drain {
+		why = "its drain was lifted"
+	}
+	c := s.buildCase(Action{Scope: a.Scope})
+	ch := f.RequireReset(p, c, deriveLeaseID(f, c.Scope), why)
+	s.applyChange(Action{Scope: a.Scope}, ch, c.Apply(ch))
+	if isLift {
+		response.Detail = strings.TrimPrefix(response.Detail+"; its reset hook runs before the next job gets it", "; ")
+	}
+}
+
+// mayRequireReset reports whether a hook resets the scope, and this site may issue an epoch for it.
+func (s *txState) mayRequireReset(f lease.Facts, sc scope.Scope) bool {
+	p := s.policyOf(sc)
+	mayBeMisspelt := s.scopeRecord(sc).Epoch == 0 && s.currentInventory().Omits(sc, p)
+	return p.ResetHook != lease.NoResetHook && !mayBeMisspelt && f.Barred(sc.String(), true) == nil
 }
 
 // closeIfUnitsAreLeft makes a pool wait for its reset hook, if a change has passed on a lease and its successor
