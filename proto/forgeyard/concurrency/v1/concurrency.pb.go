@@ -996,6 +996,8 @@ type ExplainScopeResponse struct {
 	Resetting     bool                 `protobuf:"varint,42,opt,name=resetting,proto3" json:"resetting,omitempty"`                                // The scope is closed only until its reset hook has succeeded, and needs no operator.
 	QueuedByLabel int32                `protobuf:"varint,43,opt,name=queued_by_label,json=queuedByLabel,proto3" json:"queued_by_label,omitempty"` // The number of requests for any device that this one could serve.
 	QueueByLabel  []*Waiting           `protobuf:"bytes,44,rep,name=queue_by_label,json=queueByLabel,proto3" json:"queue_by_label,omitempty"`     // The first of them.
+	DeviceState   string               `protobuf:"bytes,50,opt,name=device_state,json=deviceState,proto3" json:"device_state,omitempty"`          // Of a device of the inventory: its state as ListDevices has it.
+	DeviceReason  string               `protobuf:"bytes,51,opt,name=device_reason,json=deviceReason,proto3" json:"device_reason,omitempty"`       // Why no job gets that device now.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1161,6 +1163,20 @@ func (x *ExplainScopeResponse) GetQueueByLabel() []*Waiting {
 		return x.QueueByLabel
 	}
 	return nil
+}
+
+func (x *ExplainScopeResponse) GetDeviceState() string {
+	if x != nil {
+		return x.DeviceState
+	}
+	return ""
+}
+
+func (x *ExplainScopeResponse) GetDeviceReason() string {
+	if x != nil {
+		return x.DeviceReason
+	}
+	return ""
 }
 
 // PendingForceRelease is a force release that one person has requested. Another person completes it
@@ -4577,7 +4593,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\x9d\a\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xe5\a\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4598,7 +4614,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x0eusual_duration\x18) \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x12\x1c\n" +
 	"\tresetting\x18* \x01(\bR\tresetting\x12&\n" +
 	"\x0fqueued_by_label\x18+ \x01(\x05R\rqueuedByLabel\x12G\n" +
-	"\x0equeue_by_label\x18, \x03(\v2!.forgeyard.concurrency.v1.WaitingR\fqueueByLabel\"\x84\x02\n" +
+	"\x0equeue_by_label\x18, \x03(\v2!.forgeyard.concurrency.v1.WaitingR\fqueueByLabel\x12!\n" +
+	"\fdevice_state\x182 \x01(\tR\vdeviceState\x12#\n" +
+	"\rdevice_reason\x183 \x01(\tR\fdeviceReason\"\x84\x02\n" +
 	"\x13PendingForceRelease\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12/\n" +
 	"\x13accept_unreconciled\x18\x02 \x01(\bR\x12acceptUnreconciled\x12\x14\n" +

@@ -1628,10 +1628,11 @@ type Closure struct {
 	Calls           []*Effect              `protobuf:"bytes,5,rep,name=calls,proto3" json:"calls,omitempty"`                                            // The effects without an outcome.
 	UnreportedNodes []string               `protobuf:"bytes,6,rep,name=unreported_nodes,json=unreportedNodes,proto3" json:"unreported_nodes,omitempty"` // The nodes that may know of further effects.
 	SilentNodes     []string               `protobuf:"bytes,7,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"`             // Those of them that a reopening after a failover or a restore must name.
-	Waiting         int32                  `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`                                       // The number of requests in its queue.
+	Waiting         int32                  `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`                                       // The number of requests that wait for it, by its name or by its labels.
 	TurnedAway      int32                  `protobuf:"varint,9,opt,name=turned_away,json=turnedAway,proto3" json:"turned_away,omitempty"`               // The number of requests that were refused since it closed.
 	Clean           bool                   `protobuf:"varint,10,opt,name=clean,proto3" json:"clean,omitempty"`                                          // True if nothing is known that could have been running.
 	Resetting       bool                   `protobuf:"varint,11,opt,name=resetting,proto3" json:"resetting,omitempty"`                                  // True if a reset hook takes the scope, so that it needs no operator. The cause is then awaits-reset.
+	ResetFailed     bool                   `protobuf:"varint,12,opt,name=reset_failed,json=resetFailed,proto3" json:"reset_failed,omitempty"`           // True if only failed resets keep the scope closed, and its hook runs again after a reopening.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1739,6 +1740,13 @@ func (x *Closure) GetClean() bool {
 func (x *Closure) GetResetting() bool {
 	if x != nil {
 		return x.Resetting
+	}
+	return false
+}
+
+func (x *Closure) GetResetFailed() bool {
+	if x != nil {
+		return x.ResetFailed
 	}
 	return false
 }
@@ -1995,7 +2003,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1c\n" +
 	"\tforgotten\x18\x05 \x01(\bR\tforgotten\x12;\n" +
 	"\aclosure\x18\x06 \x01(\v2!.forgeyard.concurrency.v1.ClosureR\aclosure\x12#\n" +
-	"\rreopen_denied\x18\a \x01(\bR\freopenDenied\"\xb6\x03\n" +
+	"\rreopen_denied\x18\a \x01(\bR\freopenDenied\"\xd9\x03\n" +
 	"\aClosure\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x123\n" +
@@ -2009,7 +2017,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"turnedAway\x12\x14\n" +
 	"\x05clean\x18\n" +
 	" \x01(\bR\x05clean\x12\x1c\n" +
-	"\tresetting\x18\v \x01(\bR\tresetting\"\xab\x02\n" +
+	"\tresetting\x18\v \x01(\bR\tresetting\x12!\n" +
+	"\freset_failed\x18\f \x01(\bR\vresetFailed\"\xab\x02\n" +
 	"\x0eReportedEffect\x128\n" +
 	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\x12;\n" +
 	"\vreported_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
