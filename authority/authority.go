@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
@@ -276,7 +277,7 @@ func (a *Authority) serve(ctx context.Context, p components, l listeners) error 
 	group.Go(func() error { return wrapError("serve people", p.servers.operators.Serve(l.operators)) })
 	for _, run := range []func(context.Context){
 		p.sweeper.Run, p.servers.health.Run, p.notifier.Run, p.servers.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run, p.site.service.Run,
-		p.reloader.rights.webhooks.Run,
+		p.reloader.rights.webhooks.Run, operator.NewDeviceScanner(p.core).Run,
 	} {
 		group.Go(func() error {
 			run(running)

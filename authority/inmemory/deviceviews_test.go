@@ -30,12 +30,12 @@ func TestDevices_ShowTheRequestsThatTheyCouldServe(t *testing.T) {
 	for _, d := range list.Rows {
 		states, waiting = append(states, d.State), append(waiting, len(d.ByLabel.First))
 	}
-	require.Equal(t, []operator.DeviceState{operator.DeviceHeld, operator.DeviceKept, operator.DeviceFree, operator.DeviceFree}, states)
+	require.Equal(t, []operator.DeviceState{operator.DeviceHeld, operator.DeviceKept, operator.DeviceUnreachable, operator.DeviceFree}, states)
 	require.Equal(t, []int{1, 1, 0, 0}, waiting)
 
 	reader := inmemory.Person{Name: "dev", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: []string{"acme/device:a1"}}}}
 	x, err := r.People.Explain(t.Context(), reader, "acme/device:a1")
 	require.NoError(t, err)
-	require.Equal(t, operator.LabelQueue{Count: 1}, x.Device.ByLabel, "the reader does not read the queue")
+	require.Equal(t, operator.DeviceQueue{Count: 1}, x.Device.ByLabel, "the reader does not read the queue")
 	require.NotContains(t, strings.Join(x.Advice, "\n"), "pair")
 }

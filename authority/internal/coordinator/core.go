@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -42,6 +43,7 @@ type Core struct {
 	cfg     Config
 	metrics *metrics
 	wakers  wakeRegistry
+	outages atomic.Pointer[inventory.Outages]
 
 	auditLog *audit.Log
 	refusals *refusals.Recorder

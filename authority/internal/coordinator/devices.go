@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // lastUseTimeout bounds the read of ReplaceDevices.
@@ -26,6 +27,18 @@ func (c *Core) FindPolicyInForce(r lease.Record) lease.Policy {
 // DeviceRules returns the rules that say which devices a request may have.
 func (c *Core) DeviceRules() inventory.Rules {
 	return inventory.Rules{PolicyOf: func(s scope.Scope) lease.Policy { return c.cfg.Policies.Find(s).Policy }, MayAcquire: c.cfg.NodeGrants.MayAcquire}
+}
+
+// ReplaceDeviceOutages sets the outages that ExplainWait knows of.
+func (c *Core) ReplaceDeviceOutages(o inventory.Outages) { c.outages.Store(&o) }
+
+// ExplainWait returns a request as users see it, with the outage of a device that it waits for. It reads nothing.
+func (c *Core) ExplainWait(w waitqueue.Waiter) waitqueue.Waiter {
+	outages := c.outages.Load()
+	if outages == nil {
+		return w
+	}
+	return outages.ExplainWait(c.Inventory(), c.DeviceRules(), w)
 }
 
 // CheckMayAcquire fails if the grants of a node do not cover s, or if s is a device of other nodes.

@@ -30,7 +30,7 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 		for _, l := range d.Leases {
 			texts = append(texts, l.Holder.String(), l.Node)
 		}
-		for _, place := range d.ByLabel.First {
+		for _, place := range slices.Concat(d.ByName.First, d.ByLabel.First) {
 			texts = append(texts, place.Waiter.Holder.String())
 		}
 		return q.matchesAny(texts...)

@@ -34,7 +34,7 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 	if len(found) == 0 || found[0].Session != session || found[0].Node != caller.Node {
 		return coordinator.Place{}, fmt.Errorf("request %s: %w", request, coordinator.ErrNotFound)
 	}
-	return c.findQueuePosition(ctx, c.parkIfDomainBarred(ctx, found[0]))
+	return c.findQueuePosition(ctx, c.parkIfDomainBarred(ctx, c.core.ExplainWait(found[0])))
 }
 
 // parkIfDomainBarred shows a request as parked while its domain grants nothing. That is not stored, because a

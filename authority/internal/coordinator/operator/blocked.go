@@ -42,6 +42,10 @@ type Closure struct {
 	Silent     []string         // nodes that have not reported since a data loss
 	Reset      *Reset           // with CauseReset and CauseResetting
 	TurnedAway int              // requests that were refused since it closed
+
+	WaitingByLabel int // requests for any device that it could serve; only Blocked sets it
+
+	isQuarantinedByReset bool
 }
 
 // Clean reports whether no call without an outcome is known, so that an operator may reopen the scope
@@ -160,6 +164,10 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r
 		return none, err
 	}
 	rows, err := c.Closures(ctx, records.Rows)
+	if err != nil {
+		return none, err
+	}
+	err = c.addWaitingByLabel(ctx, rows)
 	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).redactClosure), err
 }
 
@@ -233,6 +241,7 @@ func (c *Coordinator) completeClosure(ctx context.Context, closure *Closure, lat
 	rec := closure.Record
 	p := c.core.FindPolicyInForce(rec)
 	closure.deriveFields(p, latest)
+	closure.isQuarantinedByReset = c.isQuarantinedByReset(p, rec, latest)
 	site, err := c.readSiteState(ctx, rec)
 	if err != nil {
 		return err

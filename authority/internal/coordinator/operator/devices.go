@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
@@ -16,27 +18,12 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// DeviceState says whether a job can get a device, or else why not.
-type DeviceState string
-
-// The states of a device. The first that applies counts.
-const (
-	DeviceElsewhere   DeviceState = "other-site"
-	DeviceQuarantined DeviceState = "quarantined"
-	DeviceDrained     DeviceState = "drained"
-	DeviceFrozen      DeviceState = "frozen"
-	DeviceResetting   DeviceState = "resetting"
-	DeviceBlocked     DeviceState = "blocked"
-	DeviceReserved    DeviceState = "reserved"
-	DeviceHeld        DeviceState = "held"
-	DeviceKept        DeviceState = "kept" // nobody holds it, and a request for several is served first
-	DeviceFree        DeviceState = "free"
-)
+// allDevices is the pattern of the devices of all tenants.
+const allDevices = "*/" + string(scope.Device) + ":*"
 
 // Device is an entry of the inventory with its state.
 type Device struct {
@@ -44,8 +31,14 @@ type Device struct {
 	State   DeviceState
 	Reason  string // why no job gets it now; empty if it is free, or simply held
 	Leases  []lease.Lease
-	ByLabel LabelQueue
+	ByLabel DeviceQueue
+	ByName  DeviceQueue
+
+	isOutOfService bool
 }
+
+// Waiting returns how many requests wait for the device, by its name or by its labels.
+func (d Device) Waiting() int { return d.ByName.Count + d.ByLabel.Count }
 
 // DeviceQuery selects devices. Zero fields select all.
 type DeviceQuery struct {
@@ -83,7 +76,7 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 		return none, err
 	}
 	devices := page.Map(found, func(d *inventory.Device) Device { return Device{Device: d} })
-	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And("*/"+string(scope.Device)+":*"), devices.Rows); err != nil {
+	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And(allDevices), devices.Rows); err != nil {
 		return none, fmt.Errorf("read the state of the devices: %w", err)
 	}
 	return devices, nil
@@ -110,105 +103,63 @@ func (c *Coordinator) Device(ctx context.Context, p access.Person, s scope.Scope
 	return &rows[0], nil
 }
 
+// ReadStoredDevice returns the state of a device without its queues, or nil if the inventory lacks s.
+// It checks no rights, and asks no sidecar.
+func (c *Coordinator) ReadStoredDevice(ctx context.Context, s scope.Scope) (*Device, error) {
+	inv := c.core.Inventory()
+	if inv.Find(s) == nil {
+		return nil, nil
+	}
+	rows := []Device{{Device: inv.Find(s)}}
+	_, err := c.addStoredStates(ctx, inv, View{}, store.Selection{}.And(s.String()), rows)
+	return &rows[0], err
+}
+
 // addDeviceStates completes rows that have only their entries. of selects at least these.
 func (c *Coordinator) addDeviceStates(ctx context.Context, inv *inventory.Inventory, view View, of store.Selection, rows []Device) error {
-	records, err := c.readDeviceRecords(ctx, of)
+	queues, err := c.addStoredStates(ctx, inv, view, of, rows)
 	if err != nil {
 		return err
 	}
-	f := c.core.Facts(c.cfg.Engine.StoreNow())
-	for i := range rows {
-		state, reason := records.stateOf(f, rows[i].Scope)
-		rows[i].State, rows[i].Reason, rows[i].Leases = state, view.Text(reason), records.leases[rows[i].Scope]
-	}
 	c.showResetsUnderJobLeases(ctx, rows)
+	for i := range rows {
+		row, queue := &rows[i], inv.QueueOf(rows[i].Device)
+		row.ByName = listNameQueue(view, row.Scope, queues[row.Scope])
+		row.ByLabel = c.listLabelQueue(row.Device, view, queue, queues[queue])
+	}
+	return nil
+}
+
+// addStoredStates sets the states of the rows, as far as the store knows them. It returns the waiting requests,
+// by each scope that they ask for.
+func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Inventory, view View, of store.Selection, rows []Device) (map[scope.Scope][]waitqueue.Waiter, error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	devices := make([]*inventory.Device, len(rows))
+	for i, row := range rows {
+		devices[i] = row.Device
+	}
+	records, errRecords := c.readDeviceRecords(ctx, of, devices)
+	queues, errNames := c.readNameQueues(ctx, of)
+	byLabel, errLabels := c.readLabelQueues(ctx, inv, devices)
+	if err := errors.Join(errRecords, errNames, errLabels); err != nil {
+		return nil, err
+	}
+	maps.Copy(queues, byLabel)
+	f := c.Facts()
+	for i := range rows {
+		row := &rows[i]
+		facts := c.collectDeviceFacts(f, records, row.Device)
+		state, reason := facts.deriveState()
+		row.State, row.Reason, row.Leases = state, view.Text(reason), facts.leases
+		row.isOutOfService = facts.isOutOfService(state)
+	}
 	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
-		return err
+		return nil, err
 	}
-	return c.addLabelQueues(ctx, inv, view, rows)
-}
-
-// deviceRecords is what keeps devices from being free.
-type deviceRecords struct {
-	leases       map[scope.Scope][]lease.Lease
-	closed       map[scope.Scope]Closure
-	keptFor      map[scope.Scope]lease.Holder // of the first request that names it, and waits for other scopes too
-	reservations []reservation.Reservation
-}
-
-func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection) (deviceRecords, error) {
-	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: of, Limit: noLimit})
-	closed, errClosed := c.cfg.Store.ClosedAfter(ctx, of, scope.ID{}, noLimit)
-	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: of, AsOf: c.cfg.Engine.EarliestNow()})
-	closures, errClosures := c.Closures(ctx, closed)
-	waiters, errWaiters := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scopes: of, Limit: coordinator.MaxRows})
-	out := deviceRecords{
-		leases: map[scope.Scope][]lease.Lease{}, closed: map[scope.Scope]Closure{}, keptFor: map[scope.Scope]lease.Holder{}, reservations: reservations,
-	}
-	for _, l := range leases {
-		out.leases[l.Scope] = append(out.leases[l.Scope], l)
-	}
-	for _, closure := range closures {
-		out.closed[closure.Record.Scope] = closure
-	}
-	now := c.cfg.Engine.StoreNow()
-	for _, w := range slices.Backward(waiters) {
-		for _, s := range w.Scopes() {
-			if w.IsSet() && blocksLaterRequests(w, s) && !w.LetsPass(s, now) {
-				out.keptFor[s] = w.Holder
-			}
-		}
-	}
-	return out, errors.Join(errLeases, errClosed, errClosures, errWaiters, err)
-}
-
-func (r deviceRecords) stateOf(f lease.Facts, s scope.Scope) (state DeviceState, reason string) {
-	active := map[reservation.Kind]string{}
-	for _, res := range r.reservations {
-		if res.Covers(s) && f.IsInForce(res) {
-			active[res.Kind] = res.String()
-		}
-	}
-	closure := r.closed[s]
-	hook := slices.IndexFunc(r.leases[s], func(l lease.Lease) bool { return l.Purpose == lease.Clean })
-	switch rec, elsewhere := closure.Record, f.Elsewhere(s); {
-	case elsewhere != nil:
-		return DeviceElsewhere, elsewhere.Detail
-	case rec.State == lease.Quarantined:
-		return DeviceQuarantined, rec.Reason
-	case closure.Reset != nil && closure.Reset.IsStopped:
-		return DeviceDrained, active[reservation.Drain] + "; " + closure.Reset.String()
-	case active[reservation.Drain] != "":
-		return DeviceDrained, active[reservation.Drain]
-	case active[reservation.Freeze] != "":
-		return DeviceFrozen, active[reservation.Freeze]
-	case closure.Cause == CauseResetting:
-		return DeviceResetting, closure.Reset.String()
-	case hook >= 0 && rec.State == lease.Blocked:
-		return DeviceResetting, rec.Reason
-	case hook >= 0:
-		return DeviceResetting, "node " + r.leases[s][hook].Node + " is checking its health"
-	case closure.Reset != nil && closure.Reset.IsOverdue:
-		return DeviceBlocked, "its reset is overdue: " + rec.Reason
-	case rec.State == lease.Blocked:
-		return DeviceBlocked, rec.Reason
-	case active[reservation.Units] != "":
-		return DeviceReserved, active[reservation.Units]
-	case len(r.leases[s]) > 0:
-		return DeviceHeld, ""
-	}
-	return r.stateOfIdle(f, s)
-}
-
-// stateOfIdle is stateOf for an open device without a lease or a reservation.
-func (r deviceRecords) stateOfIdle(f lease.Facts, s scope.Scope) (state DeviceState, reason string) {
-	if barred := f.Barred(s.String(), false); barred != nil {
-		return DeviceFrozen, barred.Detail
-	}
-	if holder, isKept := r.keptFor[s]; isKept {
-		return DeviceKept, holder.String() + " is served first, and waits for other scopes too"
-	}
-	return DeviceFree, ""
+	c.showKeptDevices(inv, queues, rows)
+	return queues, nil
 }
 
 // explainFormerUses completes the rows of the devices that are in use under a former inventory, by their own
@@ -224,7 +175,7 @@ func (c *Coordinator) explainFormerUses(ctx context.Context, inv *inventory.Inve
 			}
 			byQueue[queue] = inv.FindAliases(queue, listings)
 		}
-		if row.State == DeviceHeld && byQueue[queue].Has(row.Scope) {
+		if row.State == DeviceHeld && row.Reason == "" && byQueue[queue].Has(row.Scope) {
 			row.Reason = "it keeps its former labels until it is reset"
 		}
 		if row.State != DeviceFree {
@@ -267,49 +218,117 @@ func (c *Coordinator) showWithholdingAlias(ctx context.Context, view View, row *
 	return nil
 }
 
-// LabelQueue is the requests that wait by labels, and that one device could serve.
-type LabelQueue struct {
+// DeviceQueue is requests that wait, and that one device could serve.
+type DeviceQueue struct {
 	Count int
-	// First are the first of them, with their positions among all requests for any device. They are left out
+	// First are the first of them, with their positions in the queue that they wait in. They are left out
 	// for a user who does not read that queue.
 	First []coordinator.Place
 }
 
-// addLabelQueues gives each device the requests that it could serve.
-func (c *Coordinator) addLabelQueues(ctx context.Context, inv *inventory.Inventory, view View, rows []Device) error {
-	byQueue := map[scope.Scope][]waitqueue.Waiter{}
-	for i := range rows {
-		queue := inv.QueueOf(rows[i].Device)
-		waiters, isRead := byQueue[queue]
-		if !isRead {
-			var err error
-			if waiters, err = c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: queue, Limit: coordinator.MostAhead}); err != nil {
-				return fmt.Errorf("read the queue %s: %w", queue, err)
-			}
-			byQueue[queue] = waiters
+func (q *DeviceQueue) addWaiter(view View, queue scope.Scope, w waitqueue.Waiter, position int) {
+	q.Count++
+	if view.Reads(queue) && len(q.First) < shownQueue {
+		place := view.Place(w)
+		place.Position = position
+		q.First = append(q.First, place)
+	}
+}
+
+// readNameQueues returns the waiting requests of a selection, by each scope that they name.
+func (c *Coordinator) readNameQueues(ctx context.Context, of store.Selection) (map[scope.Scope][]waitqueue.Waiter, error) {
+	waiters, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scopes: of, Limit: coordinator.MaxRows})
+	queues := map[scope.Scope][]waitqueue.Waiter{}
+	for _, w := range waiters {
+		for _, s := range w.Scopes() {
+			queues[s] = append(queues[s], w)
 		}
-		c.addLabelQueue(&rows[i], view, queue, waiters)
+	}
+	return queues, err
+}
+
+// readLabelQueues returns the requests for any device, by the queues of the devices.
+func (c *Coordinator) readLabelQueues(ctx context.Context, inv *inventory.Inventory, devices []*inventory.Device) (map[scope.Scope][]waitqueue.Waiter, error) {
+	out := map[scope.Scope][]waitqueue.Waiter{}
+	for _, d := range devices {
+		queue := inv.QueueOf(d)
+		if _, isRead := out[queue]; isRead {
+			continue
+		}
+		waiters, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: queue, Limit: coordinator.MostAhead})
+		if err != nil {
+			return nil, fmt.Errorf("read the queue %s: %w", queue, err)
+		}
+		out[queue] = waiters
+	}
+	return out, nil
+}
+
+func listNameQueue(view View, s scope.Scope, waiters []waitqueue.Waiter) (q DeviceQueue) {
+	for i, w := range waiters {
+		q.addWaiter(view, s, w, i+1)
+	}
+	return q
+}
+
+func (c *Coordinator) listLabelQueue(d *inventory.Device, view View, queue scope.Scope, waiters []waitqueue.Waiter) (q DeviceQueue) {
+	rules := c.core.DeviceRules()
+	for i, w := range waiters {
+		if rules.CouldServe(d, w) {
+			q.addWaiter(view, queue, w, i+1)
+		}
+	}
+	return q
+}
+
+// showKeptDevices shows a free device as kept, if a request that needs more than it is served first.
+func (c *Coordinator) showKeptDevices(inv *inventory.Inventory, queues map[scope.Scope][]waitqueue.Waiter, rows []Device) {
+	rules, now := c.core.DeviceRules(), c.StoreNow()
+	for i := range rows {
+		row := &rows[i]
+		if row.State != DeviceFree {
+			continue
+		}
+		set := findBlockingSet(queues[row.Scope], row.Scope, now)
+		needsSeveral := func(w waitqueue.Waiter) bool {
+			return len(w.Devices) > 1 && w.Parked == "" && rules.CouldServe(row.Device, w)
+		}
+		switch {
+		case set != nil:
+			row.State, row.Reason = DeviceKept, set.Holder.String()+" is served first, and waits for other scopes too"
+		case slices.ContainsFunc(queues[inv.QueueOf(row.Device)], needsSeveral):
+			row.State, row.Reason = DeviceKept, "an earlier job waits for several devices; until then only a job that names this one gets it"
+		}
+	}
+}
+
+// findBlockingSet returns the first request in the queue of s that keeps it from others while it waits for
+// further scopes, or nil.
+func findBlockingSet(queue []waitqueue.Waiter, s scope.Scope, now time.Time) *waitqueue.Waiter {
+	for i, w := range queue {
+		if w.IsSet() && blocksLaterRequests(w, s) && !w.LetsPass(s, now) {
+			return &queue[i]
+		}
 	}
 	return nil
 }
 
-func (c *Coordinator) addLabelQueue(row *Device, view View, queue scope.Scope, waiters []waitqueue.Waiter) {
-	rules, isVisible := c.core.DeviceRules(), view.Reads(queue)
-	fits := func(a waitqueue.DeviceAsk) bool { return row.Labels.Contains(a.Labels) }
-	for i, w := range waiters {
-		if !slices.ContainsFunc(w.Devices, fits) || rules.CheckUsable(w, row.Device) != nil {
-			continue
-		}
-		row.ByLabel.Count++
-		if isVisible && len(row.ByLabel.First) < shownQueue {
-			place := view.Place(w)
-			place.Position = i + 1
-			row.ByLabel.First = append(row.ByLabel.First, place)
-		}
-		if row.State == DeviceFree && len(w.Devices) > 1 && w.Parked == "" {
-			row.State, row.Reason = DeviceKept, "an earlier job waits for several devices; until then only a job that names this one gets it"
+// addWaitingByLabel counts the requests for any device that wait for the closed ones.
+func (c *Coordinator) addWaitingByLabel(ctx context.Context, closures []Closure) error {
+	inv := c.core.Inventory()
+	var devices []*inventory.Device
+	var ofDevices []*Closure
+	for i := range closures {
+		if d := inv.Find(closures[i].Record.Scope); d != nil {
+			devices, ofDevices = append(devices, d), append(ofDevices, &closures[i])
 		}
 	}
+	queues, err := c.readLabelQueues(ctx, inv, devices)
+	for i, d := range devices {
+		queue := inv.QueueOf(d)
+		ofDevices[i].WaitingByLabel = c.listLabelQueue(d, View{}, queue, queues[queue]).Count
+	}
+	return err
 }
 
 // adviseLabelQueue names the first request that waits for a device by its labels.

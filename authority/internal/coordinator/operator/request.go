@@ -95,7 +95,7 @@ func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, erro
 	case err != nil:
 		return Request{}, err
 	case w.State == waitqueue.Waiting:
-		return c.describeWaitingRequest(ctx, w)
+		return c.describeWaitingRequest(ctx, c.core.ExplainWait(w))
 	case w.State == waitqueue.Granted:
 		return c.describeGrantedRequest(ctx, w)
 	}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,6 +27,7 @@ type Reset struct {
 	// IsAutomatic says that no operator is needed: a hook takes the scope, or a drain has stopped it on purpose.
 	IsAutomatic bool
 	IsOverdue   bool   // a hook should have opened it by now
+	IsFailing   bool   // it is overdue because the hook fails again and again. The retries go on
 	IsStopped   bool   // a drain stops the retries
 	Node        string // that runs the hook now; empty: none
 	Failures    int
@@ -58,16 +60,13 @@ func (f ResetFacts) DeriveReset() *Reset {
 	if f.Record.State != lease.Blocked || f.OnUncleanEnd != lease.CleanAfter {
 		return nil
 	}
-	r := &Reset{}
+	r := &Reset{Failures: lease.CountFailedResets(f.Unsettled)}
 	if at := slices.IndexFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Clean }); at >= 0 {
 		r.Node = f.Held[at].Node
 	}
 	ends := slices.SortedFunc(slices.Values(f.Unsettled), func(a, b lease.Lease) int { return a.EndedAt.Compare(b.EndedAt) })
 	for _, l := range ends {
-		if l.ResetFailure() != "" {
-			r.Failures++
-			r.LastFailure = l.ResetFailure()
-		}
+		r.LastFailure = cmp.Or(l.ResetFailure(), r.LastFailure)
 	}
 	r.IsStopped = r.Failures > 0 && r.Node == "" && f.isDrained()
 	hasHook := f.HasHook || r.Node != ""
@@ -76,7 +75,9 @@ func (f ResetFacts) DeriveReset() *Reset {
 	}
 	isIdleTooLong := len(f.Held) == 0 && f.Now.Sub(ends[len(ends)-1].EndedAt) > maxResetPause
 	isClosedTooLong := f.Now.Sub(ends[0].EndedAt) > maxResetTime
-	r.IsOverdue = !r.IsStopped && (isIdleTooLong || isClosedTooLong)
+	r.IsFailing = !r.IsStopped && !isIdleTooLong && r.Failures >= lease.ResetAttemptsUntilOverdue
+	isLate := isIdleTooLong || isClosedTooLong || r.IsFailing
+	r.IsOverdue = !r.IsStopped && isLate
 	r.IsAutomatic = !r.IsOverdue
 	return r
 }
@@ -103,6 +104,8 @@ func (r *Reset) String() string {
 		failed = "its reset has failed once"
 	}
 	switch {
+	case r.IsFailing:
+		return failed + ", and is still retried: " + r.LastFailure
 	case r.IsOverdue && r.Failures > 0:
 		return failed + ", and the retries are overdue: " + r.LastFailure
 	case r.IsOverdue:
@@ -121,23 +124,23 @@ func (r *Reset) String() string {
 
 // addResets completes the closures that wait for a reset.
 func (c *Coordinator) addResets(ctx context.Context, closures []Closure) error {
-	hasFailed := func(l lease.Lease) bool { return l.ResetFailure() != "" }
 	now := c.cfg.Engine.StoreNow()
+	drains, err := c.readDrainsOfFailedResets(ctx, closures, now)
+	if err != nil {
+		return err
+	}
 	for i := range closures {
 		closure := &closures[i]
 		if closure.Cause != CauseReset {
 			continue
 		}
 		s := closure.Record.Scope
-		f := ResetFacts{Now: now, Record: closure.Record, OnUncleanEnd: lease.CleanAfter, HasHook: HasResetHook(c.core, s), Unsettled: closure.Unsettled}
+		f := ResetFacts{
+			Now: now, Record: closure.Record, OnUncleanEnd: lease.CleanAfter, HasHook: HasResetHook(c.core, s),
+			Unsettled: closure.Unsettled, Reservations: drains[s.String()],
+		}
 		if closure.Present.ID != "" {
 			f.Held = []lease.Lease{closure.Present}
-		}
-		if slices.ContainsFunc(f.Unsettled, hasFailed) { // only then does a drain matter
-			var err error
-			if f.Reservations, err = c.cfg.Store.Promises(ctx, store.PromiseFilter{On: s.String(), AsOf: now}); err != nil {
-				return fmt.Errorf("read the drains of %s: %w", s, err)
-			}
 		}
 		closure.Reset = f.DeriveReset()
 		if closure.Reset.IsAutomatic {
@@ -145,6 +148,37 @@ func (c *Coordinator) addResets(ctx context.Context, closures []Closure) error {
 		}
 	}
 	return nil
+}
+
+// readDrainsOfFailedResets returns the drains by their scopes. It reads none unless a reset has failed, because
+// only then does a drain matter.
+func (c *Coordinator) readDrainsOfFailedResets(ctx context.Context, closures []Closure, now time.Time) (map[string][]reservation.Reservation, error) {
+	if !slices.ContainsFunc(closures, func(closure Closure) bool { return lease.CountFailedResets(closure.Unsettled) > 0 }) {
+		return nil, nil
+	}
+	drains, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Kind: reservation.Drain, AsOf: now})
+	if err != nil {
+		return nil, fmt.Errorf("read the drains: %w", err)
+	}
+	byScope := map[string][]reservation.Reservation{}
+	for _, r := range drains {
+		byScope[r.On] = append(byScope[r.On], r)
+	}
+	return byScope, nil
+}
+
+// isQuarantinedByReset is Policy.IsQuarantinedByReset for a closure with its latest leases. A quarantine
+// that has come from another site has lost its cause, so it counts only if this site has granted its epoch.
+func (c *Coordinator) isQuarantinedByReset(p lease.Policy, rec lease.Record, latest []lease.Lease) bool {
+	isGrantedHere := len(latest) > 0 && latest[0].Epoch == rec.Epoch
+	return p.IsQuarantinedByReset(rec) && (isGrantedHere || c.Facts().Domains == nil)
+}
+
+// HasOnlyFailedResets reports whether a pattern may reopen the scope although it is not Clean: its hook has failed,
+// and runs again before the next job. The hook also undoes its Calls.
+func (c Closure) HasOnlyFailedResets() bool {
+	hasSurvivors := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Survivors() != "" })
+	return c.isQuarantinedByReset && c.Present.ID == "" && !hasSurvivors
 }
 
 // showResetsUnderJobLeases shows a held device as resetting if its job has finished, and its node runs the hook

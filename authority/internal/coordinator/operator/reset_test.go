@@ -21,6 +21,7 @@ func TestDeriveReset_NeedsAnOperatorOnlyIfNoHookHelps(t *testing.T) {
 	}
 	fail := func(f *ResetFacts) {
 		failed := ended(time.Minute)
+		failed.Purpose = lease.Clean
 		failed.Marks = lease.Marks{"reset-failed": "no power"}
 		f.Unsettled = []lease.Lease{failed, ended(20 * time.Minute), failed}
 	}
@@ -38,6 +39,10 @@ func TestDeriveReset_NeedsAnOperatorOnlyIfNoHookHelps(t *testing.T) {
 		"a long run":       {func(f *ResetFacts) { f.Now, f.Held = now.Add(maxResetPause), hook }, true, "node lab-1 is resetting it"},
 		"runs without end": {func(f *ResetFacts) { f.Now, f.Held = now.Add(maxResetTime), hook }, false, "its reset is overdue"},
 		"retries":          {fail, true, "its reset has failed 2 times, and is retried: no power"},
+		"ten failures": {
+			func(f *ResetFacts) { fail(f); f.Unsettled[0].Marks["reset-attempt"] = "10" },
+			false, "its reset has failed 10 times, and is still retried: no power",
+		},
 		"a drain": {
 			func(f *ResetFacts) { fail(f); f.Now, f.Reservations = now.Add(maxResetTime), drain },
 			true, "its reset has failed 2 times, and is not retried during the drain: no power",

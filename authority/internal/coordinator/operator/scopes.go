@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -50,7 +51,7 @@ func (c *Coordinator) Scopes(ctx context.Context, p access.Person, pattern strin
 		return none, err
 	}
 	found := page.Map(records, func(rec lease.Record) ListedScope { return ListedScope{Scope: rec.Scope, Waiting: rec.Queued} })
-	err = c.addScopeStates(ctx, of, found.Rows, c.core.SelectIdleClosed(records.Rows))
+	err = c.addScopeStates(ctx, of, found.Rows)
 	if err != nil {
 		return none, fmt.Errorf("read the state of the scopes: %w", err)
 	}
@@ -81,35 +82,33 @@ func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, lis
 	return page.Cut(list, rows, r.Limit, total, nameOf), err
 }
 
-// addScopeStates completes the rows. of selects at least their scopes. idle are those of them that are
-// closed although their records are open.
-func (c *Coordinator) addScopeStates(ctx context.Context, of store.Selection, rows []ListedScope, idle []lease.Record) error {
+// addScopeStates completes the rows. of selects at least their scopes.
+func (c *Coordinator) addScopeStates(ctx context.Context, of store.Selection, rows []ListedScope) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	var scopes []scope.Scope
+	var devices []*inventory.Device
 	var names []string
 	for _, row := range rows {
-		scopes = append(scopes, row.Scope)
+		devices = append(devices, cmp.Or(c.core.Inventory().Find(row.Scope), &inventory.Device{Scope: row.Scope}))
 		names = append(names, row.Scope.String())
 	}
 	if len(rows) <= maxNamedScopes {
 		of = store.Selection{names}
 	}
-	records, err := c.readDeviceRecords(ctx, of)
-	if err != nil {
+	records, errRecords := c.readDeviceRecords(ctx, of, devices)
+	queues, errQueues := c.readNameQueues(ctx, of)
+	last, errLast := c.cfg.Store.LastLeases(ctx, inventory.ScopesOf(devices), 1)
+	if err := errors.Join(errRecords, errQueues, errLast); err != nil {
 		return err
 	}
-	for _, rec := range idle {
-		records.closed[rec.Scope] = Closure{Record: rec}
-	}
-	last, err := c.cfg.Store.LastLeases(ctx, scopes, 1)
-	if err != nil {
-		return err
-	}
-	facts := c.core.Facts(c.StoreNow())
-	for i, s := range scopes {
-		rows[i].State, _ = records.stateOf(facts, s)
+	f := c.Facts()
+	for i, d := range devices {
+		s := d.Scope
+		rows[i].State, _ = c.collectDeviceFacts(f, records, d).deriveState()
+		if rows[i].State == DeviceFree && findBlockingSet(queues[s], s, f.Now) != nil {
+			rows[i].State = DeviceKept
+		}
 		for _, l := range records.leases[s] {
 			rows[i].Holders = append(rows[i].Holders, l.Holder)
 		}

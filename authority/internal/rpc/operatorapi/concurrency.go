@@ -116,6 +116,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
 	if d := x.Device; d != nil {
 		out.QueuedByLabel, out.QueueByLabel = int32(d.ByLabel.Count), s.toWaitingList(d.ByLabel.First)
+		out.DeviceState, out.DeviceReason = string(d.State), d.Reason
 	}
 	for _, r := range x.Promises {
 		out.Reservations = append(out.Reservations, wire.ToReservation(&r))

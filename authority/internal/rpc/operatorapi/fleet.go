@@ -180,12 +180,17 @@ func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesReques
 		for _, l := range d.Leases {
 			row.Leases = append(row.Leases, wire.ToLease(l, s.Coordinator.StoreNow()))
 		}
-		row.Waiting = int32(d.ByLabel.Count)
-		for _, place := range d.ByLabel.First {
-			w := place.Waiter
-			row.Waiters = append(row.Waiters, &pb.DeviceWaiter{Id: w.ID, Holder: wire.ToHolder(w.Holder), Labels: w.Selectors()})
-		}
+		row.Waiting, row.Waiters = int32(d.ByLabel.Count), toDeviceWaiters(d.ByLabel)
+		row.WaitingByName, row.WaitersByName = int32(d.ByName.Count), toDeviceWaiters(d.ByName)
 		out.Devices = append(out.Devices, row)
 	}
 	return out, nil
+}
+
+func toDeviceWaiters(q operator.DeviceQueue) (out []*pb.DeviceWaiter) {
+	for _, place := range q.First {
+		w := place.Waiter
+		out = append(out, &pb.DeviceWaiter{Id: w.ID, Holder: wire.ToHolder(w.Holder), Labels: w.Selectors()})
+	}
+	return out
 }

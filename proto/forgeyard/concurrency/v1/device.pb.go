@@ -155,7 +155,8 @@ type Device struct {
 	Scope  string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	Labels map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Nodes  []string               `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"` // Patterns of the nodes that can reach it. Empty if all can.
-	// free, kept, held, resetting, reserved, frozen, drained, blocked, quarantined or other-site. A device that
+	// free, kept, held, resetting, reserved, frozen, drained, blocked, quarantined, unreachable or other-site.
+	// Any job gets it now only if it is free. It is unreachable if none of its nodes is alive. A device that
 	// is held and also closed to the next job has the state that closes it. A device is resetting also while it
 	// waits for its hook or for a retry, and during a health check. It is kept for a job that needs several.
 	State   string   `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
@@ -164,6 +165,8 @@ type Device struct {
 	Waiting int32    `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"` // The number of requests that wait by labels, and that it could serve.
 	// The first ten of them. Empty if the caller may not read their queue, TENANT/device:@any.
 	Waiters       []*DeviceWaiter `protobuf:"bytes,8,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	WaitingByName int32           `protobuf:"varint,9,opt,name=waiting_by_name,json=waitingByName,proto3" json:"waiting_by_name,omitempty"` // The number of requests that name it and wait.
+	WaitersByName []*DeviceWaiter `protobuf:"bytes,10,rep,name=waiters_by_name,json=waitersByName,proto3" json:"waiters_by_name,omitempty"` // The first ten of them. They have no labels.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,7 +257,21 @@ func (x *Device) GetWaiters() []*DeviceWaiter {
 	return nil
 }
 
-// DeviceWaiter is a request that waits for any device with certain labels.
+func (x *Device) GetWaitingByName() int32 {
+	if x != nil {
+		return x.WaitingByName
+	}
+	return 0
+}
+
+func (x *Device) GetWaitersByName() []*DeviceWaiter {
+	if x != nil {
+		return x.WaitersByName
+	}
+	return nil
+}
+
+// DeviceWaiter is a request that waits for a device.
 type DeviceWaiter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`         // The id of the request.
@@ -329,7 +346,7 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\x13ListDevicesResponse\x12:\n" +
 	"\adevices\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DeviceR\adevices\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xf8\x02\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xf0\x03\n" +
 	"\x06Device\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12D\n" +
 	"\x06labels\x18\x02 \x03(\v2,.forgeyard.concurrency.v1.Device.LabelsEntryR\x06labels\x12\x14\n" +
@@ -338,7 +355,10 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x127\n" +
 	"\x06leases\x18\x06 \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\x12\x18\n" +
 	"\awaiting\x18\a \x01(\x05R\awaiting\x12@\n" +
-	"\awaiters\x18\b \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\awaiters\x1a9\n" +
+	"\awaiters\x18\b \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\awaiters\x12&\n" +
+	"\x0fwaiting_by_name\x18\t \x01(\x05R\rwaitingByName\x12N\n" +
+	"\x0fwaiters_by_name\x18\n" +
+	" \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\rwaitersByName\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
@@ -376,14 +396,15 @@ var file_forgeyard_concurrency_v1_device_proto_depIdxs = []int32{
 	4, // 1: forgeyard.concurrency.v1.Device.labels:type_name -> forgeyard.concurrency.v1.Device.LabelsEntry
 	5, // 2: forgeyard.concurrency.v1.Device.leases:type_name -> forgeyard.concurrency.v1.Lease
 	3, // 3: forgeyard.concurrency.v1.Device.waiters:type_name -> forgeyard.concurrency.v1.DeviceWaiter
-	6, // 4: forgeyard.concurrency.v1.DeviceWaiter.holder:type_name -> forgeyard.concurrency.v1.Holder
-	0, // 5: forgeyard.concurrency.v1.DeviceService.ListDevices:input_type -> forgeyard.concurrency.v1.ListDevicesRequest
-	1, // 6: forgeyard.concurrency.v1.DeviceService.ListDevices:output_type -> forgeyard.concurrency.v1.ListDevicesResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	3, // 4: forgeyard.concurrency.v1.Device.waiters_by_name:type_name -> forgeyard.concurrency.v1.DeviceWaiter
+	6, // 5: forgeyard.concurrency.v1.DeviceWaiter.holder:type_name -> forgeyard.concurrency.v1.Holder
+	0, // 6: forgeyard.concurrency.v1.DeviceService.ListDevices:input_type -> forgeyard.concurrency.v1.ListDevicesRequest
+	1, // 7: forgeyard.concurrency.v1.DeviceService.ListDevices:output_type -> forgeyard.concurrency.v1.ListDevicesResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_device_proto_init() }

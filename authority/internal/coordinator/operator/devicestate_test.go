@@ -1,0 +1,99 @@
+package operator_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+const phone = "acme/device:phone"
+
+// deviceLab is a replica with one phone, which only the node "host" can reach. That node has a healing hook.
+type deviceLab struct {
+	*replicatest.Replica
+	t       *testing.T
+	host    replicatest.Node
+	scanner *operator.DeviceScanner
+}
+
+func runInDeviceLab(t *testing.T, test func(*testing.T, deviceLab)) {
+	t.Parallel()
+	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
+		r := replicatest.Start(t, replicatest.Config{Store: db.Open(t, clock.System()), Clock: clock.System()})
+		s, err := scope.Parse(phone)
+		require.NoError(t, err)
+		r.Core.ReplaceDevices(t.Context(), []*inventory.Device{{Scope: s, Labels: "model=a", Nodes: []string{"ho*"}}})
+		l := deviceLab{Replica: r, t: t, host: r.Register("host", ""), scanner: operator.NewDeviceScanner(r.Core)}
+		host := store.Node{Name: "host", Tenants: l.host.Caller.Tenants}
+		require.NoError(t, r.Core.Config().ResetHooks.Declare(t.Context(), host, []store.ResetHook{{Match: phone, Heals: true}}))
+		test(t, l)
+	})
+}
+
+func (l deviceLab) readPhone() operator.Device {
+	list, err := l.Operator.Devices(l.t.Context(), replicatest.Admin(), operator.DeviceQuery{})
+	require.NoError(l.t, err)
+	return list.Rows[0]
+}
+
+func (l deviceLab) failReset() {
+	held := l.host.Hold(phone, "job")
+	_, _, err := l.Nodes.Cleaned(l.t.Context(), l.host.Caller, l.host.Ref(held), nodes.Ending{Why: lease.Released}, "no power")
+	require.NoError(l.t, err)
+}
+
+func TestDevices_ShowADeviceWithoutALiveNodeAsUnreachable(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		require.Zero(t, l.Sum("concurrency_devices"), "the series exist before the first scan")
+		require.Equal(t, operator.DeviceFree, l.readPhone().State)
+		l.Register("other", "")
+		l.host.Close()
+		require.Equal(t, operator.DeviceUnreachable, l.readPhone().State)
+
+		require.NoError(t, l.scanner.Scan(t.Context()))
+		require.Equal(t, 1.0, l.Sum("concurrency_devices", "state", "unreachable"))
+		x, err := l.Operator.Explain(t.Context(), replicatest.Admin(), phone)
+		require.NoError(t, err)
+		require.Contains(t, x.Advice, "No job can get it now, because none of its nodes is alive: ho*. Check them: forgeyard nodes --health")
+	})
+}
+
+func TestDevices_SayThatNoNodeCanRunTheReset(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		l.failReset()
+		l.host.Close()
+		require.Equal(t, "its reset has failed once, and is retried: no power; no node with its hook is alive: host", l.readPhone().Reason)
+	})
+}
+
+func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		l.failReset()
+		byName := l.host.Acquisition(phone, "named", time.Hour)
+		byLabel := l.host.Acquisition("acme/device:@any", "any", time.Hour)
+		byLabel.Any = []string{"model=a"}
+		l.host.Acquire(byName, lease.Queued)
+		l.host.Acquire(byLabel, lease.Queued)
+		require.NoError(t, l.scanner.Scan(t.Context()))
+		for _, id := range []string{byName.ID, byLabel.ID} {
+			place, err := l.Nodes.Waiting(t.Context(), l.host.Caller, l.host.Session, id)
+			require.NoError(t, err)
+			require.Contains(t, place.Waiter.Parked, "its reset has failed once, and is retried: no power")
+		}
+		require.Equal(t, 2, l.readPhone().Waiting())
+		blocked, err := l.Operator.Blocked(t.Context(), replicatest.Admin(), "", page.Request{})
+		require.NoError(t, err)
+		require.Equal(t, 1, blocked.Rows[0].WaitingByLabel)
+	})
+}
