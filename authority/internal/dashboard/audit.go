@@ -227,7 +227,7 @@ func allAuditTopics() []auditTopic {
 		}},
 		{"resets", [][2]string{
 			{lease.ActionResetDue, "closed, until its reset,"}, {lease.ActionResetFailed, "failed to reset, and will retry,"},
-			{webhook.ActionResetAwaited, "left to its reset hook"}, {webhook.ActionResetOverdue, "reported the overdue reset of"},
+			{webhook.ActionResetAwaited, "left to its reset hook"}, {lease.ActionResetOverdue, "reported the overdue reset of"},
 			{"scope-cleaned", "reset"},
 		}},
 		{"data loss", [][2]string{

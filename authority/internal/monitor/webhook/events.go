@@ -49,7 +49,7 @@ func reopenActions() []string {
 // only if hasBlockedScope confirms it.
 func classifyLine(line lease.Audit) string {
 	switch line.Action {
-	case "scope-blocked", ActionResetOverdue, string(lease.HistoryWasCut), string(domain.TakenOver):
+	case "scope-blocked", lease.ActionResetOverdue, string(lease.HistoryWasCut), string(domain.TakenOver):
 		return eventBlocked
 	case restriction.ActionQuarantined:
 		return eventQuarantined
@@ -81,6 +81,9 @@ func (s *Sender) readEvent(ctx context.Context, to Endpoint, line store.AuditLin
 		line.Reason = strings.TrimPrefix(line.Reason, "domain *: ")
 	}
 	ev := &event{kind: classifyLine(line.Audit), line: line}
+	if ev.isFailingReset() && !to.wantsEvent(eventBlocked) { // release 0.4 quarantined the device at this point
+		ev.kind = eventQuarantined
+	}
 	if ev.kind == "" || !to.wantsEvent(ev.kind) || !to.overlapsPattern(line.Scope) {
 		return nil, nil
 	}
@@ -107,6 +110,11 @@ func (s *Sender) concernsOperator(ctx context.Context, ev *event) (bool, error) 
 		return !isSilent, err
 	}
 	return true, nil
+}
+
+// isFailingReset reports whether a reset is overdue because its hook has failed too often. Only that line names a lease.
+func (ev *event) isFailingReset() bool {
+	return ev.line.Action == lease.ActionResetOverdue && ev.line.Lease != ""
 }
 
 func (ev *event) isLeaseEnd() bool {

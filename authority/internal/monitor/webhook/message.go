@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 const (
@@ -35,6 +40,10 @@ type message struct {
 	Waiting   int       `json:"waiting"` // up to maxCountedWaiters
 	Waiters   []job     `json:"waiters"`
 	State     string    `json:"state,omitempty"` // as of the attempt; a domain has none
+
+	// Of a device of the inventory, as of the attempt:
+	DeviceState  string `json:"device_state,omitempty"`
+	DeviceReason string `json:"device_reason,omitempty"`
 
 	// Of the event blocked, for users:
 	NextStep   string `json:"next_step,omitempty"`
@@ -84,7 +93,15 @@ func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) 
 	if err != nil {
 		return nil, err
 	}
-	return m, s.addWaiters(ctx, m, ev)
+	return m, errors.Join(s.addWaiters(ctx, m, ev), s.addDeviceState(ctx, m, ev))
+}
+
+func (s *Sender) addDeviceState(ctx context.Context, m *message, ev *event) error {
+	d, err := operator.New(s.cfg.Core).ReadStoredDevice(ctx, ev.scope)
+	if d != nil {
+		m.DeviceState, m.DeviceReason = string(d.State), d.Reason
+	}
+	return err
 }
 
 // readHolder returns the lease that the line names, or else the last one if it was held at that time.
@@ -100,20 +117,34 @@ func (s *Sender) readHolder(ctx context.Context, ev *event) (*job, error) {
 	return new(newJob(l.Holder, l.Node, l.Origin)), nil
 }
 
-// addWaiters lists the queue at the time of the event. The present one would lack the requests that
-// were rejected because the scope was blocked.
+// addWaiters lists the requests that waited for the scope at the time of the event, by its name or by its labels.
 func (s *Sender) addWaiters(ctx context.Context, m *message, ev *event) error {
-	at := ev.line.At
-	found, err := s.core.Store.Waiters(ctx, store.WaiterFilter{Scope: ev.scope, Ended: true, AsOf: at.Add(-time.Microsecond), Limit: maxCountedWaiters})
-	for _, w := range found {
-		if !coordinator.WasQueuedAt(w, at) {
-			continue
-		}
-		if m.Waiting++; m.Waiting <= maxListedWaiters {
-			m.Waiters = append(m.Waiters, newJob(w.Holder, w.Node, w.Origin))
-		}
+	waiters, err := s.readQueueAt(ctx, ev.scope, ev.line.At, maxCountedWaiters)
+	if err != nil {
+		return err
 	}
-	return err
+	inv, rules := s.cfg.Core.Inventory(), s.cfg.Core.DeviceRules()
+	if d := inv.Find(ev.scope); d != nil {
+		byLabel, err := s.readQueueAt(ctx, inv.QueueOf(d), ev.line.At, coordinator.MostAhead)
+		if err != nil {
+			return err
+		}
+		byLabel = slices.DeleteFunc(byLabel, func(w waitqueue.Waiter) bool { return !rules.CouldServe(d, w) })
+		waiters = append(waiters, byLabel...)
+		slices.SortStableFunc(waiters, func(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key()) })
+	}
+	m.Waiting = min(len(waiters), maxCountedWaiters)
+	for _, w := range waiters[:min(len(waiters), maxListedWaiters)] {
+		m.Waiters = append(m.Waiters, newJob(w.Holder, w.Node, w.Origin))
+	}
+	return nil
+}
+
+// readQueueAt returns a queue as it was. The present one would lack the requests that were rejected because the
+// scope was blocked.
+func (s *Sender) readQueueAt(ctx context.Context, sc scope.Scope, at time.Time, limit int) ([]waitqueue.Waiter, error) {
+	found, err := s.core.Store.Waiters(ctx, store.WaiterFilter{Scope: sc, Ended: true, AsOf: at.Add(-time.Microsecond), Limit: limit})
+	return slices.DeleteFunc(found, func(w waitqueue.Waiter) bool { return !coordinator.WasQueuedAt(w, at) }), err
 }
 
 func (s *Sender) pageURL(path string) string {

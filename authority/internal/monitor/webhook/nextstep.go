@@ -13,6 +13,10 @@ func (s *Sender) addNextStep(ctx context.Context, m *message, ev *event, view st
 	if ev.kind != eventBlocked || r.State != lease.Blocked {
 		return nil
 	}
+	if ev.isFailingReset() && !r.Forgotten {
+		m.NextStep = "An operator repairs the device. It returns to service when a retry of its reset succeeds"
+		return nil
+	}
 	// After a data loss, the command depends on reports that are still to come. After another
 	// lease, it would reopen a block that this message does not describe.
 	if r.Forgotten || r.Epoch != ev.line.Epoch {

@@ -15,18 +15,17 @@ import (
 
 // A block that a reset hook takes is silent: neither it nor its end is sent. The hooks of a scope change, and
 // replicas know different ones, so the audit log records which blocks were silent.
-const (
-	// ActionResetAwaited says that the block by a lease was left to the reset hook, and not sent.
-	ActionResetAwaited = "reset-awaited"
-	// ActionResetOverdue says that no hook has ended a silent block. It is the event blocked.
-	ActionResetOverdue = "reset-overdue"
-)
+//
+// ActionResetAwaited says that the block by a lease was left to the reset hook, and not sent. If no hook ends
+// that block, lease.ActionResetOverdue follows, which is the event blocked.
+const ActionResetAwaited = "reset-awaited"
 
 // resetAlarmDelay is how long a silent block must need an operator before it is sent. After an outage or a
 // drain a reset is overdue at once, and the nodes need a moment to begin it.
 const resetAlarmDelay = 2 * time.Minute
 
-// maxClosureLines is how far back the beginning of a closure is looked for. All retries of a reset write fewer.
+// maxClosureLines is how far back the beginning of a closure is looked for. The retries of a reset write
+// fewer until it is overdue.
 const maxClosureLines = 250
 
 // firstClosureLines is how many lines are read first. They cover a closure whose first reset has succeeded.
@@ -65,13 +64,15 @@ func (s *Sender) wasLeftToHook(ctx context.Context, of store.AuditLine) (bool, e
 }
 
 // isClosedSilently reports whether no event has told of the closure of a scope that lasts until before, or
-// until now if that is nil. A closure without a line of its own counts as told.
+// until now if that is nil. A closure without a line of its own counts as told, and so does one
+// that began before the lines that are read.
 func (s *Sender) isClosedSilently(ctx context.Context, sc scope.Scope, before *store.AuditKey) (bool, error) {
-	isSilent := false
+	isSilent, read := false, 0
 	for line, err := range s.readEarlierLines(ctx, sc, before) {
 		if err != nil {
 			return false, err
 		}
+		read++
 		ev := event{kind: classifyLine(line.Audit), line: line}
 		switch {
 		case ev.kind == eventReopened:
@@ -86,7 +87,7 @@ func (s *Sender) isClosedSilently(ctx context.Context, sc scope.Scope, before *s
 			isSilent = true
 		}
 	}
-	return isSilent, nil
+	return isSilent && read < maxClosureLines, nil
 }
 
 // readEarlierLines yields up to maxClosureLines of a scope, the newest first. It reads the older ones only on demand.
@@ -167,10 +168,11 @@ func (s *Sender) listStuckResets(ctx context.Context, patterns []string) ([]oper
 func (s *Sender) recordOverdueReset(ctx context.Context, c operator.Closure, now time.Time) (isReported bool, err error) {
 	isSilent, err := s.isClosedSilently(ctx, c.Record.Scope, nil)
 	if err != nil || !isSilent {
-		return err == nil && !c.Reset.IsOverdue, err
+		isFinal := c.Reset.IsFailing || !c.Reset.IsOverdue
+		return err == nil && isFinal, err
 	}
 	err = s.core.Store.Record(ctx, lease.Audit{
-		Actor: lease.Authority, Action: ActionResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
+		Actor: lease.Authority, Action: lease.ActionResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
 		Reason: fmt.Sprintf("no reset hook has opened it for %s: %s", now.Sub(c.Since).Round(time.Second), c.Record.Reason),
 	})
 	return err == nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -77,7 +78,7 @@ func TestBlocked_IsSentWhenTheResetIsOverdue(t *testing.T) {
 		f.resetBoard("")
 		got := deliverAll[message](f)
 		require.Equal(t, []string{"blocked " + board, "reopened " + board}, listEvents(got))
-		require.Equal(t, ActionResetOverdue, got[0].Action)
+		require.Equal(t, lease.ActionResetOverdue, got[0].Action)
 	})
 }
 
@@ -90,6 +91,44 @@ func TestReopened_IsNotSentAfterADueOrRetriedReset(t *testing.T) {
 			f.writeLines(lease.Audit{At: time.Now(), Actor: "node node-a", Action: action, Scope: board})
 		}
 		require.Equal(t, []string{"quarantined " + board, "reopened " + board}, listEvents(deliverAll[message](f)))
+	})
+}
+
+func TestBlocked_IsSentAtTheTenthFailureAndReopenedHoweverLate(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		line := func(action string) lease.Audit {
+			return lease.Audit{At: time.Now(), Actor: "node node-a", Action: action, Scope: board, Lease: "L1"}
+		}
+		f.writeLines(line(lease.ActionResetFailed), line(lease.ActionResetOverdue))
+		f.writeLines(slices.Repeat([]lease.Audit{line(lease.ActionResetFailed)}, maxClosureLines)...)
+		f.writeLines(line("scope-cleaned"))
+		require.Equal(t, []string{"blocked " + board, "reopened " + board}, listEvents(deliverAll[message](f)))
+
+		f.endpoint.events = []string{eventQuarantined}
+		f.writeLines(line(lease.ActionResetOverdue))
+		require.Equal(t, []string{"quarantined " + board}, listEvents(deliverAll[message](f)), "it would hear nothing otherwise")
+	})
+}
+
+func TestMessage_HasTheStateOfADeviceAndTheJobsThatWaitForItsLabels(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		sc, err := scope.Parse(board)
+		require.NoError(t, err)
+		other, err := scope.Parse("acme/device:board-2")
+		require.NoError(t, err)
+		f.Core.ReplaceDevices(t.Context(), []*inventory.Device{{Scope: sc, Labels: "model=a"}, {Scope: other, Labels: "model=b"}})
+		held := f.node.Hold(board, "job")
+		f.node.Hold(other.String(), "job")
+		for _, model := range []string{"a", "b"} {
+			request := f.node.Acquisition("acme/device:@any", model, time.Hour)
+			request.Any = []string{"model=" + model}
+			f.node.Acquire(request, lease.Queued)
+		}
+		f.forceRelease(held, false)
+		got := deliverAll[message](f)[0]
+		require.Equal(t, 1, got.Waiting)
+		require.Equal(t, []job{{Name: "run:a", Node: "node-a"}}, got.Waiters)
+		require.Equal(t, "held", got.DeviceState)
 	})
 }
 

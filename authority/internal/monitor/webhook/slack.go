@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -45,7 +46,7 @@ func (m *message) toSlack() slackMessage {
 	addRow("Waiting", m.describeWaiters())
 	addRow("Site", m.Site)
 	addRow("Time", m.Timestamp.Format(time.DateTime)+" UTC")
-	addRow("Now", m.State)
+	addRow("Now", cmp.Or(m.DeviceState, m.State))
 	addRow("Next", m.NextStep)
 	addRow("Prevent", m.Prevention)
 	return slackMessage{Text: b.String() + "```" + formatLink(m.Page)}
