@@ -52,7 +52,7 @@ func TestAJobTakesItsDeviceOffline(t *testing.T) {
 	require.Contains(t, l.runForgeyard(node, 117, "run", "--any", "serial=P8-2", "--", "true"), "no screen")
 	require.Contains(t, l.runForgeyard(node, 117, "run", "--scope", "acme/environment:prod", "--", "forgeyard", "offline", "--reason", "no"), "must be a device")
 	l.runForgeyard(nil, 0, "concurrency", "undrain", "acme/device:rack-2", "--reason", "new screen")
-	l.runForgeyard(node, 0, "run", "--any", "serial=P8-2", "--", "true")
+	l.runForgeyard(node, 0, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true")
 }
 
 func TestRunsOfOneLineageDeadlockOnlyInsideTheHoldOfADevice(t *testing.T) {

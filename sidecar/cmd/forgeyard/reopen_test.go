@@ -79,6 +79,25 @@ func TestReopenSendsTheScopesThatItsArgumentsMean(t *testing.T) {
 	}
 }
 
+// quarantinedRack has a device whose reset has failed, one that the user may not reopen, and one with another cause.
+type quarantinedRack struct{ closing }
+
+func (quarantinedRack) ListBlocked(context.Context, *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
+	return &pb.ListBlockedResponse{Total: 3, Scopes: []*pb.ClosedState{
+		{Scope: "acme/device:failed", Epoch: 8, Closure: &pb.Closure{ResetFailed: true}},
+		{Scope: "acme/device:denied", Epoch: 8, Closure: &pb.Closure{ResetFailed: true}, ReopenDenied: true},
+		{Scope: "acme/device:other", Epoch: 8, Closure: &pb.Closure{}},
+	}}, nil
+}
+
+func TestReopen_APatternTakesTheDevicesWhoseResetHasFailed(t *testing.T) {
+	t.Parallel()
+	code, rows, said := reopen(t, serveService(t, quarantinedRack{}), "acme/device:*", "--seen", "fine")
+	require.Zero(t, code, said)
+	require.Equal(t, "acme/device:failed open 8 fine", rows)
+	require.Contains(t, said, "left out: 2")
+}
+
 func TestReopenSendsNothingAfterAMistake(t *testing.T) {
 	t.Parallel()
 	config := serveService(t, closing{})

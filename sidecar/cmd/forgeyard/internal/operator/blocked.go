@@ -73,6 +73,7 @@ func printBlockedAdvice(a *cli.App, filter string, scopes []*pb.ClosedState, isC
 		return
 	}
 	printUnknownCallAdvice(a, scopes)
+	printFailedResetAdvice(a, scopes)
 	if isComplete { // the pattern would also match scopes that were not printed
 		printReopenCleanAdvice(a, cmp.Or(filter, "*"), scopes)
 	}
@@ -104,6 +105,14 @@ func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 		if len(s.GetClosure().GetCalls()) > 0 {
 			printScopeAdvice(a, s)
 		}
+	}
+}
+
+// printFailedResetAdvice says that one command reopens several devices after failed resets.
+func printFailedResetAdvice(a *cli.App, scopes []*pb.ClosedState) {
+	failed := slices.DeleteFunc(slices.Clone(scopes), func(s *pb.ClosedState) bool { return !s.GetClosure().GetResetFailed() })
+	if len(failed) > 1 {
+		a.Say("failed resets have quarantined %d. Repair them, then run their hooks again: forgeyard reopen PATTERN --seen TEXT", len(failed))
 	}
 }
 

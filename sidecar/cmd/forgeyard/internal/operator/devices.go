@@ -2,6 +2,7 @@ package operator
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -64,15 +65,17 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 	}
 }
 
-// describeDevice says why no job gets a device now, and which jobs wait for its labels.
+// describeDevice says why no job gets a device now, and which jobs wait for it.
 func describeDevice(d *pb.Device) string {
-	if d.GetWaiting() == 0 {
+	waiting := d.GetWaitingByName() + d.GetWaiting()
+	if waiting == 0 {
 		return d.GetReason()
 	}
-	text := fmt.Sprintf("waiting: %d", d.GetWaiting())
-	waiters := d.GetWaiters()
+	text := fmt.Sprintf("waiting: %d", waiting)
+	waiters := slices.Concat(d.GetWaitersByName(), d.GetWaiters())
 	for _, w := range waiters[:min(len(waiters), maxNamedWaiters)] {
-		text += fmt.Sprintf(", %s for %s", show.Holder(w.GetHolder()), strings.Join(w.GetLabels(), " and "))
+		wanted := show.Yes(len(w.GetLabels()) > 0, "for "+strings.Join(w.GetLabels(), " and "), "by name")
+		text += fmt.Sprintf(", %s %s", show.Holder(w.GetHolder()), wanted)
 	}
 	if d.GetReason() == "" {
 		return text

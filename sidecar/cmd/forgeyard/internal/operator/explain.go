@@ -62,6 +62,8 @@ func formatScopeState(r *pb.ExplainScopeResponse) string {
 		return r.GetScope() + " is the queue for any device"
 	case r.GetResetting() && r.GetHolder() == nil:
 		return fmt.Sprintf("%s waits for its reset (epoch %d)", r.GetScope(), r.GetEpoch())
+	case r.GetState() == "free" && r.GetDeviceState() != "": // the scope can be free although no job gets the device
+		return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetDeviceState(), r.GetEpoch())
 	}
 	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
 }

@@ -50,8 +50,9 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"for each effect if there are several, if the lease expired or was revoked, or if the scope admits\n" +
 			"several holders. `forgeyard blocked` prints that command. Add --epoch if the scope may have been\n" +
 			"reopened and blocked again since your check.\n\n" +
-			"A pattern matches only scopes that had no request in flight. Each scope succeeds or fails\n" +
-			"separately. The exit code is 118 if one of them stays closed.\n\n" +
+			"A pattern matches only scopes that had no request in flight, and devices that a failed reset has\n" +
+			"quarantined. Each scope succeeds or fails separately.\n" +
+			"The exit code is 118 if one of them stays closed.\n\n" +
 			"After a restore of the authority, every scope whose policy is not free is blocked. Reopen those\n" +
 			"that you need first. When you have checked the others, give --end-recovery and no scope.\n\n" +
 			sidecarHelp + "\nThe policy `reopen: operators` forbids that. --without and --end-recovery need an operator.",
@@ -177,7 +178,8 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 		}
 		r.listed = append(r.listed, list.GetScopes()...)
 		for _, s := range list.GetScopes() {
-			if r.mayHaveClosedLate(s) || strings.Contains(arg, "*") && !s.GetClosure().GetClean() {
+			needsOwnCheck := strings.Contains(arg, "*") && !mayReopenByPattern(s)
+			if r.mayHaveClosedLate(s) || needsOwnCheck {
 				r.skipped[s.GetScope()] = true
 			} else {
 				r.addScope(s.GetScope(), s.GetEpoch())
@@ -189,6 +191,12 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 		delete(r.skipped, c.GetScope())
 	}
 	return nil
+}
+
+// mayReopenByPattern reports whether s needs no check of its own. After a failed reset, the next reset is that check.
+func mayReopenByPattern(s *pb.ClosedState) bool {
+	mayRetryReset := s.GetClosure().GetResetFailed() && !s.GetReopenDenied()
+	return s.GetClosure().GetClean() || mayRetryReset
 }
 
 // mayHaveClosedLate reports whether --closed-before leaves s out. A sidecar does not know the time of a data loss.
