@@ -141,7 +141,7 @@ func stateCSSClass(state any) string {
 		return "st closed"
 	case "overdue", "warning", "unfetched", "pausing":
 		return "st late"
-	case "uncertain", "flapping", "slow":
+	case "uncertain", "flapping", "slow", "unreachable":
 		return "st shaky"
 	case "quarantined":
 		return "st broken"

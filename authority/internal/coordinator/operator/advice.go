@@ -373,6 +373,12 @@ func adviseAwaitingReset(x Explanation) []string {
 			"No job gets the scope: " + r.String() + ".",
 			fmt.Sprintf("To continue the retries: forgeyard concurrency undrain %s --reason \"<why>\"", x.Scope),
 		}
+	case r.IsFailing:
+		return []string{
+			"No job gets the scope: " + r.String() + ".",
+			"Repair it. It returns to service when a retry succeeds, and waiting jobs keep their positions.",
+			fmt.Sprintf("To stop the retries and reject the jobs: forgeyard concurrency drain %s --cause unhealthy --reason \"<why>\"", x.Scope),
+		}
 	case r.IsAutomatic:
 		out := []string{
 			"No job gets the scope yet: " + r.String() + ". No operator is needed, and waiting jobs keep their positions.",
@@ -411,14 +417,18 @@ func adviseDevice(x Explanation) []string {
 	if x.State == StateOwned && x.Device != nil && x.Device.State == DeviceResetting {
 		out = append(out, "Its job has finished: "+x.Device.Reason+".")
 	}
-	if x.isDeviceWithheld() {
+	switch {
+	case !x.isDeviceWithheld():
+	case x.Device.State == DeviceUnreachable:
+		out = append(out, "No job can get it now, because "+x.Device.Reason+". Check them: forgeyard nodes --health")
+	default:
 		out = append(out, "It is not free for every job: "+x.Device.Reason+".")
 	}
 	return out
 }
 
-// isDeviceWithheld reports whether a free scope is a device that waits for a former name, or is kept for several.
+// isDeviceWithheld reports whether a free scope is a device that not every job gets now, for a cause of its own.
 func (x Explanation) isDeviceWithheld() bool {
 	isFreeDevice := x.State == StateFree && x.Device != nil
-	return isFreeDevice && (x.Device.State == DeviceHeld || x.Device.State == DeviceKept)
+	return isFreeDevice && slices.Contains([]DeviceState{DeviceHeld, DeviceKept, DeviceUnreachable, DeviceResetting}, x.Device.State)
 }
