@@ -15,7 +15,7 @@ func resetGuards() []mutant {
 		{"a reset follows an unused reservation", due, "return tookWholeScope && hasEnded && hasBegun", "return tookWholeScope && hasBegun && false", storyBreaks("device-reserved-and-unused", "FC-82")},
 		{"a reset that began before the lift does not count", due, "return l.hasMark(markTouched)", "return false", storyBreaks("device-undrained-during-its-reset", "FC-82")},
 		{"a keep remembers the lift", due, "		return marked\n", "		return Change{}\n", storyBreaks("device-undrained-while-kept", "FC-82")},
-		{"the reset after a lift ends no keep", due, " && units < p.Slots()", "", storyBreaks("device-undrained-while-kept", "expect")},
+		{"the reset after a lift ends no keep", due, "units < p.Slots()", "units <= p.Slots()", storyBreaks("device-undrained-while-kept", "expect")},
 		{"retries never stop", healing, "if p.ResetHook != HealingHook || ", "if CountFailedResets(c.Unsettled) >= 9 || p.ResetHook != HealingHook || ", storyBreaks("device-heals-after-a-power-cut", "expect")},
 		{"a name that was granted before keeps its hook", unlisted, "if before.Epoch == 0 {", "if !isUnlisted {", storyBreaks("unlisted-device-keeps-its-hook", "FC-82")},
 		{"a name that is listed later gets its first reset", "authority/internal/engine/decide/reset.go", "case inventory.HasSkippedReset(rec):", "case false:", storyBreaks("unlisted-name-is-listed-later", "FC-82")},

@@ -49,7 +49,7 @@ func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
 	switch {
 	case hook == hookFailed:
 		ch = ch.merge(f.recordFailedReset(p, after, *a.Lease, r.Failed))
-	case a.Lease.Unsettled && a.Lease.isTouchedSinceReset(hook):
+	case a.Lease.Unsettled && a.Lease.isTouchedSinceReset(hook): // this reset settles nothing
 	case after.Scope.State == Blocked && !mayHaveUnrecordedHolder(after.Scope, *a.Lease):
 		ch = ch.merge(f.settleAfterReset(after, by, *a.Lease))
 		a.Lease.Unsettled = false

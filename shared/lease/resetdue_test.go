@@ -136,6 +136,9 @@ func TestHealingHook_IsRetriedWithBackoffAndWithoutEnd(t *testing.T) {
 		require.Len(t, b.c.Unsettled, 2, "the first failure and the last one")
 	}
 	require.Equal(t, "the reset hook on node b failed, and is retried (attempt 12): no cable", b.c.Scope.Reason)
+	alarms := slices.DeleteFunc(b.audit, func(line lease.Audit) bool { return line.Action != lease.ActionResetOverdue })
+	require.Len(t, alarms, 1)
+	require.Contains(t, alarms[0].Reason, "(attempt 10)")
 	b.passTimeOnBothNodes(time.Minute)
 	b.runResetHook("last", "")
 	require.Equal(t, lease.Open, b.c.Scope.State)
