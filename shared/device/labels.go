@@ -17,6 +17,17 @@ const (
 	maxValue  = 200 // bytes
 )
 
+const (
+	allowedName = "the name must be 1 to 63 of a-z, 0-9 and _, starting with a letter"
+	nameTwice   = "the name is given twice, and a device has one value for each name"
+)
+
+func allowedCount() string { return fmt.Sprintf("at most %d labels are allowed", maxLabels) }
+
+func allowedValue() string {
+	return fmt.Sprintf("the value must be 1 to %d bytes of visible text, without a comma, and without a space at its start or end", maxValue)
+}
+
 // A name is also a part of the name of an environment variable.
 var validName = lazyregexp.New(`^[a-z][a-z0-9_]{0,62}$`)
 
@@ -40,11 +51,11 @@ func NewLabels(byName map[string]string) (Labels, error) {
 		pair := name + "=" + value
 		switch {
 		case len(pairs) == maxLabels:
-			return "", &InvalidError{pair, fmt.Sprintf("at most %d labels are allowed", maxLabels)}
+			return "", &InvalidError{pair, allowedCount()}
 		case !validName().MatchString(name):
-			return "", &InvalidError{pair, "the name must be 1 to 63 of a-z, 0-9 and _, starting with a letter"}
+			return "", &InvalidError{pair, allowedName}
 		case !isValidValue(value):
-			return "", &InvalidError{pair, fmt.Sprintf("the value must be 1 to %d bytes of visible text, without a comma, and without a space at its start or end", maxValue)}
+			return "", &InvalidError{pair, allowedValue()}
 		}
 		pairs = append(pairs, pair)
 	}
@@ -66,7 +77,7 @@ func ParseLabels(text string) (Labels, error) {
 			return "", &InvalidError{pair, "must read name=value, for example model=pixel8"}
 		}
 		if _, twice := byName[name]; twice {
-			return "", &InvalidError{pair, "the name is given twice, and a device has one value for each name"}
+			return "", &InvalidError{pair, nameTwice}
 		}
 		byName[name] = strings.TrimSpace(value)
 	}
@@ -114,13 +125,4 @@ func (l Labels) Variables(prefix string) iter.Seq2[string, string] {
 			}
 		}
 	}
-}
-
-// CutTenant splits a selector such as "acme/model=pixel8". One without a tenant has only labels.
-func CutTenant(selector string) (tenant, labels string) {
-	tenant, labels, found := strings.Cut(selector, "/")
-	if !found || strings.Contains(tenant, "=") { // a value can have a slash
-		return "", selector
-	}
-	return tenant, labels
 }

@@ -43,7 +43,10 @@ func TestAWrongLabelIsNamedWithWhatIsAllowed(t *testing.T) {
 
 func TestATenantIsToldFromASlashInAValue(t *testing.T) {
 	t.Parallel()
-	for selector, want := range map[string][2]string{"acme/a=1": {"acme", "a=1"}, "a=x/y": {"", "a=x/y"}, "acme/a=x/y": {"acme", "a=x/y"}, "a=1": {"", "a=1"}} {
+	for selector, want := range map[string][2]string{
+		"acme/a=1": {"acme", "a=1"}, "a=x/y": {"", "a=x/y"}, "acme/a=x/y": {"acme", "a=x/y"}, "a=1": {"", "a=1"},
+		"a in (x/y)": {"", "a in (x/y)"}, "acme/a in (x/y)": {"acme", "a in (x/y)"}, "acme/!a": {"acme", "!a"},
+	} {
 		tenant, labels := device.CutTenant(selector)
 		require.Equal(t, want, [2]string{tenant, labels})
 	}
