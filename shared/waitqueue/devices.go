@@ -8,12 +8,30 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// DeviceAsk asks for any one device that has the labels.
+// DeviceAsk asks for any one device that matches a selector. Make it with NewDeviceAsk, and read it with Wanted.
 type DeviceAsk struct {
+	// Labels is the selector, if that has only equalities. Otherwise it is unmatchedLabels.
 	Labels device.Labels `json:"labels"`
-	Lease  string        `json:"lease"`
-	Scope  scope.Scope   `json:"scope,omitzero"` // the device that was granted
+	// Selector is empty if Labels says it all.
+	Selector device.Selector `json:"selector,omitempty"`
+	Lease    string          `json:"lease"`
+	Scope    scope.Scope     `json:"scope,omitzero"` // the device that was granted
 }
+
+// unmatchedLabels is for a replica of release 0.4, which reads only Labels and would skip the requirements that
+// it does not know. No device has this name. So that replica refuses the waiter, with "no device has" and this text.
+const unmatchedLabels device.Labels = "labels that this replica can match: its release lacks selectors such as name!=value; upgrade all replicas"
+
+// NewDeviceAsk returns the ask for a device that is to get the lease with this id.
+func NewDeviceAsk(wanted device.Selector, leaseID string) DeviceAsk {
+	if wanted.HasOnlyEqualities() {
+		return DeviceAsk{Labels: device.Labels(wanted), Lease: leaseID}
+	}
+	return DeviceAsk{Labels: unmatchedLabels, Selector: wanted, Lease: leaseID}
+}
+
+// Wanted returns the selector that the device must match.
+func (a DeviceAsk) Wanted() device.Selector { return cmp.Or(a.Selector, device.Selector(a.Labels)) }
 
 // AsksForDevices reports whether the authority chooses the scopes of w. Its only Ask then names the
 // queue of its tenant's devices, and takes no unit.
@@ -42,10 +60,10 @@ func (w Waiter) LeaseAsks() []Ask {
 	return out
 }
 
-// Selectors returns the labels of each device that w asks for.
+// Selectors returns the selector of each device that w asks for.
 func (w Waiter) Selectors() (all []string) {
 	for _, d := range w.Devices {
-		all = append(all, string(d.Labels))
+		all = append(all, string(d.Wanted()))
 	}
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -67,14 +68,18 @@ func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueu
 	// A replica of an earlier release grants the queue itself. No hold has that lease id, so the
 	// sidecar releases the lease and asks again.
 	w.Asks, w.Confined, w.Enclosed = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}, r.Confined, r.Enclosed
+	inv := c.core.Inventory()
 	for i, text := range r.Any {
-		labels, err := device.ParseLabels(text)
+		wanted, err := inventory.ParseSelector(text, inv.Pool(queue))
 		if err != nil {
 			return w, &input.Error{Field: fmt.Sprintf("any[%d]", i), Value: input.Clip(text), Problem: err.Error()}
 		}
-		w.Devices = append(w.Devices, waitqueue.DeviceAsk{Labels: labels, Lease: r.Asks[i].Lease})
+		if err := inv.CheckSpelling(queue, wanted); err != nil {
+			return w, &policy.InvalidError{Field: "any", Value: input.Clip(text), Allowed: err.Error()}
+		}
+		w.Devices = append(w.Devices, waitqueue.NewDeviceAsk(wanted, r.Asks[i].Lease))
 	}
-	if err := c.core.DeviceRules().CheckSatisfiable(c.core.Inventory(), w); err != nil {
+	if err := c.core.DeviceRules().CheckSatisfiable(inv, w); err != nil {
 		return w, &policy.InvalidError{Field: "any", Value: r.Any[0], Allowed: err.Error()}
 	}
 	return w, nil

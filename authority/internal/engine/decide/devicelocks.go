@@ -127,7 +127,7 @@ func (s *txState) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) [
 	queue := w.Asks[0].Scope
 	offer := s.offerDevices(f, queue)
 	for _, ask := range w.Devices {
-		for d := range offer.listFitting(ask.Labels) {
+		for d := range offer.listFitting(ask.Wanted()) {
 			if s.decider.Devices.MayUse(w, d) {
 				return s.waitersFor([]scope.Scope{queue})
 			}

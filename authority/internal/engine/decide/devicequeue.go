@@ -254,7 +254,7 @@ type deviceOffer struct {
 	freed   []*inventory.Device        // locked by this transaction and free, but not in the free list
 	isTaken map[*inventory.Device]bool // has an entry for each device that this transaction has locked
 	// searched has the results of the searches that ran to their end, because a long queue repeats its selectors.
-	searched map[device.Labels][]*inventory.Device
+	searched map[device.Selector][]*inventory.Device
 }
 
 // offerDevices looks only at the locked devices. The free list is read when a selector needs it.
@@ -263,7 +263,7 @@ func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
 	o := &deviceOffer{
 		free:     free.Offer(queue),
 		isTaken:  map[*inventory.Device]bool{},
-		searched: map[device.Labels][]*inventory.Device{},
+		searched: map[device.Selector][]*inventory.Device{},
 	}
 	for _, d := range s.devices.byQueue[queue] {
 		o.isTaken[d] = !s.mayHaveRoom(f, d)
@@ -275,7 +275,7 @@ func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
 }
 
 // listFitting yields the offered devices that match selector. It can be used as an inventory.Offer.
-func (o *deviceOffer) listFitting(selector device.Labels) iter.Seq[*inventory.Device] {
+func (o *deviceOffer) listFitting(selector device.Selector) iter.Seq[*inventory.Device] {
 	known, isKnown := o.searched[selector]
 	if isKnown {
 		return slices.Values(known)
@@ -300,7 +300,7 @@ func (o *deviceOffer) listFitting(selector device.Labels) iter.Seq[*inventory.De
 // fitsAnySelector reports whether an offered device has the labels of a selector of w.
 func (o *deviceOffer) fitsAnySelector(w waitqueue.Waiter) bool {
 	for _, ask := range w.Devices {
-		for range o.listFitting(ask.Labels) {
+		for range o.listFitting(ask.Wanted()) {
 			return true
 		}
 	}

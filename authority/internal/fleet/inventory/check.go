@@ -67,9 +67,9 @@ func (r Rules) CheckSatisfiable(inv *Inventory, w waitqueue.Waiter) error {
 	if missing < 0 {
 		return nil
 	}
-	wanted := w.Devices[missing].Labels
+	wanted := w.Devices[missing].Wanted()
 	switch {
-	case !slices.ContainsFunc(pool, func(d *Device) bool { return d.Labels.Contains(wanted) }):
+	case !slices.ContainsFunc(pool, func(d *Device) bool { return wanted.Matches(d.Labels) }):
 		return fmt.Errorf("no device has %s; %s", wanted, describeLabels(pool, wanted))
 	case unusable != nil:
 		return fmt.Errorf("this job may not use enough devices with %s: %w", wanted, unusable)
@@ -78,17 +78,25 @@ func (r Rules) CheckSatisfiable(inv *Inventory, w waitqueue.Waiter) error {
 }
 
 // describeLabels lists the values that the devices have for the wanted names, or the names that they have.
-func describeLabels(pool []*Device, wanted device.Labels) string {
+func describeLabels(pool []*Device, wanted device.Selector) string {
+	isWanted := map[string]bool{}
+	for r := range wanted.Requirements() {
+		isWanted[r.Name] = true
+	}
 	var names, pairs []string
 	for _, d := range pool {
 		for name, value := range d.Labels.All() {
-			if names = append(names, name); wanted.Value(name) != "" {
+			if value == string(wanted) { // a value without its name reads as a bare name
+				return "did you mean " + name + "=" + value + "?"
+			}
+			names = append(names, name)
+			if isWanted[name] {
 				pairs = append(pairs, name+"="+value)
 			}
 		}
 	}
-	for name := range wanted.All() {
-		if !slices.Contains(names, name) {
+	for r := range wanted.Requirements() {
+		if !r.Negated && !slices.Contains(names, r.Name) {
 			return "the labels of the devices are: " + joinDistinct(names)
 		}
 	}
@@ -126,7 +134,7 @@ func (r Rules) FindBlockingDevice(inv *Inventory) waitqueue.BlockingDeviceFunc {
 }
 
 // ListAwaitedScopes returns the scopes whose holders w may wait for: those that it names, and each
-// device with the labels that it asks for.
+// device that matches one of its selectors.
 func (inv *Inventory) ListAwaitedScopes(w waitqueue.Waiter) []scope.Scope {
 	out := w.Scopes()
 	for _, d := range inv.Pool(w.Asks[0].Scope) {

@@ -10,9 +10,9 @@ import (
 
 // Demand stands for the devices that one selector of a request could get. They are its candidates.
 type Demand struct {
-	Queue  scope.Scope
-	Labels device.Labels // empty: any
-	Node   string        // that must reach the device; empty: any
+	Queue    scope.Scope
+	Selector device.Selector // empty: any
+	Node     string          // that must reach the device; empty: any
 }
 
 // ListDemands returns the demand of each selector of the requests. Equal ones appear once.
@@ -21,7 +21,7 @@ func (inv *Inventory) ListDemands(requests ...waitqueue.Waiter) []Demand {
 	seen := map[Demand]bool{}
 	for _, w := range requests {
 		for _, ask := range w.Devices {
-			demand := Demand{Queue: w.Asks[0].Scope, Labels: ask.Labels}
+			demand := Demand{Queue: w.Asks[0].Scope, Selector: ask.Wanted()}
 			if inv != nil && inv.limitsNodes[demand.Queue] {
 				demand.Node = w.Node
 			}
@@ -38,7 +38,7 @@ func (inv *Inventory) ListDemands(requests ...waitqueue.Waiter) []Demand {
 // are the same throughout a transaction.
 func (inv *Inventory) ListCandidates(demand Demand) iter.Seq[*Device] {
 	return func(yield func(*Device) bool) {
-		for d := range inv.OfferPool(demand.Queue)(demand.Labels) {
+		for d := range inv.OfferPool(demand.Queue)(demand.Selector) {
 			isCandidate := demand.Node == "" || d.isReachable(demand.Node)
 			if isCandidate && !yield(d) {
 				return

@@ -30,9 +30,9 @@ func (d *Device) isReachable(node string) bool {
 	return len(d.Nodes) == 0 || slices.ContainsFunc(d.Nodes, func(pattern string) bool { return scope.Match(pattern, node) })
 }
 
-// FitsAnySelector reports whether d has the labels of a selector of w.
+// FitsAnySelector reports whether d matches a selector of w.
 func (d *Device) FitsAnySelector(w waitqueue.Waiter) bool {
-	return slices.ContainsFunc(w.Devices, func(a waitqueue.DeviceAsk) bool { return d.Labels.Contains(a.Labels) })
+	return slices.ContainsFunc(w.Devices, func(a waitqueue.DeviceAsk) bool { return a.Wanted().Matches(d.Labels) })
 }
 
 // Inventory is the devices of one configuration. It never changes. A nil Inventory has none.

@@ -14,15 +14,15 @@ type Choice []*Device
 // IsComplete reports whether every selector has a device.
 func (c Choice) IsComplete() bool { return !slices.Contains(c, nil) }
 
-// Offer yields the devices that have the labels of a selector, the preferred one first.
-type Offer func(selector device.Labels) iter.Seq[*Device]
+// Offer yields the devices that match a selector, the preferred one first.
+type Offer func(selector device.Selector) iter.Seq[*Device]
 
 // NewOffer offers the devices of a list, in its order.
 func NewOffer(devices []*Device) Offer {
-	return func(selector device.Labels) iter.Seq[*Device] {
+	return func(selector device.Selector) iter.Seq[*Device] {
 		return func(yield func(*Device) bool) {
 			for _, d := range devices {
-				if d.Labels.Contains(selector) && !yield(d) {
+				if selector.Matches(d.Labels) && !yield(d) {
 					return
 				}
 			}
@@ -31,7 +31,7 @@ func NewOffer(devices []*Device) Offer {
 }
 
 // Match gives different devices to as many selectors as possible. It prefers the devices that come
-// first in offered, and calls usable only for those that have the labels.
+// first in offered, and calls usable only for those that match.
 func Match(selectors []waitqueue.DeviceAsk, offered Offer, usable func(*Device) bool) Choice {
 	m := matcher{selectors: selectors, offered: offered, usable: usable, chosen: make(Choice, len(selectors))}
 	for i := range selectors {
@@ -51,8 +51,9 @@ type matcher struct {
 // different one. This is the search for an augmenting path in a bipartite graph.
 func (m *matcher) findDeviceFor(i int, visited []bool) bool {
 	visited[i] = true
-	fits := func(d *Device) bool { return d != nil && d.Labels.Contains(m.selectors[i].Labels) }
-	for d := range m.offered(m.selectors[i].Labels) {
+	wanted := m.selectors[i].Wanted()
+	fits := func(d *Device) bool { return d != nil && wanted.Matches(d.Labels) }
+	for d := range m.offered(wanted) {
 		if !slices.Contains(m.chosen, d) && m.usable(d) {
 			m.chosen[i] = d
 			return true

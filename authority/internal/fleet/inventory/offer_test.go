@@ -2,8 +2,10 @@ package inventory_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,6 +21,15 @@ func drawLabels(dice *rand.Rand) map[string]string {
 		labels[[]string{"model", "os", "rack"}[dice.IntN(3)]] = fmt.Sprint(dice.IntN(2))
 	}
 	return labels
+}
+
+func drawSelector(dice *rand.Rand) device.Selector {
+	forms := []string{"%s=0", "%s=1", "%s!=0", "%s in (0,1)", "%s in (1,2)", "%s notin (0,1)", "%s", "!%s"}
+	var terms []string
+	for _, name := range slices.Sorted(maps.Keys(drawLabels(dice))) {
+		terms = append(terms, fmt.Sprintf(forms[dice.IntN(len(forms))], name))
+	}
+	return device.Selector(strings.Join(terms, ","))
 }
 
 func TestOffers_AgreeWithAScan(t *testing.T) {
@@ -42,7 +53,7 @@ func TestOffers_AgreeWithAScan(t *testing.T) {
 			if used.Free {
 				free = append(free, used.Device)
 			}
-			selector, _ := device.NewLabels(drawLabels(dice))
+			selector := drawSelector(dice)
 			collect := func(o inventory.Offer) []*inventory.Device { return slices.Collect(o(selector)) }
 			require.Equal(t, collect(inventory.NewOffer(free)), collect(list.Offer(queue)), "seed %d: %s", seed, selector)
 			require.Equal(t, collect(inventory.NewOffer(devices)), collect(inv.OfferPool(queue)), "seed %d: %s", seed, selector)
