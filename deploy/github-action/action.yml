@@ -5,7 +5,7 @@ inputs:
   scope:
     description: The scopes, as tenant/kind:name, between spaces or line breaks. Without this input and any, the action only starts a sidecar
   any:
-    description: In place of scope, the labels of any free device, as model=pixel8,os=14. One line for each device
+    description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
   wait:
     description: The longest wait for the scopes
     default: 1h

@@ -43,8 +43,8 @@ type Ask struct {
 
 	Reservation string // the reservation that the lease consumes; empty: none
 
-	// Labels ask for any device that has them. Scope is then the device.Queue of the tenant, and all
-	// asks of the request must be of this kind.
+	// Labels is the text of a device.Selector, which only the authority evaluates. It asks for any device
+	// that matches. Scope is then the device.Queue of the tenant, and all asks of the request must be of this kind.
 	Labels device.Labels
 }
 

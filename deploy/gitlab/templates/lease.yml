@@ -8,7 +8,7 @@ spec:
       description: The scopes, as tenant/kind:name, between spaces
       default: ""
     any:
-      description: In place of scope, the labels of any free device, as model=pixel8,os=14. One line for each device
+      description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
       default: ""
     wait:
       description: The longest wait for the scopes

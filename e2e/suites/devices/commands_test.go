@@ -20,11 +20,15 @@ func TestAWrongRequestIsRejectedAtOnceWithTheReason(t *testing.T) {
 	require.Contains(t, run(node, 117, "--any", "model=pixel9"), "no device has model=pixel9; there are devices with: model=pixel8")
 	require.Contains(t, run(node, 117, "--any", "model=pixel8", "--any", "model=pixel8"), "needs 2 different devices")
 	require.Contains(t, run(node, 117, "--any", "globex/model=pixel8"), "globex")
-	require.Contains(t, run(node, 2, "--any", "pixel8"), "must read name=value")
+	require.Contains(t, run(node, 2, "--any", "os>=14"), "must read name=value")
 	require.Contains(t, run(node, 2, "--any", "model=pixel8", "--scope", "acme/environment:prod"), "cannot be combined with --scope")
 	require.Contains(t, run(node, 2, "--any", "model=pixel8", "--ordinal", "4"), "cannot be combined with --ordinal")
 	require.Contains(t, run(both, 117, "--any", "model=pixel8"), "must begin with the tenant")
+	require.Contains(t, run(node, 117, "--any", "pixel8"), "did you mean model=pixel8?")
+	require.Contains(t, run(node, 117, "--any", "model!=pixel8"), "no device has model!=pixel8")
 	run(both, 0, "--any", "acme/model=pixel8")
+	run(both, 0, "--any", "acme/!broken,model==pixel8")
+	run(node, 0, "--any", "model in (a/b, pixel8),model")
 }
 
 func TestAReloadServesAWaitingJobWithANewDevice(t *testing.T) {

@@ -243,12 +243,14 @@ func (v *service) parseDeviceAsks(r *pb.HoldRequest) ([]node.Ask, error) {
 	return out, nil
 }
 
-// parseSelector reads labels with an optional tenant before them.
+// parseSelector reads a selector with an optional tenant before it.
 func (v *service) parseSelector(text string) (a node.Ask, err error) {
 	tenant, labels := device.CutTenant(text)
-	if a.Labels, err = device.ParseLabels(labels); err != nil {
+	wanted, err := device.ParseSelector(labels)
+	if err != nil {
 		return a, err
 	}
+	a.Labels = device.Labels(wanted)
 	if tenant == "" {
 		own := v.s.cfg.Tenants()
 		if len(own) != 1 {

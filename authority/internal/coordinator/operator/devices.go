@@ -67,15 +67,15 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	if err != nil {
 		return none, err
 	}
-	var wanted device.Labels
+	inv := c.core.Inventory()
+	var wanted device.Selector
 	if q.Labels != "" {
-		if wanted, err = device.ParseLabels(q.Labels); err != nil {
+		if wanted, err = inventory.ParseSelector(q.Labels, inv.All()); err != nil {
 			return none, &input.Error{Field: "labels", Value: input.Clip(q.Labels), Problem: err.Error()}
 		}
 	}
-	inv := c.core.Inventory()
 	all := slices.DeleteFunc(slices.Clone(inv.All()), func(d *inventory.Device) bool {
-		return !of.Selects(d.Scope.String()) || !d.Labels.Contains(wanted)
+		return !of.Selects(d.Scope.String()) || !wanted.Matches(d.Labels)
 	})
 	found, err := page.Slice(page.Named("devices", q), q.Page.Within(0, coordinator.MaxRows), all,
 		func(d *inventory.Device) string { return d.Scope.String() }, strings.Compare)
@@ -295,9 +295,8 @@ func (c *Coordinator) addLabelQueues(ctx context.Context, inv *inventory.Invento
 
 func (c *Coordinator) addLabelQueue(row *Device, view View, queue scope.Scope, waiters []waitqueue.Waiter) {
 	rules, isVisible := c.core.DeviceRules(), view.Reads(queue)
-	fits := func(a waitqueue.DeviceAsk) bool { return row.Labels.Contains(a.Labels) }
 	for i, w := range waiters {
-		if !slices.ContainsFunc(w.Devices, fits) || rules.CheckUsable(w, row.Device) != nil {
+		if !row.FitsAnySelector(w) || rules.CheckUsable(w, row.Device) != nil {
 			continue
 		}
 		row.ByLabel.Count++

@@ -191,7 +191,7 @@ func (f *runFlags) checkWaitFlags() error {
 func (f *runFlags) addSelector(text string) error {
 	text = typed.Term(text)
 	_, labels := device.CutTenant(text)
-	if _, err := device.ParseLabels(labels); err != nil {
+	if _, err := device.ParseSelector(labels); err != nil {
 		return err
 	}
 	if len(f.selectors) == lease.MaxScopes {
