@@ -14,8 +14,9 @@ import (
 )
 
 // AcquireAny is Acquire for devices that the authority chooses: one for each selector, all or none.
-// A selector lists labels, as in "model=pixel8,os=14". On a node of several tenants it begins with one, as
-// in "acme/model=pixel8". Hold.Parts has the devices in the order of the selectors.
+// A selector has the syntax of Kubernetes, as in "model=pixel8,os!=13" or "os in (14,15),!broken".
+// On a node of several tenants it begins with one, as in "acme/model=pixel8".
+// Hold.Parts has the devices in the order of the selectors.
 //
 // Options that are about a named scope, its ordinal, its mode or its keep are refused.
 func (c *Client) AcquireAny(ctx context.Context, selectors []string, opts ...Option) (*Hold, error) {

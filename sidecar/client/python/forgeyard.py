@@ -171,6 +171,12 @@ def _read_network_namespace() -> int:
         return 0
 
 
+def _is_selector(text: str) -> bool:
+    """A scope has a colon and no equals sign. In a selector, a colon can only be part of a value."""
+    before_colon, colon, _ = text.partition(":")
+    return "=" in text or "(" in before_colon or (bool(text) and not colon)
+
+
 def _ask_for_run_key() -> str:
     """Return a hold key of the `forgeyard run --confine` around this process, or "" if there is none."""
     with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as relay:
@@ -623,7 +629,7 @@ def hold(
 ) -> Iterator[Hold]:
     """Acquire a scope for a with block, and release it at the end, also after an exception.
 
-    Labels in place of the scope, such as "model=pixel8", ask for any free device that has them.
+    A selector in place of the scope, such as "model=pixel8" or "os in (14,15)", asks for any free device that matches.
     wait is how many seconds to wait for a busy scope, and with patient for a closed one too. holder is the
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
@@ -636,7 +642,7 @@ def hold(
     LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
     """
     request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
-    if "=" in scope:  # no scope has that character
+    if _is_selector(scope):
         request["any"] = [scope]
     else:
         request["scope"] = scope
