@@ -280,9 +280,10 @@ type Store interface {
 	Set(ctx context.Context, session string, known []string) (Set, error)
 
 	// Due lists scopes that have something for Serve to do by the store's own clock: sessions
-	// expired for longer than grace, or for any time if the scope has waiters; claims, drains and
-	// holds past their deadline; waiters whose wait or session has expired; scopes that a
-	// transaction marked as due. It may list too many, but misses no scope for ever.
+	// expired for longer than grace, or for any time if the scope has waiters, or is a device whose
+	// device.Queue has some; claims, drains and holds past their deadline; waiters whose wait or
+	// session has expired; scopes that a transaction marked as due.
+	// It may list too many, but misses no scope for ever.
 	Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error)
 
 	// Enlist registers this process and raises the generation when no other

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -147,7 +148,7 @@ func (r *records) isLeaseDue(h dueClock, l *lease.Lease, grace time.Duration) bo
 		grace = max(grace, s.Grace)
 	}
 	switch {
-	case h.isSessionOverdue(s, grace), h.isSessionOverdue(s, 0) && r.scopeRecord(l.Scope).Queued > 0:
+	case h.isSessionOverdue(s, grace), h.isSessionOverdue(s, 0) && r.hasWaitersFor(l.Scope):
 		return true
 	case l.State == lease.Granted:
 		return h.isDue(l.ClaimBy)
@@ -155,6 +156,15 @@ func (r *records) isLeaseDue(h dueClock, l *lease.Lease, grace time.Duration) bo
 		return h.isDue(l.DrainUntil) || (s != nil && !s.Applied.Before(l.DrainVersion))
 	}
 	return h.hasPassed(l.MaxUntil) || h.isDue(l.SupersedeUntil)
+}
+
+// hasWaitersFor also counts the requests for any device of its tenant, if s is a device.
+func (r *records) hasWaitersFor(s scope.Scope) bool {
+	if r.scopeRecord(s).Queued > 0 {
+		return true
+	}
+	queue, _ := device.Queue(s.Tenant()) // the tenant of a scope is valid
+	return s.Kind() == scope.Device && r.scopeRecord(queue).Queued > 0
 }
 
 func (r *records) isWaiterDue(h dueClock, w *waitqueue.Waiter) bool {

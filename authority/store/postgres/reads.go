@@ -103,6 +103,9 @@ const dueScopesQuery = `
 	 WHERE s.ended <> '' OR s.expires_at <= now() - greatest($1::interval, s.grace) OR s.expires_at > now() + greatest($2::interval, s.ttl)
 	UNION SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended' JOIN scope c ON c.id = l.scope_id AND c.queued > 0
 	 WHERE s.expires_at <= now()
+	UNION SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'
+	 WHERE s.expires_at <= now() AND split_part(l.scope, ':', 1) || ':@any' = ANY (ARRAY(
+	       SELECT name FROM scope WHERE queued > 0 AND name LIKE '%/device:@any'))
 	UNION SELECT scope FROM lease WHERE state = 'granted' AND (claim_by <= now() OR claim_by > now() + $2::interval)
 	UNION SELECT l.scope FROM lease l LEFT JOIN session s ON s.id = l.session WHERE l.state = 'draining'
 	  AND (l.drain_until <= now() OR l.drain_until > now() + $2::interval

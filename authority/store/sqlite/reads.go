@@ -93,6 +93,9 @@ const dueScopesQuery = `
 	 WHERE s.ended <> '' OR s.expires_at <= :now - max(:grace, s.grace) OR s.expires_at > :now + max(:far, s.ttl)
 	UNION SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended' JOIN scope c ON c.id = l.scope_id AND c.queued > 0
 	 WHERE s.expires_at <= :now
+	UNION SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'
+	 WHERE s.expires_at <= :now AND substr(l.scope, 1, instr(l.scope, ':')) || '@any' IN (
+	       SELECT name FROM scope INDEXED BY scope_queued WHERE queued > 0 AND name LIKE '%/device:@any')
 	UNION SELECT scope FROM lease WHERE state = 'granted' AND (claim_by <= :now OR claim_by > :now + :far)
 	UNION SELECT l.scope FROM lease l LEFT JOIN session s ON s.id = l.session WHERE l.state = 'draining'
 	  AND (l.drain_until <= :now OR l.drain_until > :now + :far

@@ -18,6 +18,7 @@ import (
 func sweepCases() []Case {
 	return []Case{
 		{"due/lists what Settle has something to do for, and only that", testDueListsOnlyExpiredWork},
+		{"due/a device of a silent node is due at once if requests for any device wait", testSilentDeviceIsDueForWaiters},
 		{"due/FC09 ten thousand leases of a dead node are due by one row", testAllLeasesOfDeadNodeAreDue},
 		{"prune/keeps what is young and what is live", testPruneKeepsYoungAndLiveRecords},
 	}
@@ -59,6 +60,35 @@ func testDueListsOnlyExpiredWork(t *testing.T, b *Bench) {
 	if loadSession(t, b.Store, s.ID).Grace != 0 { // a store may lack the column: no lease stays then
 		require.NotContains(t, listDueScopes(t, b), live.Scope, "it stays for the grace of its session")
 	}
+}
+
+func testSilentDeviceIsDueForWaiters(t *testing.T, b *Bench) {
+	parse := func(text string) scope.Scope {
+		sc, err := scope.Parse(text)
+		require.NoError(t, err)
+		return sc
+	}
+	phone, queue := parse("acme/device:phone"), parse("acme/device:@any")
+	s := b.openSession(t, "n1", MaxTTL)
+	for _, sc := range []scope.Scope{phone, parse("globex/device:phone"), parse("acme/environment:prod")} {
+		b.acquireAndClaim(t, sc, s)
+	}
+	silent := loadSession(t, b.Store, s.ID)
+	silent.ExpiresAt = silent.Registered.Add(-time.Minute)
+	putSession(t, b, silent)
+	listDue := func() []scope.Scope {
+		due, err := b.Store.Due(t.Context(), time.Hour, 100)
+		require.NoError(t, err)
+		return due
+	}
+	require.Empty(t, listDue())
+
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{queue}}, func(l store.Loaded) (store.Changes, error) {
+		rec := l.Scopes[queue.ID()]
+		rec.Queued = 1
+		return store.Changes{Scopes: []lease.Record{rec}}, nil
+	}))
+	require.Equal(t, []scope.Scope{phone}, listDue())
 }
 
 // One session row makes all of them due and grantable. Nothing is written for a lease before its
