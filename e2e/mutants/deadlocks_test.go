@@ -18,7 +18,7 @@ func deadlockGuards() []mutant {
 		{"S7: a holder's request from before the handover is promoted", decide + "handover.go", "if !w.Finishing {", "if false {", handovers},
 		{"S7: who holds what a holder waits for finishes too", decide + "handover.go", "wanted[l.Scope] || ", "", handovers},
 		{"S7: who holds a device that a holder waits for finishes too", decide + "handover.go", "range devices.ListAwaitedScopes(w) {", "range w.Scopes() {", storyBreaks("sites-handover-waits-through-a-device", "deadlock")},
-		{"S7: a holder gets any device during its handover", decide + "devicequeue.go", "request.Finishing) != nil", "false) != nil", storyBreaks("sites-handover-and-nested-devices", "deadlock")},
+		{"S7: a holder gets any device during its handover", decide + "devicequeue.go", "request.Finishing); barred != nil", "false); barred != nil", storyBreaks("sites-handover-and-nested-devices", "deadlock")},
 		{"S7: a holder may begin an idempotency key", "shared/idempotency/site.go", "if finishing {", "if false {", handovers},
 		{"S7: the execution of a key gets its scopes", decide + "handover.go", "heldBack[w.ID] || ", "", handovers},
 		{"S7: a handover cancels itself at its timeout", "shared/domain/handover.go", "r.Handover.Timeout > 0 &&", "false &&", handovers},

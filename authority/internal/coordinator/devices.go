@@ -7,7 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -78,6 +80,18 @@ func (c *Core) ReplaceDevices(ctx context.Context, devices []*inventory.Device) 
 		}
 	}
 	c.cfg.Devices.Store(inventory.New(slices.SortedStableFunc(slices.Values(devices), func(a, b *inventory.Device) int { return usedAt(a).Compare(usedAt(b)) })))
+}
+
+// RecheckDeviceWaiters lets the next sweep check the requests for any device of a tenant. Call it after a change
+// that has locked no device. It logs a failure.
+func (c *Core) RecheckDeviceWaiters(ctx context.Context, tenant string) {
+	queue, err := device.Queue(tenant)
+	if err != nil || len(c.Inventory().Pool(queue)) == 0 {
+		return
+	}
+	if _, err := c.cfg.Engine.Do(ctx, decide.Command{Action: decide.RequestRecheck(queue)}); err != nil {
+		c.cfg.Log.Warn("the requests for any device are checked again within five minutes", zap.Stringer("scope", queue), zap.Error(err))
+	}
 }
 
 // RefreshResetHooks reads which reset hooks the nodes have declared. Call it before the engine starts. Each

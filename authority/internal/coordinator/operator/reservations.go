@@ -257,10 +257,20 @@ func (c *Coordinator) runReservationCommand(ctx context.Context, p access.Person
 	if r := a.Reservation; err == nil && !replayed && a.Code == lease.Done && r != nil {
 		c.cfg.Log.Info("reservation "+string(r.State), zap.String("id", r.ID), zap.String("on", r.On), zap.Stringer("what", r), zap.String("actor", p.Principal()))
 	}
-	if a.Reservation != nil && a.Reservation.Kind == reservation.Freeze && !a.Reservation.State.Alive() {
-		c.core.RecheckQueues() // those who wait for its scopes, which this transaction did not lock (FC-40)
+	if a.Reservation != nil && a.Reservation.Kind == reservation.Freeze {
+		c.recheckAfterFreeze(ctx, *a.Reservation)
 	}
 	return a, replayed, err
+}
+
+// recheckAfterFreeze is for those who wait for the scopes of a freeze, which its transaction did not lock (FC-40).
+func (c *Coordinator) recheckAfterFreeze(ctx context.Context, freeze reservation.Reservation) {
+	if !freeze.State.Alive() {
+		c.core.RecheckQueues()
+		return
+	}
+	tenant, _, _ := strings.Cut(freeze.On, "/")
+	c.core.RecheckDeviceWaiters(ctx, tenant)
 }
 
 // PromiseQuery selects reservations. Zero fields select all that are alive.

@@ -183,7 +183,7 @@ func HandOn(s scope.Scope, r lease.ReleaseRequest, to string) Action {
 func Serve(scopes []scope.Scope) Action {
 	return Action{Verb: VerbSettle, Scope: scopes[0], others: scopes[1:], overdue: true,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
-			s.lockForRecheck(scopes)
+			s.lockForRecheck(f, scopes)
 			for _, sc := range scopes {
 				s.settleScope(f, sc, "")
 			}

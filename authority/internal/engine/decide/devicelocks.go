@@ -24,11 +24,17 @@ type Devices struct {
 }
 
 // AddLocks adds what cmds need of devices to their batch. A transaction that locks a device also locks its
-// queue, so it can grant a freed device to the next request (I9). For the action Serve on such a queue, the
-// whole queue is loaded.
+// queue, so it can grant a freed device to the next request (I9). For the action Serve on such a queue or on
+// one of its devices, the whole queue is loaded.
 func (d Devices) AddLocks(b *store.Batch, cmds []Command) {
+	inv := d.Free.Inventory()
 	for _, c := range cmds {
-		if c.Action.overdue && device.IsQueue(c.Action.Scope) {
+		if !c.Action.overdue {
+			continue
+		}
+		if found := inv.Find(c.Action.Scope); found != nil {
+			b.Whole = appendMissing(b.Whole, inv.QueueOf(found))
+		} else if device.IsQueue(c.Action.Scope) {
 			b.Whole = appendMissing(b.Whole, c.Action.Scope)
 		}
 	}
@@ -81,7 +87,7 @@ func appendMissing(to []scope.Scope, more ...scope.Scope) []scope.Scope {
 }
 
 // A decision that may not rely on the free list needs the locks of the candidates of a request: the devices
-// that have its labels, and that its node can reach. The other devices stay unlocked (DESIGN 3, Devices).
+// that match its selectors, and that its node can reach. The other devices stay unlocked (DESIGN 3, Devices).
 
 // areCandidatesLocked reports whether the transaction knows the state of every device that the requests could get.
 func (s *txState) areCandidatesLocked(requests ...waitqueue.Waiter) bool {
@@ -136,10 +142,14 @@ func (s *txState) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) [
 	return []waitqueue.Waiter{w}
 }
 
-// lockForRecheck makes a Serve that names only a queue of devices lock the candidates of all its waiters.
-func (s *txState) lockForRecheck(scopes []scope.Scope) {
+// lockForRecheck makes a Serve that names only a queue of devices lock the candidates of all its waiters, if
+// their recheck is due. The sweeper also serves that queue for a waiter that has timed out or is silent.
+func (s *txState) lockForRecheck(f lease.Facts, scopes []scope.Scope) {
 	queue := scopes[0]
 	if len(scopes) > 1 || !device.IsQueue(queue) {
+		return
+	}
+	if s.loaded.Scopes[s.scopeID(queue)].DueAt.After(f.Now) {
 		return
 	}
 	waiting := s.waitersFor(scopes)

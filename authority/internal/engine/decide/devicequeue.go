@@ -6,19 +6,13 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
-
-// poolRecheck is how often the devices that requests wait for are locked. That finds what
-// no transaction reports: expired holders, lifted freezes, and what the free list has missed.
-const poolRecheck = 2 * time.Second
 
 // submitDeviceRequest grants devices to a new request, queues it, or returns the refusal.
 func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
@@ -170,6 +164,7 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 	needs := append([]scope.Scope{queue}, inventory.ScopesOf(choice)...)
 	session, _ := s.lookupSession(w.Session)
 	if !f.Alive(session) { // it keeps its place, because a heartbeat may still renew its session
+		s.scheduleRecheck(f, queue)
 		return false
 	}
 	switch {
@@ -182,6 +177,7 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 		return true
 	case !s.queues.newRequests[w.ID]:
 		s.addFollowUp(needs)
+		s.scheduleRecheck(f, queue) // the follow-up can be lost
 	default:
 		s.missingLocks = append(s.missingLocks, needs...)
 		if !isWholeQueue {
@@ -220,11 +216,11 @@ func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool 
 // that no loaded waiter has taken. Requests that name the device wait for that one, because they may be later.
 func (s *txState) offerToUnloadedWaiters(f lease.Facts, queue scope.Scope, isLeft func(*inventory.Device) bool) {
 	for _, d := range s.devices.byQueue[queue] {
-		if s.queues.changedScopes[s.scopeID(d.Scope)] && isLeft(d) && s.mayHaveRoom(f, d) {
+		if s.hasScopeChanged(f, d.Scope) && isLeft(d) && s.mayHaveRoom(f, d) {
 			s.addFollowUp([]scope.Scope{queue, d.Scope})
+			s.queues.dueNow[s.scopeID(d.Scope)] = true // the follow-up can be lost
 			if s.firstWaiter(d.Scope) != nil {
 				s.queues.deferredDevices[d.Scope] = true
-				s.queues.dueNow[s.scopeID(d.Scope)] = true
 			}
 		}
 	}
@@ -233,17 +229,6 @@ func (s *txState) offerToUnloadedWaiters(f lease.Facts, queue scope.Scope, isLef
 // namesDeferredDevice reports whether w names a device that offerToUnloadedWaiters has left to the next transaction.
 func (s *txState) namesDeferredDevice(w waitqueue.Waiter) bool {
 	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return w.Takes(a) && s.queues.deferredDevices[a.Scope] })
-}
-
-// schedulePoolRecheck keeps a queue of devices due for as long as requests wait in it.
-func (s *txState) schedulePoolRecheck(f lease.Facts, queue scope.Scope) {
-	if s.scopeRecord(queue).Queued == 0 {
-		return
-	}
-	s.scheduleQueueCheck(queue, f.Now.Add(poolRecheck))
-	if !s.canDecideExactly(queue, s.waitersFor([]scope.Scope{queue})) {
-		s.scheduleQueueCheck(queue, cmp.Or(s.loaded.Scopes[s.scopeID(queue)].DueAt, store.AtOnce()))
-	}
 }
 
 // deviceOffer lists the devices of a queue that may be free, the least recently used first. It begins
@@ -297,7 +282,7 @@ func (o *deviceOffer) listFitting(selector device.Selector) iter.Seq[*inventory.
 	}
 }
 
-// fitsAnySelector reports whether an offered device has the labels of a selector of w.
+// fitsAnySelector reports whether an offered device matches a selector of w.
 func (o *deviceOffer) fitsAnySelector(w waitqueue.Waiter) bool {
 	for _, ask := range w.Devices {
 		for range o.listFitting(ask.Wanted()) {
@@ -361,7 +346,11 @@ func (s *txState) mayHaveRoom(f lease.Facts, d *inventory.Device) bool {
 // mayTakeDevice reports whether w would be granted d. For a device that is not locked it trusts the free list.
 func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.Device) bool {
 	request := w.Request(waitqueue.Ask{Scope: d.Scope, Units: 1})
-	if !s.decider.Devices.MayUse(w, d) || f.Barred(d.Scope.String(), request.Finishing) != nil {
+	if !s.decider.Devices.MayUse(w, d) {
+		return false
+	}
+	if barred := f.Barred(d.Scope.String(), request.Finishing); barred != nil {
+		s.scheduleRecheckIfPaused(f, w, *barred)
 		return false
 	}
 	if !s.isLocked(d) {
@@ -370,7 +359,8 @@ func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.
 	if first := s.firstWaiter(d.Scope); first != nil && isEarlierKey(first.Key(), w.Key()) { // it asks for d by name
 		return false
 	}
-	_, ok := f.Admit(s.policyOf(d.Scope), s.settleScope(f, d.Scope, w.Session), request)
+	answer, ok := f.Admit(s.policyOf(d.Scope), s.settleScope(f, d.Scope, w.Session), request)
+	s.scheduleRecheckIfPaused(f, w, answer)
 	return ok
 }
 

@@ -192,7 +192,7 @@ func (s *txState) serveAllQueues(f lease.Facts) {
 	s.expireOverdueWaiters(f, queued)
 	s.serveQueues(f, queued)
 	s.serveDeviceQueues(f, true) // a request that has left may have kept a device from them
-	for _, sc := range queued {
+	for _, sc := range appendMissing(queued, s.listDueDevices()...) {
 		s.storeQueueDueTime(f, sc)
 	}
 }
@@ -208,7 +208,8 @@ func (s *txState) storeQueueDueTime(f lease.Facts, sc scope.Scope) {
 		s.schedulePoolRecheck(f, sc)
 	}
 	due := s.queues.dueAt[id]
-	if s.mayUnloadedWaiterBeNext(f, sc) {
+	hasDevices := len(s.currentInventory().Pool(sc)) > 0 // offerToUnloadedWaiters serves the rest of such a queue
+	if !hasDevices && s.mayUnloadedWaiterBeNext(f, sc) {
 		s.requestFollowUpTx([]scope.Scope{sc})
 	}
 	if s.queues.dueNow[id] {
@@ -270,11 +271,14 @@ func (s *txState) scheduleQueueCheck(sc scope.Scope, at time.Time) {
 // its locks. Without this check two waiters for sets would request transactions for each
 // other for ever.
 func (s *txState) hasQueueChanged(f lease.Facts, w waitqueue.Waiter) bool {
-	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
-		id := s.scopeID(a.Scope)
-		due := s.loaded.Scopes[id].DueAt
-		return s.queues.changedScopes[id] || (!due.IsZero() && !due.After(f.Now))
-	})
+	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return s.hasScopeChanged(f, a.Scope) })
+}
+
+// hasScopeChanged reports whether this transaction has changed a scope, or has found it due.
+func (s *txState) hasScopeChanged(f lease.Facts, sc scope.Scope) bool {
+	id := s.scopeID(sc)
+	due := s.loaded.Scopes[id].DueAt
+	return s.queues.changedScopes[id] || (!due.IsZero() && !due.After(f.Now))
 }
 
 // requestFollowUpTx leaves the queues of scopes to another transaction that locks all of them.

@@ -11,8 +11,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
@@ -29,6 +31,9 @@ type Maintenance struct {
 	watched, reported closedScopePager               // of Sweep, and of CollectReports
 	counted           map[lease.ScopeState]int       // in the pages of watched so far
 	nextHookCheck     map[blockedAt]boottime.Instant // when openScopesWithoutHook checks a scope again
+
+	queuesCheckedUnder  deviceTerms // see recheckDeviceQueues
+	sweepsWithoutSearch int         // that breakDeadlock still skips
 
 	// Of Prune:
 	pruneBatch       int
@@ -64,12 +69,36 @@ func (c *Maintenance) Sweep(ctx context.Context) error {
 	uncounted := c.cfg.Engine.CountServedTime(ctx)
 	unread := c.cfg.Engine.RefreshDataLoss(ctx)
 	stale := c.core.RefreshResetHooks(ctx)
+	unmarked := c.recheckDeviceQueues(ctx)
 	due, err := c.cfg.Store.Due(ctx, c.cfg.SweepGrace, sweepLimit)
 	if err != nil {
 		return fmt.Errorf("list due scopes: %w", err)
 	}
 	c.core.SettleAll(ctx, due)
-	return errors.Join(unmerged, uncounted, unread, stale, c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx), c.core.RecallForHandovers(ctx))
+	return errors.Join(unmerged, uncounted, unread, stale, unmarked, c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx), c.core.RecallForHandovers(ctx))
+}
+
+// deviceTerms is what changes the state of devices without a transaction that locks them.
+type deviceTerms struct {
+	inventory  *inventory.Inventory // each reload makes a new one
+	generation epoch.Generation
+}
+
+// recheckDeviceQueues marks the queues as due after a reload or a data loss, if there are devices. After
+// an error, the next sweep tries again.
+func (c *Maintenance) recheckDeviceQueues(ctx context.Context) error {
+	var terms deviceTerms
+	if inv := c.core.Inventory(); inv != nil {
+		terms = deviceTerms{inventory: inv, generation: c.cfg.Engine.History().Generation}
+	}
+	if terms == c.queuesCheckedUnder {
+		return nil
+	}
+	if err := c.cfg.Store.Rouse(ctx); err != nil {
+		return fmt.Errorf("mark the queues as due: %w", err)
+	}
+	c.queuesCheckedUnder = terms
+	return nil
 }
 
 // disconnectRefusedNodes closes the connections of nodes that were refused, by a decision
