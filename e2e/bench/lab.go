@@ -39,6 +39,7 @@ type lab struct {
 	reusing   func() (*product, error)
 	confining func() (*confineStack, error)
 	devices   func() (*product, error)
+	fullLab   func() (*product, error)
 	etcd      func() (*etcd, error)
 	redis     func() (*server, error)
 	nginx     func() (*server, error)
@@ -64,6 +65,7 @@ func newLab(ctx context.Context, o options) (l *lab, err error) {
 	l.reusing = startOnce(ctx, l, startReusingSidecar)
 	l.confining = startOnce(ctx, l, startConfining)
 	l.devices = startOnce(ctx, l, startDeviceProduct)
+	l.fullLab = startOnce(ctx, l, startFullLab)
 	l.distant = newDistant(ctx, l)
 	return l, nil
 }

@@ -18,6 +18,17 @@ func p99(r result) float64  { return r.p99 }
 
 func slowestDuration(r result) float64 { return r.slowest }
 
+// authorityLoad is the CPU time of the authority and its database, in percent of a core.
+func authorityLoad(r result) float64 {
+	var micros float64
+	for _, c := range r.costs {
+		if c.name == "authority" || c.name == "postgres" {
+			micros += c.micros
+		}
+	}
+	return 100 * r.rate * micros / 1e6
+}
+
 func median(rounds []result, f figure) float64 {
 	var values []float64
 	for _, r := range rounds {

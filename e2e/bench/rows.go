@@ -18,6 +18,8 @@ const (
 	cold      kind = "cold"     // each caller acquires and releases a new scope each time
 	acquires  kind = "acquire"  // as cold, but only the acquire is timed
 	devices   kind = "devices"  // acquires of new scopes, beside many devices and rules
+	labBusy   kind = "lab-busy" // acquires of new scopes, while all devices are held
+	labIdle   kind = "lab-idle" // nothing, while all devices are held
 	queue     kind = "queue"    // all callers acquire and release one scope
 	recall    kind = "recall"   // a node acquires a scope that another one has just used three times
 	reads     kind = "reads"    // GET through a proxy
@@ -65,6 +67,8 @@ func allRows() []row {
 			{name: "usual", prepare: unrelatedAcquires},
 			{name: "waiter", prepare: unrelatedAcquiresWithWaiter, goals: []goal{ratioGoal("slowest acquire", slowestDuration, "usual", most(8))}},
 		}},
+		fullLabRow(labIdle, addedLoadGoal("usual", most(5))),
+		fullLabRow(labBusy, ratioGoal("duration", p50, "usual", most(2)), ratioGoal("p99", p99, "usual", most(2)), ratioGoal("slowest acquire", slowestDuration, "usual", none)),
 		{kind: recall, callers: 1, peer: "free", contenders: []contender{
 			{name: "free", prepare: measureRecalls(freeScopes)},
 			{name: "delegated", prepare: measureRecalls(delegatedScopes), goals: []goal{ratioGoal("duration", p50, "free", most(5))}},
@@ -99,6 +103,14 @@ func leaseRow(k kind, callers int) row {
 			contender{name: "delegated", prepare: leaseWorkload(delegatedScopes, releaseAndWait)}, contender{name: "redis", prepare: redisLocks})
 	}
 	return r
+}
+
+// fullLabRow compares a lab in which many jobs wait for any device with the same lab without them.
+func fullLabRow(k kind, goals ...goal) row {
+	return row{kind: k, callers: 1, peer: "usual", contenders: []contender{
+		{name: "usual", prepare: inFullLab(0)},
+		{name: "waiters", prepare: inFullLab(waiterCount), goals: goals},
+	}}
 }
 
 // jobContender asks as `forgeyard run` does: under the default policy, and with a lineage.
@@ -218,6 +230,12 @@ func ratioGoal(what string, f figure, peer string, target measure.Target) goal {
 func addedGoal(peer string, target measure.Target) goal {
 	compute := func(rounds, ofPeer []result) float64 { return differenceToPeer(rounds, ofPeer, p50) }
 	return goal{text: "ms more than " + peer, peer: peer, compute: compute, target: target}
+}
+
+// addedLoadGoal is the CPU time of the authority and its database above that of a peer.
+func addedLoadGoal(peer string, target measure.Target) goal {
+	compute := func(rounds, ofPeer []result) float64 { return differenceToPeer(rounds, ofPeer, authorityLoad) }
+	return goal{text: "authority and store, % of a core more than " + peer, peer: peer, compute: compute, target: target}
 }
 
 // roundTripGoal is p50 in round trips of the link.
