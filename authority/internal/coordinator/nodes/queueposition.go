@@ -122,6 +122,9 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 
 // addHolderInfo sets in p the holder of the first scope that is held, and how long that usually takes.
 func (c *Coordinator) addHolderInfo(ctx context.Context, p *coordinator.Place) error {
+	if p.Waiter.AsksForDevices() { // nobody holds its queue
+		return nil
+	}
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range p.Waiter.Asks {
 		view, err := c.cfg.Store.Scope(ctx, a.Scope)
