@@ -235,6 +235,7 @@ func (s *txState) namesDeferredDevice(w waitqueue.Waiter) bool {
 // with the free list, and skips the devices that this transaction knows to be taken. Then come the
 // devices that have become free since the free list was updated.
 type deviceOffer struct {
+	queue   scope.Scope
 	free    inventory.Offer
 	freed   []*inventory.Device        // locked by this transaction and free, but not in the free list
 	isTaken map[*inventory.Device]bool // has an entry for each device that this transaction has locked
@@ -242,10 +243,15 @@ type deviceOffer struct {
 	searched map[device.Selector][]*inventory.Device
 }
 
-// offerDevices looks only at the locked devices. The free list is read when a selector needs it.
+// offerDevices looks only at the locked devices. The free list is read when a selector needs it. The offer
+// is reused until a change is applied, because a batch can have many requests beside thousands of locks.
 func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
+	if last := s.devices.lastOffer; last != nil && last.queue == queue {
+		return last
+	}
 	free := s.decider.Devices.Free
 	o := &deviceOffer{
+		queue:    queue,
 		free:     free.Offer(queue),
 		isTaken:  map[*inventory.Device]bool{},
 		searched: map[device.Selector][]*inventory.Device{},
@@ -256,6 +262,7 @@ func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
 			o.freed = append(o.freed, d)
 		}
 	}
+	s.devices.lastOffer = o
 	return o
 }
 
@@ -297,6 +304,7 @@ type lockedDevices struct {
 	queues  []scope.Scope
 	byQueue map[scope.Scope][]*inventory.Device
 
+	lastOffer     *deviceOffer              // nil after a change
 	lockedDemands map[inventory.Demand]bool // the results of isDemandLocked
 	demands       []inventory.Demand        // of the commands so far
 

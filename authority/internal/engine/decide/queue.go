@@ -105,6 +105,7 @@ func (s *txState) putWaiter(w waitqueue.Waiter) {
 func (s *txState) markQueueChanged(id scope.ID) {
 	s.queues.changedScopes[id] = true
 	s.queues.devicesServed = false
+	s.devices.lastOffer = nil
 	delete(s.queues.heads, id)
 }
 

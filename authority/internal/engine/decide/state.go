@@ -198,6 +198,7 @@ func (s *txState) addOpenSessions(node string, to map[string]lease.Session) {
 
 // applyChange applies a validated change. after is the case with that change.
 func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
+	s.devices.lastOffer = nil
 	var before lease.Record
 	if a.Scope.Kind() == scope.Device {
 		before = s.scopeRecord(a.Scope)
