@@ -14,8 +14,9 @@ import (
 )
 
 // AcquireAny is Acquire for devices that the authority chooses: one for each selector, all or none.
-// A selector lists labels, as in "model=pixel8,os=14". On a node of several tenants it begins with one, as
-// in "acme/model=pixel8". Hold.Parts has the devices in the order of the selectors.
+// A selector has the syntax of Kubernetes, as in "model=pixel8,os!=13" or "os in (14,15),!broken".
+// On a node of several tenants it begins with one, as in "acme/model=pixel8".
+// Hold.Parts has the devices in the order of the selectors.
 //
 // If others hold the devices, the error matches both *BusyError and *RefusedError.
 //

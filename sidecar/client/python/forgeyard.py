@@ -764,7 +764,7 @@ def hold(
 ) -> Iterator[Any]:
     """Acquire a scope for a with block, and release it at the end, also after an exception.
 
-    A selector in place of the scope, such as "model=pixel8", asks for any free device with these labels.
+    A selector in place of the scope, such as "model=pixel8" or "os in (14,15)", asks for any free device that matches.
     A list of scopes, or of selectors, is granted as a whole or not at all. The block then gets a list of holds,
     in the same order.
 

@@ -60,15 +60,15 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	if err != nil {
 		return none, err
 	}
-	var wanted device.Labels
+	inv := c.core.Inventory()
+	var wanted device.Selector
 	if q.Labels != "" {
-		if wanted, err = device.ParseLabels(q.Labels); err != nil {
+		if wanted, err = inventory.ParseSelector(q.Labels, inv.All()); err != nil {
 			return none, &input.Error{Field: "labels", Value: input.Clip(q.Labels), Problem: err.Error()}
 		}
 	}
-	inv := c.core.Inventory()
 	all := slices.DeleteFunc(slices.Clone(inv.All()), func(d *inventory.Device) bool {
-		return !of.Selects(d.Scope.String()) || !d.Labels.Contains(wanted)
+		return !of.Selects(d.Scope.String()) || !wanted.Matches(d.Labels)
 	})
 	found, err := page.Slice(page.Named("devices", q), q.Page.Within(0, coordinator.MaxRows), all,
 		func(d *inventory.Device) string { return d.Scope.String() }, strings.Compare)

@@ -6,19 +6,13 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
-
-// poolRecheck is how often the devices that requests wait for are locked. That finds what
-// no transaction reports: expired holders, lifted freezes, and what the free list has missed.
-const poolRecheck = 2 * time.Second
 
 // submitDeviceRequest grants devices to a new request, queues it, or returns the refusal.
 func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
@@ -170,6 +164,7 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 	needs := append([]scope.Scope{queue}, inventory.ScopesOf(choice)...)
 	session, _ := s.lookupSession(w.Session)
 	if !f.Alive(session) { // it keeps its place, because a heartbeat may still renew its session
+		s.scheduleRecheck(f, queue)
 		return false
 	}
 	switch {
@@ -182,6 +177,7 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 		return true
 	case !s.queues.newRequests[w.ID]:
 		s.addFollowUp(needs)
+		s.scheduleRecheck(f, queue) // the follow-up can be lost
 	default:
 		s.missingLocks = append(s.missingLocks, needs...)
 		if !isWholeQueue {
@@ -220,11 +216,11 @@ func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool 
 // that no loaded waiter has taken. Requests that name the device wait for that one, because they may be later.
 func (s *txState) offerToUnloadedWaiters(f lease.Facts, queue scope.Scope, isLeft func(*inventory.Device) bool) {
 	for _, d := range s.devices.byQueue[queue] {
-		if s.queues.changedScopes[s.scopeID(d.Scope)] && isLeft(d) && s.mayHaveRoom(f, d) {
+		if s.hasScopeChanged(f, d.Scope) && isLeft(d) && s.mayHaveRoom(f, d) {
 			s.addFollowUp([]scope.Scope{queue, d.Scope})
+			s.queues.dueNow[s.scopeID(d.Scope)] = true // the follow-up can be lost
 			if s.firstWaiter(d.Scope) != nil {
 				s.queues.deferredDevices[d.Scope] = true
-				s.queues.dueNow[s.scopeID(d.Scope)] = true
 			}
 		}
 	}
@@ -235,35 +231,30 @@ func (s *txState) namesDeferredDevice(w waitqueue.Waiter) bool {
 	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return w.Takes(a) && s.queues.deferredDevices[a.Scope] })
 }
 
-// schedulePoolRecheck keeps a queue of devices due for as long as requests wait in it.
-func (s *txState) schedulePoolRecheck(f lease.Facts, queue scope.Scope) {
-	if s.scopeRecord(queue).Queued == 0 {
-		return
-	}
-	s.scheduleQueueCheck(queue, f.Now.Add(poolRecheck))
-	if !s.canDecideExactly(queue, s.waitersFor([]scope.Scope{queue})) {
-		s.scheduleQueueCheck(queue, cmp.Or(s.loaded.Scopes[s.scopeID(queue)].DueAt, store.AtOnce()))
-	}
-}
-
 // deviceOffer lists the devices of a queue that may be free, the least recently used first. It begins
 // with the free list, and skips the devices that this transaction knows to be taken. Then come the
 // devices that have become free since the free list was updated.
 type deviceOffer struct {
+	queue   scope.Scope
 	free    inventory.Offer
 	freed   []*inventory.Device        // locked by this transaction and free, but not in the free list
 	isTaken map[*inventory.Device]bool // has an entry for each device that this transaction has locked
 	// searched has the results of the searches that ran to their end, because a long queue repeats its selectors.
-	searched map[device.Labels][]*inventory.Device
+	searched map[device.Selector][]*inventory.Device
 }
 
-// offerDevices looks only at the locked devices. The free list is read when a selector needs it.
+// offerDevices looks only at the locked devices. The free list is read when a selector needs it. The offer
+// is reused until a change is applied, because a batch can have many requests beside thousands of locks.
 func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
+	if last := s.devices.lastOffer; last != nil && last.queue == queue {
+		return last
+	}
 	free := s.decider.Devices.Free
 	o := &deviceOffer{
+		queue:    queue,
 		free:     free.Offer(queue),
 		isTaken:  map[*inventory.Device]bool{},
-		searched: map[device.Labels][]*inventory.Device{},
+		searched: map[device.Selector][]*inventory.Device{},
 	}
 	for _, d := range s.devices.byQueue[queue] {
 		o.isTaken[d] = !s.mayHaveRoom(f, d)
@@ -271,11 +262,12 @@ func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
 			o.freed = append(o.freed, d)
 		}
 	}
+	s.devices.lastOffer = o
 	return o
 }
 
 // listFitting yields the offered devices that match selector. It can be used as an inventory.Offer.
-func (o *deviceOffer) listFitting(selector device.Labels) iter.Seq[*inventory.Device] {
+func (o *deviceOffer) listFitting(selector device.Selector) iter.Seq[*inventory.Device] {
 	known, isKnown := o.searched[selector]
 	if isKnown {
 		return slices.Values(known)
@@ -297,10 +289,10 @@ func (o *deviceOffer) listFitting(selector device.Labels) iter.Seq[*inventory.De
 	}
 }
 
-// fitsAnySelector reports whether an offered device has the labels of a selector of w.
+// fitsAnySelector reports whether an offered device matches a selector of w.
 func (o *deviceOffer) fitsAnySelector(w waitqueue.Waiter) bool {
 	for _, ask := range w.Devices {
-		for range o.listFitting(ask.Labels) {
+		for range o.listFitting(ask.Wanted()) {
 			return true
 		}
 	}
@@ -312,6 +304,7 @@ type lockedDevices struct {
 	queues  []scope.Scope
 	byQueue map[scope.Scope][]*inventory.Device
 
+	lastOffer     *deviceOffer              // nil after a change
 	lockedDemands map[inventory.Demand]bool // the results of isDemandLocked
 	demands       []inventory.Demand        // of the commands so far
 
@@ -361,7 +354,11 @@ func (s *txState) mayHaveRoom(f lease.Facts, d *inventory.Device) bool {
 // mayTakeDevice reports whether w would be granted d. For a device that is not locked it trusts the free list.
 func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.Device) bool {
 	request := w.Request(waitqueue.Ask{Scope: d.Scope, Units: 1})
-	if !s.decider.Devices.MayUse(w, d) || f.Barred(d.Scope.String(), request.Finishing) != nil {
+	if !s.decider.Devices.MayUse(w, d) {
+		return false
+	}
+	if barred := f.Barred(d.Scope.String(), request.Finishing); barred != nil {
+		s.scheduleRecheckIfPaused(f, w, *barred)
 		return false
 	}
 	if !s.isLocked(d) {
@@ -370,7 +367,8 @@ func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.
 	if first := s.firstWaiter(d.Scope); first != nil && isEarlierKey(first.Key(), w.Key()) { // it asks for d by name
 		return false
 	}
-	_, ok := f.Admit(s.policyOf(d.Scope), s.settleScope(f, d.Scope, w.Session), request)
+	answer, ok := f.Admit(s.policyOf(d.Scope), s.settleScope(f, d.Scope, w.Session), request)
+	s.scheduleRecheckIfPaused(f, w, answer)
 	return ok
 }
 
