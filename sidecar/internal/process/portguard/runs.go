@@ -20,7 +20,9 @@ const (
 	// refreshInterval is how soon a confined job that is running learns of a changed inventory.
 	refreshInterval = 5 * time.Second
 	// responseTimeout bounds the wait for the authority, and for a run that may be paused.
-	responseTimeout   = 10 * time.Second
+	responseTimeout = 10 * time.Second
+	// updateTimeout replaces it for the authority once there is a list, so that one that hangs hardly delays a job.
+	updateTimeout     = time.Second
 	coverPollInterval = 50 * time.Millisecond
 )
 
@@ -41,11 +43,15 @@ func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
 	if !isFresh {
 		inv.askedAt = now
 	}
+	timeout := responseTimeout
+	if inv.paths != nil {
+		timeout = updateTimeout
+	}
 	inv.mu.Unlock()
 	if isFresh {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	paths, err := g.cfg.ListDevicePaths(ctx)
 	inv.mu.Lock()
