@@ -23,6 +23,8 @@ const (
 	notBroken  = "!broken"
 	// deviceTurn is long enough for several sweeps.
 	deviceTurn = 5 * time.Second
+	// idleTurn is long enough for each waiter to read its queue position.
+	idleTurn = 40 * time.Second
 	// firstRecheck is the time within which the authority checks the devices of a new waiter once.
 	firstRecheck = 4 * time.Second
 )
@@ -141,7 +143,7 @@ func inFullLab(waiters int) func(context.Context, *lab, row) (*work, error) {
 		w := newAcquireWork(l, p)
 		if r.kind == labIdle {
 			w.do = timeOperation(func(context.Context, int) error { time.Sleep(warmUp / fewestOperations); return nil })
-			w.shortest = 2 * deviceTurn
+			w.shortest = idleTurn
 		}
 		w.finish = func(ctx context.Context, _ int) error {
 			err := checkStillWaiting(ended)

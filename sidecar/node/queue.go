@@ -185,8 +185,8 @@ func (n *queue) pollPosition(r *request) {
 	n.session.sendMessage(Message{Look: r.id, Until: n.fromNow(responseTimeout)})
 }
 
-// queuePollsPerSecond does not count the first poll of a request.
-const queuePollsPerSecond = 20
+// queuePollsPerSecond does not count the first poll of a request. Each poll costs the store two queries.
+const queuePollsPerSecond = 4
 
 func (n *queue) handlePositionReply(reply *Reply) {
 	r := n.requests.byID[reply.To.Look]
