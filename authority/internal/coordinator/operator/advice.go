@@ -435,6 +435,9 @@ func adviseDevice(x Explanation) []string {
 	if x.State == StateOwned && x.Device != nil && x.Device.State == DeviceResetting {
 		out = append(out, "Its job has finished: "+x.Device.Reason+".")
 	}
+	if x.State == StateOwned && x.Device != nil && slices.ContainsFunc(x.Device.Leases, hasSurvivors) {
+		out = append(out, "Its job has finished, but "+x.Device.Reason+". End those processes, or let them close the port.")
+	}
 	switch {
 	case !x.isDeviceWithheld():
 	case x.Device.State == DeviceUnreachable:

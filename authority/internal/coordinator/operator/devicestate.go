@@ -83,7 +83,7 @@ func (d deviceFacts) deriveState() (DeviceState, string) {
 	case reserved != "":
 		return DeviceReserved, reserved
 	case len(d.leases) > 0:
-		return DeviceHeld, d.describeSilentHolder()
+		return DeviceHeld, d.describeStuckHolder()
 	}
 	return d.deriveIdleState()
 }
@@ -135,14 +135,20 @@ func (d deviceFacts) describeSilentResetNodes() string {
 	return "; no node with its hook is alive: " + textlist.JoinFirst(d.resetNodes, maxNamedNodes, ", ")
 }
 
-func (d deviceFacts) describeSilentHolder() string {
+// describeStuckHolder says why a holder does not release the device, if that is more than its work.
+func (d deviceFacts) describeStuckHolder() string {
 	for _, l := range d.leases {
 		if l.Session != "" && d.nodes.areAllSilent(l.Scope.Tenant(), []string{l.Node}) {
 			return "node " + l.Node + " of its holder is silent"
 		}
+		if hasSurvivors(l) {
+			return "it waits for the end of " + l.Survivors() + " on node " + l.Node
+		}
 	}
 	return ""
 }
+
+func hasSurvivors(l lease.Lease) bool { return l.Survivors() != "" }
 
 // isOutOfService reports whether the state is more than the normal wait for a holder or a reset.
 func (d deviceFacts) isOutOfService(state DeviceState) bool {

@@ -91,9 +91,8 @@ func (f ResetFacts) isDrained() bool {
 // isBeyondHook reports whether a successful reset may not be enough, or an operator has taken over.
 func (f ResetFacts) isBeyondHook() bool {
 	isClaimed := slices.ContainsFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Reconcile })
-	hasSurvivors := slices.ContainsFunc(f.Unsettled, func(l lease.Lease) bool { return l.Survivors() != "" })
 	isUnlisted := slices.ContainsFunc(f.Unsettled, lease.Lease.SkipsReset)
-	mayStillBeUsed := f.Record.Forgotten || hasSurvivors
+	mayStillBeUsed := f.Record.Forgotten || slices.ContainsFunc(f.Unsettled, hasSurvivors)
 	return mayStillBeUsed || isClaimed || isUnlisted
 }
 
@@ -177,8 +176,7 @@ func (c *Coordinator) isQuarantinedByReset(p lease.Policy, rec lease.Record, lat
 // HasOnlyFailedResets reports whether a pattern may reopen the scope although it is not Clean: its hook has failed,
 // and runs again before the next job. The hook also undoes its Calls.
 func (c Closure) HasOnlyFailedResets() bool {
-	hasSurvivors := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Survivors() != "" })
-	return c.isQuarantinedByReset && c.Present.ID == "" && !hasSurvivors
+	return c.isQuarantinedByReset && c.Present.ID == "" && !slices.ContainsFunc(c.Unsettled, hasSurvivors)
 }
 
 // showResetsUnderJobLeases shows a held device as resetting if its job has finished, and its node runs the hook
@@ -191,6 +189,9 @@ func (c *Coordinator) showResetsUnderJobLeases(ctx context.Context, rows []Devic
 			continue
 		}
 		l := row.Leases[0]
+		if hasSurvivors(l) { // the reset waits for them
+			continue
+		}
 		byLease[l.ID] = &rows[i]
 		node := connections.Node{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}
 		if key := store.NodeKey(node.Name, node.Tenants); !isAsked[key] {
