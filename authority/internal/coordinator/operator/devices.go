@@ -63,7 +63,11 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	inv := c.core.Inventory()
 	var wanted device.Selector
 	if q.Labels != "" {
-		if wanted, err = inventory.ParseSelector(q.Labels, inv.All()); err != nil {
+		tenant, labels := device.CutTenant(q.Labels)
+		if tenant != "" {
+			of = of.And(tenant + "/*")
+		}
+		if wanted, err = inventory.ParseSelector(labels, inv.All()); err != nil {
 			return none, &input.Error{Field: "labels", Value: input.Clip(q.Labels), Problem: err.Error()}
 		}
 	}

@@ -53,6 +53,16 @@ func (l deviceLab) failReset() {
 	require.NoError(l.t, err)
 }
 
+func TestDevices_TakeASelectorWithItsTenant(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		for selector, want := range map[string]int{"acme/model=a": 1, "acme/!model": 0, "globex/model=a": 0} {
+			list, err := l.Operator.Devices(t.Context(), replicatest.Admin(), operator.DeviceQuery{Labels: selector})
+			require.NoError(t, err)
+			require.Len(t, list.Rows, want, selector)
+		}
+	})
+}
+
 func TestDevices_ShowADeviceWithoutALiveNodeAsUnreachable(t *testing.T) {
 	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
 		require.Zero(t, l.Sum("concurrency_devices"), "the series exist before the first scan")
