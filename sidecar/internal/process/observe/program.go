@@ -1,7 +1,9 @@
 package observe
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
@@ -46,6 +48,13 @@ func HasSocket(pid int, inode uint32) bool {
 		}
 	}
 	return false
+}
+
+// DeniesInspection reports whether this process may not read the descriptors of another one. Without a
+// capability, that needs the same user and the same primary group (ptrace(2), "Ptrace access mode checking").
+func DeniesInspection(pid int) bool {
+	_, err := os.Readlink(procDir(pid) + "/root")
+	return errors.Is(err, fs.ErrPermission)
 }
 
 // Descriptors yields the link in /proc of each descriptor of a process, with its target. It yields none for a

@@ -21,7 +21,7 @@ import (
 )
 
 type Config struct {
-	Dir   string // for one file for each device; it is made when it is needed
+	Dir   string // for the inventory, and one file for each device; it is made when it is needed
 	Holds *gate.Gate
 	// ListDevicePaths asks the authority for the paths of each device that this node may hold, by scope.
 	ListDevicePaths func(context.Context) (map[string][]string, error)
@@ -40,7 +40,11 @@ type Guard struct {
 	records map[scope.Scope]grantRecord
 }
 
-func New(cfg Config) *Guard { return &Guard{cfg: cfg, records: map[scope.Scope]grantRecord{}} }
+func New(cfg Config) *Guard {
+	g := &Guard{cfg: cfg, records: map[scope.Scope]grantRecord{}}
+	g.inventory.paths = g.readStoredInventory()
+	return g
+}
 
 // Prepare notes who has the ports of a granted device open, and lets the confined jobs update their covers. Call
 // it before the caller learns of the grant. It returns a warning for the caller, or "".
@@ -117,6 +121,8 @@ func describeBlindness(paths []string, holderUID uint32, callerPID int) string {
 		return fmt.Sprintf(text, paths[0], "the job is outside its PID namespace. Let them share one")
 	case ownUID != 0 && uint32(ownUID) != holderUID:
 		return fmt.Sprintf(text, paths[0], "the job runs as another user. Run both as the same user")
+	case observe.DeniesInspection(callerPID):
+		return fmt.Sprintf(text, paths[0], "the job has another primary group, or further capabilities. Give both the same primary group")
 	}
 	return ""
 }

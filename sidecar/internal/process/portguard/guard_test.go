@@ -1,11 +1,15 @@
 package portguard
 
 import (
+	"context"
+	"errors"
 	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
 )
@@ -45,4 +49,17 @@ func TestDescribeBlindness_NamesAJobInAnotherPIDNamespace(t *testing.T) {
 	require.Contains(t, describeBlindness(paths, uid, 0), "PID namespace")
 	require.Empty(t, describeBlindness(paths, uid, 7))
 	require.Empty(t, describeBlindness(nil, uid, 0))
+}
+
+func TestGuard_KnowsThePortsAfterARestartInAnOutage(t *testing.T) {
+	t.Parallel()
+	listed := map[string][]string{"acme/device:a": {"/dev/ttyUSB0"}}
+	cfg := Config{Dir: t.TempDir(), Clock: clock.System(), Log: zap.NewNop()}
+	cfg.ListDevicePaths = func(context.Context) (map[string][]string, error) { return listed, nil }
+	New(cfg).refreshInventory(t.Context(), 0)
+
+	cfg.ListDevicePaths = func(context.Context) (map[string][]string, error) { return nil, errors.New("away") }
+	restarted := New(cfg)
+	restarted.refreshInventory(t.Context(), 0)
+	require.Equal(t, listed, restarted.listDevices())
 }

@@ -75,7 +75,7 @@ func (g *Guard) loadRecord(device scope.Scope) grantRecord {
 	return record
 }
 
-// storeRecord adds a caller to the record. It does not sync, because a crash of the machine closes every port.
+// storeRecord adds a caller to the record.
 func (g *Guard) storeRecord(device scope.Scope, record grantRecord, caller observe.Process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,15 +85,19 @@ func (g *Guard) storeRecord(device scope.Scope, record grantRecord, caller obser
 	isReplaced := func(p observe.Process) bool { return p == caller || p.State() == observe.Gone }
 	record.Callers = append(slices.DeleteFunc(slices.Clone(record.Callers), isReplaced), caller)
 	g.records[device] = record
-	text, _ := json.Marshal(record) // it has only plain values
-	err := os.MkdirAll(g.cfg.Dir, 0o700)
-	if err == nil {
-		err = atomicfile.WriteUnsynced(g.recordPath(device), text, 0o600)
-	}
-	if err != nil {
+	if err := g.storeJSON(g.recordPath(device), record); err != nil {
 		g.cfg.Log.Warn("cannot store who has a port open: after a restart, only the processes that were started under the lease delay its release",
 			zap.Stringer("scope", device), zap.Error(err))
 	}
+}
+
+// storeJSON does not sync, because a crash of the machine ends every job, and closes every port.
+func (g *Guard) storeJSON(path string, value any) error {
+	if err := os.MkdirAll(g.cfg.Dir, 0o700); err != nil {
+		return err
+	}
+	text, _ := json.Marshal(value) // it has only plain values
+	return atomicfile.WriteUnsynced(path, text, 0o600)
 }
 
 func (g *Guard) recordPath(device scope.Scope) string {

@@ -2,14 +2,9 @@ package portguard
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
@@ -20,94 +15,9 @@ const (
 	// refreshInterval is how soon a confined job that is running learns of a changed inventory.
 	refreshInterval = 5 * time.Second
 	// responseTimeout bounds the wait for the authority, and for a run that may be paused.
-	responseTimeout = 10 * time.Second
-	// updateTimeout replaces it for the authority once there is a list, so that one that hangs hardly delays a job.
-	updateTimeout     = time.Second
+	responseTimeout   = 10 * time.Second
 	coverPollInterval = 50 * time.Millisecond
 )
-
-// inventory is the last list of the authority.
-type inventory struct {
-	mu      sync.Mutex
-	paths   map[string][]string // by scope; nil before the first list. It is never changed in place
-	askedAt boottime.Instant    // when the last query began
-}
-
-// refreshInventory asks the authority, unless the last query is younger than maxAge. After a failure the
-// former list stays.
-func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
-	inv := &g.inventory
-	inv.mu.Lock()
-	now := g.cfg.Clock.Boot()
-	isFresh := now.Sub(inv.askedAt) < maxAge
-	if !isFresh {
-		inv.askedAt = now
-	}
-	timeout := responseTimeout
-	if inv.paths != nil {
-		timeout = updateTimeout
-	}
-	inv.mu.Unlock()
-	if isFresh {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	paths, err := g.cfg.ListDevicePaths(ctx)
-	inv.mu.Lock()
-	defer inv.mu.Unlock()
-	switch {
-	case err == nil:
-		inv.paths = paths
-	case inv.paths == nil:
-		g.warnOnce("the authority has not listed the ports of devices. Until it does, confined jobs can open all of them, and only the "+
-			"processes that were started under a lease delay its release. If the authority is of an earlier release, upgrade it", zap.Error(err))
-	}
-}
-
-// listDevices returns the paths of each device of this node, or nil if they are not known. The caller may
-// change the map.
-func (g *Guard) listDevices() map[string][]string {
-	g.inventory.mu.Lock()
-	listed := g.inventory.paths
-	g.inventory.mu.Unlock()
-	if listed == nil {
-		return nil
-	}
-	held := map[string][]string{}
-	if g.hasRecords() {
-		for _, h := range g.cfg.Holds.View().Holds {
-			if paths := h.Term.Grant.Labels.Paths(); len(paths) > 0 {
-				held[h.Term.Scope.String()] = paths
-			}
-		}
-	}
-	return mergeHeldDevices(listed, held)
-}
-
-// hasRecords is false on a node whose jobs have had no port, which need not go through its holds.
-func (g *Guard) hasRecords() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return len(g.records) > 0
-}
-
-// mergeHeldDevices gives each held device the paths of its grant. If such a device was renamed, its new entry must
-// not make its port look shared.
-func mergeHeldDevices(listed, held map[string][]string) map[string][]string {
-	var ofRenamed []string
-	for device, paths := range held {
-		if listed[device] == nil {
-			ofRenamed = append(ofRenamed, paths...)
-		}
-	}
-	merged := map[string][]string{}
-	for device, paths := range listed {
-		merged[device] = slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return slices.Contains(ofRenamed, path) })
-	}
-	maps.Copy(merged, held)
-	return merged
-}
 
 // confinedRun is the stream to a run that covers ports for its job.
 type confinedRun struct {
