@@ -28,11 +28,16 @@ func startBorrower(t *testing.T) borrower {
 	return borrower{lab: l, node: l.startNode(cluster.SidecarConfig{Node: "lab-1"}), isRemote: true}
 }
 
-// acquire returns the variables, or nil if the command has failed.
-func (b borrower) acquire(flags string) (variables map[string]string) {
+func (b borrower) newAcquire(flags string) *exec.Cmd {
 	cmd := b.newCommand(b.node, slices.Concat([]string{"acquire", "--format", "json"}, strings.Fields(flags))...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: b.isRemote}
 	cmd.Env = append(cmd.Env, b.env...)
+	return cmd
+}
+
+// acquire returns the variables, or nil if the command has failed.
+func (b borrower) acquire(flags string) (variables map[string]string) {
+	cmd := b.newAcquire(flags)
 	var said strings.Builder
 	cmd.Stderr = &said
 	out, err := cmd.Output()
@@ -124,6 +129,42 @@ func TestLoan_IsTheWholeCommandOfItsShell(t *testing.T) {
 	require.Equal(t, 1, strings.Count(b.deviceStates(), "held"))
 	runRemotely(borrow + " && true")
 	require.Equal(t, "held held", b.deviceStates())
+}
+
+func TestLoan_IsNotRepeatedAfterItHasLostADevice(t *testing.T) {
+	t.Parallel()
+	for _, prefix := range []string{"FORGEYARD_", "FORGEYARD_2_"} {
+		t.Run(prefix, func(t *testing.T) {
+			t.Parallel()
+			b := startBorrower(t)
+			const both = "--any model=pixel8 --any model=pixel8 --for 1h" + asAnn
+			loan := b.acquire(both)
+			b.runForgeyard(nil, 0, "force-release", loan[prefix+"SCOPE"], "--epoch", loan[prefix+"EPOCH"], "--reason", "needed")
+			b.waitUntil("one device is free", func() bool { return strings.Contains(b.deviceStates(), "free") })
+
+			out, err := b.newAcquire(both).CombinedOutput()
+			require.Error(t, err)
+			require.Contains(t, string(out), "has lost a device")
+			b.runForgeyard(b.node, 0, "release", "--lineage", "desk-ann")
+			b.awaitStates("free free")
+		})
+	}
+}
+
+func TestLoan_IsNotRepeatedWhileItWaits(t *testing.T) {
+	t.Parallel()
+	b := startBorrower(t)
+	require.NotEmpty(t, b.acquire("--any model=pixel8 --any model=pixel8 --for 1h --wait 1m --lineage other"))
+	const borrow = "--any model=pixel8 --for 1h" + asAnn
+	first := b.newAcquire(borrow)
+	require.NoError(t, first.Start())
+	b.waitUntil("the loan waits", func() bool { return strings.Contains(b.runForgeyard(nil, 0, "waiters"), "desk-ann") })
+
+	out, err := b.newAcquire(borrow).CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "still waits for its loan")
+	b.runForgeyard(b.node, 0, "release", "--lineage", "other")
+	require.NoError(t, first.Wait())
 }
 
 func TestLoan_IsOnlyOfDevices(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -71,7 +72,7 @@ func (r *scopeRun) loanSuffix() string {
 
 // continueLoan returns the run that extends the earlier loan of the same command, or r if there is none. That
 // run names the devices of the loan, and has the variables that the first command has printed.
-// Errors: client.ErrUnreachable.
+// It fails if that loan still waits or has lost a device, and with client.ErrUnreachable.
 func (f *acquireFlags) continueLoan(ctx context.Context, r *scopeRun) (*scopeRun, error) {
 	loan, err := r.findLoan(ctx)
 	if len(loan.holds) == 0 {
@@ -132,20 +133,45 @@ func (r *scopeRun) findLoanAt(ctx context.Context, socket string, listHolds hold
 	}
 	defer c.Close()
 	holds, err := listHolds(ctx, c)
-	suffix, wanted := r.loanSuffix(), len(r.request.scopes)+len(r.request.selectors)
+	if err != nil {
+		return foundLoan{}, err
+	}
+	suffix := r.loanSuffix()
+	holds = slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return !strings.HasSuffix(h.GetJob(), suffix) })
 	for _, h := range holds {
-		if !isAcquiredAndHeld(h) || !strings.HasSuffix(h.GetJob(), suffix) {
+		if !isAcquiredAndHeld(h) {
 			continue
 		}
 		first, err := readHold(ctx, c, h.GetHoldKey()) // only the first hold of a request lists the others
 		if err != nil {
 			return foundLoan{}, fmt.Errorf("%w: %w", client.ErrUnreachable, err)
 		}
-		if parts := append([]*pb.HoldEvent{first}, first.GetMore()...); len(parts) == wanted {
+		if parts := append([]*pb.HoldEvent{first}, first.GetMore()...); r.isWholeLoan(parts) {
 			return foundLoan{socket: socket, job: ownership.Job(h.GetJob()), holds: parts}, nil
 		}
 	}
-	return foundLoan{}, err
+	return foundLoan{}, r.checkNoPartOfLoan(holds)
+}
+
+func (r *scopeRun) isWholeLoan(parts []*pb.HoldEvent) bool {
+	hasEnded := func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) }
+	return len(parts) == len(r.request.scopes)+len(r.request.selectors) && !slices.ContainsFunc(parts, hasEnded)
+}
+
+// checkNoPartOfLoan rejects the repeat of a loan that cannot be extended, because it would take further devices.
+func (r *scopeRun) checkNoPartOfLoan(holds []*pb.HoldEvent) error {
+	if i := slices.IndexFunc(holds, isAcquiredAndHeld); i >= 0 {
+		return fmt.Errorf("the loan of %s has lost a device, and still has %s. Release it, and borrow again: forgeyard release --lineage %s",
+			r.request.holder, holds[i].GetScope(), show.QuoteForShell(r.request.lineage))
+	}
+	if slices.ContainsFunc(holds, isRequested) {
+		return fmt.Errorf("the same command of %s still waits for its loan. End that process, or repeat this command after the grant", r.request.holder)
+	}
+	return nil
+}
+
+func isRequested(h *pb.HoldEvent) bool {
+	return h.GetState() == string(ownership.Waiting) || h.GetState() == string(ownership.Acquiring)
 }
 
 func isAcquiredAndHeld(h *pb.HoldEvent) bool { return h.GetDetachedFor() != nil && wrap.IsHeld(h) }
