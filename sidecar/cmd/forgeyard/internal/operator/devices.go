@@ -55,7 +55,7 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 	for _, d := range devices {
 		var holders, hosts []string
 		for _, l := range d.GetLeases() {
-			holders, hosts = append(holders, formatDeviceHolder(l)), append(hosts, l.GetNode())
+			holders, hosts = append(holders, formatDeviceHolder(d, l)), append(hosts, l.GetNode())
 		}
 		if len(hosts) == 0 {
 			hosts = d.GetNodes()
@@ -66,8 +66,9 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 }
 
 // formatDeviceHolder names the holder of a lease, with the end of a loan.
-func formatDeviceHolder(l *pb.Lease) string {
-	if l.GetPlannedEnd() == nil {
+func formatDeviceHolder(d *pb.Device, l *pb.Lease) string {
+	isReleased := d.GetState() == "resetting" // the reset runs under the lease of the loan
+	if l.GetPlannedEnd() == nil || isReleased {
 		return show.Holder(l.GetHolder())
 	}
 	return show.Holder(l.GetHolder()) + " until " + show.When(l.GetPlannedEnd())
