@@ -47,7 +47,7 @@ func TestDescribeBlindness_NamesAJobInAnotherPIDNamespace(t *testing.T) {
 	t.Parallel()
 	paths, uid := []string{"/usb0"}, uint32(os.Geteuid())
 	require.Contains(t, describeBlindness(paths, uid, 0), "PID namespace")
-	require.Empty(t, describeBlindness(paths, uid, 7))
+	require.Empty(t, describeBlindness(paths, uid, os.Getpid()))
 	require.Empty(t, describeBlindness(nil, uid, 0))
 }
 
