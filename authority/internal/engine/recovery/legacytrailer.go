@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -83,16 +84,27 @@ type laterFields struct {
 	Options map[string]lease.RequestOptions `json:"options,omitempty"` // by the id of the waiter; they never change
 	Causes  map[string]effect.UnknownCause  `json:"causes,omitempty"`  // by the id of the effect, for its state Unknown
 	Probes  map[string]effect.ProbePlan     `json:"probes,omitempty"`  // like Causes
+
+	Selectors map[string]device.Selector `json:"selectors,omitempty"` // by the lease of the DeviceAsk; they never change
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
 func (l Lost) detachLaterFields() (_ Lost, text []byte) {
-	later := laterFields{Options: map[string]lease.RequestOptions{}, Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{}}
+	later := laterFields{
+		Options: map[string]lease.RequestOptions{}, Selectors: map[string]device.Selector{},
+		Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{},
+	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
 			later.Options[w.ID] = w.Options
 			w.Options = lease.RequestOptions{}
 		}
+		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) {
+			if a.Selector != "" {
+				later.Selectors[a.Lease] = a.Selector
+				a.Selector = ""
+			}
+		})
 	})
 	l = l.mapEvidence(func(e *lease.Evidence) {
 		if e.Effect.State == effect.Unknown && e.Effect.UnknownCause != "" {
@@ -104,7 +116,7 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		e.Effect.UnknownCause = ""
 		e.Effect.ProbePlan = effect.ProbePlan{}
 	})
-	if len(later.Options) > 0 || len(later.Causes) > 0 || len(later.Probes) > 0 {
+	if len(later.Options)+len(later.Selectors)+len(later.Causes)+len(later.Probes) > 0 {
 		text, _ = json.Marshal(later) // plain values always encode
 	}
 	return l, text
@@ -123,7 +135,10 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 	if err := json.Unmarshal(text, &later); err != nil {
 		return Lost{}, err
 	}
-	l = l.mapWaiters(func(w *waitqueue.Waiter) { w.Options = later.Options[w.ID] })
+	l = l.mapWaiters(func(w *waitqueue.Waiter) {
+		w.Options = later.Options[w.ID]
+		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) { a.Selector = later.Selectors[a.Lease] })
+	})
 	l = l.mapEvidence(func(e *lease.Evidence) {
 		e.Effect.UnknownCause = later.Causes[e.Effect.ID]
 		e.Effect.ProbePlan = later.Probes[e.Effect.ID]

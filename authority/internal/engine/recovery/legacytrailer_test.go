@@ -16,7 +16,8 @@ import (
 // isLaterField reports whether detachLaterFields takes the field with this path out of a check-in.
 func isLaterField(path string) bool {
 	isOfEffect := strings.HasSuffix(path, ".effect.unknown_cause") || strings.Contains(path, ".effect.probe_plan.")
-	return isOfEffect || strings.HasPrefix(path, "Commits.Changes.Waiters.options.")
+	isOfWaiter := strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || path == "Commits.Changes.Waiters.devices.selector"
+	return isOfEffect || isOfWaiter
 }
 
 // splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.
@@ -44,6 +45,14 @@ func TestCheckIn_HasOptionsOnlyWhereRelease04DoesNotRead(t *testing.T) {
 
 	_, trailer = splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters[:1]}}}})
 	require.Empty(t, trailer)
+}
+
+func TestCheckIn_HasSelectorsOnlyWhereRelease04DoesNotRead(t *testing.T) {
+	t.Parallel()
+	asks := []waitqueue.DeviceAsk{waitqueue.NewDeviceAsk("model=a", "L1"), waitqueue.NewDeviceAsk("!flaky", "L2")}
+	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: []waitqueue.Waiter{{ID: "W1", Devices: asks}}}}}})
+	require.NotContains(t, text, `"selector"`)
+	require.Equal(t, []string{"[]", "[]", `{"selectors":{"L2":"!flaky"}}`}, trailer)
 }
 
 func TestCheckIn_HasCausesOnlyWhereRelease04DoesNotRead(t *testing.T) {
