@@ -34,6 +34,7 @@ func unsentFields() map[string]string {
 		".Left.OnlyReads.":             "only the journal reads it",
 		".Left.JudgedBy.":              "only the journal reads it",
 		".Left.Container.":             "only the journal reads it",
+		".Left.SavedProbe.":            "only the journal reads it",
 		".Left.EngineSocket.":          "only the journal reads it",
 
 		".Answer.Session.":       "only a registration has one, and that has its own message",
@@ -86,6 +87,13 @@ func TestCommand_KeepsTheSurvivorsOfAResult(t *testing.T) {
 	})
 }
 
+func TestCommand_KeepsThePlannedEndOfAResult(t *testing.T) {
+	cmd := fillCommand(&filler{}, "Result")
+	cmd.Result = &node.ResultCommand{LeaseRef: cmd.Result.LeaseRef, PlannedEndIn: new(time.Hour)}
+	isPlannedEnd := func(l leaf) bool { return l.value == time.Hour.String() }
+	require.True(t, slices.ContainsFunc(listLeaves(sendCommand(t, cmd)), isPlannedEnd))
+}
+
 func TestCommand_KeepsTheLeaseOfAPlainReclaim(t *testing.T) {
 	cmd := fillCommand(&filler{}, "Reclaim")
 	cmd.Reclaim.Lost = nil
@@ -122,7 +130,7 @@ func fillCommand(f *filler, action string) (cmd node.Command) {
 		}
 	}
 	if cmd.Result != nil {
-		cmd.Result.Survivors = "" // with them, a result says nothing else
+		cmd.Result.Survivors, cmd.Result.PlannedEndIn = "", nil // with one of them, a result says nothing else
 	}
 	if cmd.Release != nil {
 		cmd.Release.SentWrites.Known = true // an unknown count has no number

@@ -24,9 +24,9 @@ func TestTheHealthOfNodesIsListedWorstFirst(t *testing.T) {
 		{Name: "c", Health: &pb.NodeHealth{Condition: "silent", RenewedAgo: d(time.Hour), ClockAhead: d(time.Millisecond)}},
 	})
 	require.Equal(t, []string{
-		"c\tsilent\t-\t0\t1h0m0s ago\t-\t-\t-\tright",
-		"b\trecovered\tlab\t2\t1s ago\t1ms\t1.5s\t1\t1m behind",
-		"a\tstopped\t-\t0\t-\t-\t-\t-\t-",
+		"c\tsilent\t-\t0\t1h0m0s ago\t-\t-\t-\tright\t-",
+		"b\trecovered\tlab\t2\t1s ago\t1ms\t1.5s\t1\t1m behind\t-",
+		"a\tstopped\t-\t0\t-\t-\t-\t-\t-\t-",
 		"\nuncertain in the last hour:", "NODE\tFROM\tFOR\tCAUSE\tPAST DEADLINE",
 		"b\t-\t7s\tstood-still\tyes",
 	}, g.Lines[1:])
