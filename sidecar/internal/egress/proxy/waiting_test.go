@@ -278,16 +278,11 @@ func TestSentWrite_IsCutWhenItsSuspendedHoldIsLost(t *testing.T) {
 
 func TestUpload_IsCutWhenItsHoldIsSuspended(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{8 << 20, 1 << 20} { // the kernel takes the whole of the second one
-		accepted := make(chan *net.TCPConn, 1)
-		up := startTCPProvider(t, func(_ int64, c *net.TCPConn) {
-			c.Read(make([]byte, 1))
-			accepted <- c
-		})
-		b := setup(t, up.addr, options{})
+	for _, size := range []int{8 << 20, queuedUpload} { // the kernel takes the whole of the second one
+		b, accepted := setupNonReadingProvider(t, func(net.Conn) {}, func(net.Conn) {})
 		b.giveGrace(lease.ReconcileAfter)
 		c := b.startRequest("PUT", strings.Repeat("x", size))
-		provider := <-accepted
+		provider := <-accepted // before that, every byte may be acknowledged, and the upload would wait
 		b.suspendHold()
 		require.Equal(t, http.StatusGatewayTimeout, c.readResponse().StatusCode)
 		_, err := io.Copy(io.Discard, provider)
