@@ -11,7 +11,7 @@ func leaderGuards() []mutant {
 	)
 	return []mutant{
 		{"a descendant needs the mark of the hold", writers, "return m == l.mark || m == l.process.readMark()", "return true", run + "TestDescendant_NeverWritesUnder"},
-		{"the child of a standby has no hold", writers, "if !l.covers(from.process) {", "if false {", run + "TestDescendant_NeverWritesUnder"},
+		{"the child of a standby has no hold", writers, "if !l.coversProcess(from.process) {", "if false {", run + "TestDescendant_NeverWritesUnder"},
 		{"each election has a mark of its own", dir + "process.go", "m := minMark + rand.N(maxMark-minMark)", "m := minMark + rand.N(mark(1))", run + "TestDescendant_KeepsItsHold"},
 		{"an inherited connection gets no later hold", writers, "if refused == nil && c.openedUnder != l {", "if false {", run + "TestDescendant_NeverWritesOver"},
 		{

@@ -118,8 +118,8 @@ exec setpriv --reuid=65534 --regid=65534 --clear-groups --pdeathsig=keep %[1]s "
 	l.opts.Bin = wrappers
 }
 
-// prelude defines `send FILE TEXT`, which prints whether it could open the file.
-func (l *portLab) prelude() string {
+// formatPrelude defines `send FILE TEXT`, which prints whether it could open the file.
+func (l *portLab) formatPrelude() string {
 	return "cd " + l.dev + `; send() { if { echo "$2" >"$1"; } 2>/dev/null; then echo sent; else echo denied; fi; }; export -f send` + "\n"
 }
 
@@ -127,7 +127,7 @@ func (l *portLab) prelude() string {
 func (l *portLab) runSteps(on *cluster.Sidecar, script string) string {
 	l.t.Helper()
 	cmd := l.newCommand(on)
-	cmd.Path, cmd.Args = "/bin/bash", []string{"bash", "-ec", l.prelude() + script}
+	cmd.Path, cmd.Args = "/bin/bash", []string{"bash", "-ec", l.formatPrelude() + script}
 	socket, err := os.Stat(on.Socket)
 	require.NoError(l.t, err)
 	owner := socket.Sys().(*syscall.Stat_t)
@@ -149,8 +149,8 @@ func (j *job) requireLines(want ...string) {
 	require.Equal(j.t, want, got)
 }
 
-// proceed lets the script pass a `read`.
-func (j *job) proceed() {
+// letContinue lets the script pass a `read`.
+func (j *job) letContinue() {
 	j.t.Helper()
 	_, err := fmt.Fprintln(j.in)
 	require.NoError(j.t, err)
@@ -160,9 +160,9 @@ func TestPorts_ConfinedJobReachesOnlyItsOwnBoards(t *testing.T) {
 	t.Parallel()
 	forEachUser(t, nil, func(t *testing.T, l *portLab) {
 		node := l.startNode(cluster.SidecarConfig{Node: "lab"})
-		other := l.startJob(node, l.prelude()+"send tty2 holder-2", "--confine", "--scope", "acme/device:rack-2")
+		other := l.startJob(node, l.formatPrelude()+"send tty2 holder-2", "--confine", "--scope", "acme/device:rack-2")
 		other.requireLines("sent")
-		j := l.startJob(node, l.prelude()+`
+		j := l.startJob(node, l.formatPrelude()+`
 			nested() { forgeyard run --wait 2m --scope acme/device:rack-$1 -- bash -c "send tty$1 nested-$1; send tty1 nested-1"; }
 			send tty1 holder-1; send relay shared; send /dev/null no-port
 			send tty2 foreign; send "$(readlink tty2)" foreign; send tty3 foreign
@@ -175,12 +175,12 @@ func TestPorts_ConfinedJobReachesOnlyItsOwnBoards(t *testing.T) {
 
 		for _, n := range []int{4, 2} { // one appears, and one comes back under another name
 			l.boards[n].plugIn()
-			j.proceed()
+			j.letContinue()
 			j.requireLines("denied")
 		}
 		require.NoError(t, node.Kill())
 		require.NoError(t, node.Restart(t.Context()))
-		j.proceed()
+		j.letContinue()
 		j.requireLines("denied", "sent", "sent", "denied")
 		j.finish()
 		other.finish()
@@ -218,15 +218,15 @@ func TestPorts_RunningJobFollowsTheInventory(t *testing.T) {
 	node := l.startNode(cluster.SidecarConfig{Node: "lab"})
 	added := &serialBoard{t: t, link: l.dev + "/tty5"}
 	added.plugIn()
-	j := l.startJob(node, l.prelude()+"send tty5 unlisted; read; send tty5 foreign", "--confine", "--scope", "acme/device:rack-1")
+	j := l.startJob(node, l.formatPrelude()+"send tty5 unlisted; read; send tty5 foreign", "--confine", "--scope", "acme/device:rack-1")
 	j.requireLines("sent")
 
 	require.NoError(t, l.authority.Reconfigure("devices", append(l.devices, phoneEntry(5, "tty", added.link))))
 	require.NoError(t, l.authority.Signal(syscall.SIGHUP))
 	l.awaitStates("held free free free free")
-	next := l.startJob(node, l.prelude()+"send tty5 holder-5", "--scope", "acme/device:rack-5")
+	next := l.startJob(node, l.formatPrelude()+"send tty5 holder-5", "--scope", "acme/device:rack-5")
 	next.requireLines("sent")
-	j.proceed()
+	j.letContinue()
 	j.requireLines("denied")
 	j.finish()
 	next.finish()
@@ -253,7 +253,7 @@ func (l *portLab) requireNextJobAlone(next *job) {
 }
 
 func (l *portLab) startNextJob(on *cluster.Sidecar) *job {
-	return l.startJob(on, l.prelude()+"send tty1 begin; sleep 0.5; send tty1 end", "--scope", "acme/device:rack-1")
+	return l.startJob(on, l.formatPrelude()+"send tty1 begin; sleep 0.5; send tty1 end", "--scope", "acme/device:rack-1")
 }
 
 func TestPorts_FormerHolderSendsNothingToTheNextJob(t *testing.T) {

@@ -72,7 +72,7 @@ func (e *election) findLeadership(from sender) (*leadership, *gate.Refusal) {
 	defer e.mu.Unlock()
 	l := e.findLeaderLocked()
 	if l != nil && l.process == from.controller {
-		if !l.covers(from.process) {
+		if !l.coversProcess(from.process) {
 			return nil, l.explainUncovered(from.process)
 		}
 		return l, nil
@@ -84,8 +84,8 @@ func (e *election) findLeadership(from sender) (*leadership, *gate.Refusal) {
 		"(a process whose parent has exited, or that has changed its user, no longer does)")
 }
 
-// covers reports whether p is the leader, or has inherited its mark under this hold. l must be elected.
-func (l *leadership) covers(p process) bool {
+// coversProcess reports whether p is the leader, or has inherited its mark under this hold. l must be elected.
+func (l *leadership) coversProcess(p process) bool {
 	if p == l.process {
 		return true
 	}
@@ -119,7 +119,7 @@ func (l *leadership) checkNotInherited(socket egress.SocketOwner) *gate.Refusal 
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "find the calling process: " + err.Error()}
 	}
 	for _, p := range listHolders(socket, pids) {
-		if !l.covers(p) {
+		if !l.coversProcess(p) {
 			return &gate.Refusal{Code: gate.CodeNoHold, Detail: fmt.Sprintf("this connection is also open in process %d, which was "+
 				"started before %q was last elected; nothing was sent. Retry on a new connection", p.pid, l.identity)}
 		}

@@ -159,7 +159,7 @@ func (g *Guard) searchOnce(s node.PortSearch, record grantRecord) (found []node.
 		return []node.Survivor{{}}
 	}
 	for _, u := range users {
-		verdict := record.judge(u)
+		verdict := record.judgeUser(u)
 		if verdict == ignore {
 			continue
 		}

@@ -30,8 +30,8 @@ func TestJudge_KillsOnlyOnProof(t *testing.T) {
 		"caller like a resident":  {ports.User{Process: caller, Command: "ser2net"}, await, ignore},
 		"opened during the lease": {ports.User{Command: "picocom"}, await, ignore},
 	} {
-		require.Equal(t, c.complete, record.judge(c.user), name)
-		require.Equal(t, c.incomplete, grantRecord{Lease: "L1"}.judge(c.user), name)
+		require.Equal(t, c.complete, record.judgeUser(c.user), name)
+		require.Equal(t, c.incomplete, grantRecord{Lease: "L1"}.judgeUser(c.user), name)
 	}
 }
 

@@ -45,7 +45,7 @@ type grantRecord struct {
 	Callers   []observe.Process `json:"callers,omitempty"` // that have asked for the lease, or share it
 }
 
-func (r grantRecord) judge(u ports.User) verdict {
+func (r grantRecord) judgeUser(u ports.User) verdict {
 	switch {
 	case hasLease(u, r.Lease):
 		return kill

@@ -107,7 +107,7 @@ type identity struct {
 	text   string
 }
 
-func (resolve resolver) identify(path string) identity {
+func (resolve resolver) identifyPath(path string) identity {
 	if p, isPort := resolve(path); isPort {
 		return identity{number: p.number}
 	}
@@ -126,7 +126,7 @@ func (resolve resolver) dropSharedPaths(devices map[string][]string) map[string]
 	isShared := map[identity]bool{}
 	for device, paths := range devices {
 		for _, path := range paths {
-			id := resolve.identify(path)
+			id := resolve.identifyPath(path)
 			identities[path] = id
 			if owner, isTaken := owners[id]; isTaken && owner != device {
 				isShared[id] = true
@@ -150,7 +150,7 @@ func ListForeign(devices map[string][]string, own []string) []string {
 func (resolve resolver) listForeign(devices map[string][]string, own []string) (files []string) {
 	isOwn := map[identity]bool{}
 	for _, path := range own {
-		isOwn[resolve.identify(path)] = true
+		isOwn[resolve.identifyPath(path)] = true
 	}
 	for _, paths := range resolve.dropSharedPaths(devices) {
 		for _, path := range paths {
