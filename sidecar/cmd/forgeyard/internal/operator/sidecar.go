@@ -143,6 +143,7 @@ func (c sidecarClient) expandFilter(ctx context.Context, filter string) ([]strin
 }
 
 // toClosure returns as much of a closure as the evidence tells. It lacks the queue, and the time of a data loss.
+// The authority sends a node no closure, and one of an earlier release cannot learn to.
 func toClosure(e *pb.Evidence) *pb.Closure {
 	c := &pb.Closure{Present: e.GetHolder(), Calls: listUnknownEffects(e)}
 	hasUnknown := len(c.GetCalls()) > 0
