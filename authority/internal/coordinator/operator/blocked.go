@@ -43,7 +43,7 @@ type Closure struct {
 	Reset      *Reset           // with CauseReset and CauseResetting
 	TurnedAway int              // requests that were refused since it closed
 
-	WaitingByLabel int // requests for any device that it could serve; only Blocked sets it
+	WaitersByLabel []string // ids of the requests for any device that it could serve; see AddWaitersByLabel
 
 	isQuarantinedByReset bool
 }
@@ -170,7 +170,7 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r
 	if err != nil {
 		return none, err
 	}
-	err = c.addWaitingByLabel(ctx, rows)
+	err = c.AddWaitersByLabel(ctx, rows)
 	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).redactClosure), err
 }
 

@@ -317,8 +317,8 @@ func findBlockingSet(queue []waitqueue.Waiter, s scope.Scope, now time.Time) *wa
 	return nil
 }
 
-// addWaitingByLabel counts the requests for any device that wait for the closed ones.
-func (c *Coordinator) addWaitingByLabel(ctx context.Context, closures []Closure) error {
+// AddWaitersByLabel adds the requests for any device that wait for the closed ones.
+func (c *Coordinator) AddWaitersByLabel(ctx context.Context, closures []Closure) error {
 	inv := c.core.Inventory()
 	var devices []*inventory.Device
 	var ofDevices []*Closure
@@ -328,9 +328,13 @@ func (c *Coordinator) addWaitingByLabel(ctx context.Context, closures []Closure)
 		}
 	}
 	queues, err := c.readLabelQueues(ctx, inv, devices)
+	rules := c.core.DeviceRules()
 	for i, d := range devices {
-		queue := inv.QueueOf(d)
-		ofDevices[i].WaitingByLabel = c.listLabelQueue(d, View{}, queue, queues[queue]).Count
+		for _, w := range queues[inv.QueueOf(d)] {
+			if rules.CouldServe(d, w) {
+				ofDevices[i].WaitersByLabel = append(ofDevices[i].WaitersByLabel, w.ID)
+			}
+		}
 	}
 	return err
 }

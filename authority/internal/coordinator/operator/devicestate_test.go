@@ -104,6 +104,6 @@ func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
 		require.Equal(t, 2, l.readPhone().Waiting())
 		blocked, err := l.Operator.Blocked(t.Context(), replicatest.Admin(), "", page.Request{})
 		require.NoError(t, err)
-		require.Equal(t, 1, blocked.Rows[0].WaitingByLabel)
+		require.Equal(t, []string{byLabel.ID}, blocked.Rows[0].WaitersByLabel)
 	})
 }

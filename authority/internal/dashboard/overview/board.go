@@ -57,6 +57,9 @@ type Scope struct {
 	Usual   coordinator.Usual
 }
 
+// Waiting counts the requests that wait for the scope, as WaitingFor does.
+func (s *Scope) Waiting() int { return WaitingFor([]*Scope{s}) }
+
 // IsDeviceQueue reports whether requests for any device wait here.
 func (s *Scope) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
 

@@ -157,12 +157,18 @@ func splitUnlessMany[T any](all []T) [][]T {
 	return slices.Collect(slices.Chunk(all, 1))
 }
 
-// WaitingFor counts the requests that wait for any of these scopes.
+// WaitingFor counts the requests that wait for any of these scopes. For a closed device, those by label count too.
 func WaitingFor(scopes []*Scope) int {
 	requests := map[string]bool{}
 	for _, s := range scopes {
 		for _, w := range s.Queue {
 			requests[w.ID] = true
+		}
+		if s.Closure == nil {
+			continue
+		}
+		for _, id := range s.Closure.WaitersByLabel {
+			requests[id] = true
 		}
 	}
 	return len(requests)

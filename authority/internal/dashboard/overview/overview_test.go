@@ -26,6 +26,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // counted counts the reads of the overview, and can stop each after its first step.
@@ -208,4 +209,12 @@ func TestAJobThatWaitsForTwoScopesOfANodeCountsOnce(t *testing.T) {
 	n.acquire("m-118", schema)
 	n.acquire("web-8", prod, schema)
 	require.Equal(t, 1, b.fresh("acme").Leases[0].Node.Waiting())
+}
+
+func TestWaitingFor_CountsARequestByLabelOnce(t *testing.T) {
+	t.Parallel()
+	first := &overview.Scope{Queue: []*waitqueue.Waiter{{ID: "named"}}, Closure: &operator.Closure{WaitersByLabel: []string{"any"}}}
+	second := &overview.Scope{Closure: &operator.Closure{WaitersByLabel: []string{"any"}}}
+	require.Equal(t, 1, second.Waiting())
+	require.Equal(t, 2, overview.WaitingFor([]*overview.Scope{first, second}))
 }

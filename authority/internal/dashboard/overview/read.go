@@ -89,7 +89,10 @@ func (w *Watcher) readClosedScopes(ctx context.Context, r *records) (err error) 
 	}
 	slices.SortStableFunc(r.closed, func(a, b lease.Record) int { return cmp.Compare(urgency(b), urgency(a)) })
 	r.closures, err = w.coordinator.Closures(ctx, r.closed[:min(len(r.closed), MaxClosures)])
-	return err
+	if err != nil {
+		return err
+	}
+	return w.coordinator.AddWaitersByLabel(ctx, r.closures)
 }
 
 // readUsualDurations reads the usual durations that tell which leases are overdue: those that are waited

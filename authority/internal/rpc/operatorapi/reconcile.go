@@ -44,7 +44,7 @@ func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedR
 func toClosure(c operator.Closure, now time.Time) *pb.Closure {
 	out := &pb.Closure{
 		Cause: string(c.Cause), Since: wire.ToTime(c.Since), UnreportedNodes: c.Unreported(), SilentNodes: c.Silent,
-		Waiting: int32(c.Record.Queued + c.WaitingByLabel), TurnedAway: int32(c.TurnedAway), Clean: c.Clean(),
+		Waiting: int32(c.Record.Queued + len(c.WaitersByLabel)), TurnedAway: int32(c.TurnedAway), Clean: c.Clean(),
 		ResetFailed: c.HasOnlyFailedResets(),
 	}
 	if c.Cause == operator.CauseResetting { // programs of released versions know only the other cause
