@@ -6,6 +6,8 @@ import (
 	"net"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,8 +145,13 @@ func (l *lab) runForJSON(answer proto.Message, args ...string) {
 
 func (l *lab) runAsOperator(answer proto.Message, args ...string) {
 	l.t.Helper()
-	out := l.b.runAsOperator(append(append([]string{"concurrency"}, args...), "-o", "json")...)
-	require.NoError(l.t, protojson.Unmarshal([]byte(out), answer), "%s", out)
+	args = slices.Concat([]string{"concurrency"}, args, []string{"-o", "json", "-c", l.b.authority.OperatorConfig})
+	cmd := exec.CommandContext(l.t.Context(), filepath.Join(l.b.opts.Bin, "forgeyard"), args...)
+	var notes strings.Builder
+	cmd.Stderr = &notes
+	out, err := cmd.Output()
+	require.NoError(l.t, err, notes.String())
+	require.NoError(l.t, protojson.Unmarshal(out, answer), "%s", out)
 }
 
 // waitForCommand waits until a board gets a command.

@@ -62,7 +62,7 @@ func TestANodeThatStoodStillSaysSo(t *testing.T) {
 	place := map[string]any{"place": "eu-west-2c"}
 	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, More: place})
 	health := []string{"nodes", "--health"}
-	b.waitForOutput(health, `node-a +\w+ +eu-west-2c +0 +\S+ ago +\S+s +\S+s +\S+ +right\n`)
+	b.waitForOutput(health, `node-a +\w+ +eu-west-2c +0 +\S+ ago +\S+s +\S+s +\S+ +right +-\n`)
 	q := &queue{t: t, b: b, nodes: [2]*cluster.Sidecar{node}}
 	run := q.startRun(0, "", "--scope", "acme/environment:prod", "--wait", "1m")
 	run.waitUntilStarted()
@@ -81,7 +81,7 @@ func TestANodeConflictTellsTheTwoProcessesApart(t *testing.T) {
 	session := longSession()
 	session.Interval = 200 * time.Millisecond
 	b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
-	b.waitForOutput([]string{"nodes", "--health"}, "right\n") // it has reported
+	b.waitForOutput([]string{"nodes", "--health"}, " right ") // it has reported
 	b.opts.Dir = filepath.Join(b.opts.Dir, "twin")
 	twin := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session}).Local()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
