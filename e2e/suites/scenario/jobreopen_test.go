@@ -126,7 +126,8 @@ func TestBlockedScope_NamesWhatEndedTheJob(t *testing.T) {
 	require.Contains(t, failed, "is blocked: the connection to db did not end cleanly")
 	require.Contains(t, failed, "started by ada, "+adasLink)
 
-	const post = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; printf "POST /a HTTP/1.1\r\nHost: db\r\n\r\n" >&3; read -r <&3; read -r <&3; exit 3`
+	// The printf of bash writes line by line, so the server could respond before the request is whole.
+	const post = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; env printf "POST /a HTTP/1.1\r\nHost: db\r\n\r\n" >&3; read -r <&3; read -r <&3; exit 3`
 	require.Contains(t, b.runAsJob(node, 3, runAsAda+`acme/environment:c bash -c '`+post+`'`), "an HTTP write on the connection to db got no response")
 
 	const release = `forgeyard force-release acme/environment:d --epoch $FORGEYARD_EPOCH --reason test -c `
