@@ -24,7 +24,8 @@ func TestThePageOfDevicesShowsLabelsStateHolderAndHost(t *testing.T) {
 	s.mustRun("drain", "acme/device:rack-2", "--cause", "maintenance", "--note", "new cable")
 	v := s.signInAs("oncall-1")
 	page := v.click(v.open("/"), "Devices")
-	require.Contains(t, page.Text(), "1 of 3 devices is free.")
+	require.Contains(t, page.Text(), "0 of 3 devices are free.")
+	require.Regexp(t, `unreachable acme/device: ?rack-3 none of its nodes is alive`, page.Text())
 	require.Regexp(t, `held acme/device: ?rack-1 model=pixel8 serial=P8-001 run ui-tests for .{1,12} node-a`, page.Text())
 	require.Regexp(t, `drained acme/device: ?rack-2 .*new cable`, page.Text())
 	require.NotContains(t, page.HTML, "<b>cracked")
@@ -52,7 +53,7 @@ func TestThePageOfADevice_ShowsLabelsAndWaitersAndDrains(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
-	require.Contains(t, v.open("/find?q=p8-001").Text(), "is free.", "the serial leads to a device that was never used")
+	v.waitForText("/find?q=p8-001", "is free.") // once its node has registered. The device was never used
 	require.Contains(t, v.open("/find?q=pixel8").Text(), "is in 2 scopes")
 
 	s.acquireScopes(node, "run:first", rack)

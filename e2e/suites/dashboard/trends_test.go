@@ -186,7 +186,7 @@ func checkListOfScopes(t *testing.T, s *stack, v visitor) {
 
 	out, err := s.newCommand(nil, "scopes", "--scope", "acme/device:*", "--limit", "2").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	assert.Regexp(t, `rack-1 +free .*\n.*rack-2 +drained `, string(out))
+	assert.Regexp(t, `rack-1 +unreachable .*\n.*rack-2 +drained `, string(out))
 	assert.Contains(t, string(out), "2 of 3")
 
 	byArgument, err := s.newCommand(nil, "scopes", "acme/device:*", "--limit", "2").CombinedOutput()
