@@ -145,7 +145,8 @@ func TestLoan_IsNotRepeatedAfterItHasLostADevice(t *testing.T) {
 			out, err := b.newAcquire(both).CombinedOutput()
 			require.Error(t, err)
 			require.Contains(t, string(out), "has lost a device")
-			b.runForgeyard(b.node, 0, "release", "--lineage", "desk-ann")
+			const exitLost = 115
+			b.runForgeyard(b.node, exitLost, "release", "--lineage", "desk-ann")
 			b.awaitStates("free free")
 		})
 	}
