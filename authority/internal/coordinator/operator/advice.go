@@ -167,7 +167,7 @@ func adviseExpired(x Explanation) []string {
 	if x.TimePause > 0 {
 		out = append(out, fmt.Sprintf("The authority is in an expiry pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
 	}
-	if x.HasGrace {
+	if x.GraceLeft > 0 {
 		return append(out, adviseGrace(x)...)
 	}
 	switch x.Policy.OnUncleanEnd {

@@ -43,7 +43,7 @@ type Explanation struct {
 	HeldUntil  time.Time     // the limit of the holder's lease; zero: none
 	PlannedEnd time.Time     // of the holder's lease: that limit, or the end of a loan; zero: none
 	EndsIn     time.Duration // until the holder's lease ends if it is not renewed again
-	HasGrace   bool          // the holder's lease has a grace that is not over
+	GraceLeft  time.Duration // until the grace of the holder's lease is over; zero: it has none
 	Drain      *Drain
 	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
 	Reached    bool                      // the holder's sidecar answered
@@ -163,7 +163,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
 	x.PlannedEnd = l.PlannedEnd()
 	x.EndsIn = max(f.ForecastEnd(x.Policy, l, s).Sub(f.Now), 0)
-	x.HasGrace = f.GraceLeft(l, s) > 0
+	x.GraceLeft = f.GraceLeft(l, s)
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}
