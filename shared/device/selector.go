@@ -200,7 +200,7 @@ func (r Requirement) Values() iter.Seq[string] {
 
 func (r Requirement) isEquality() bool { return !r.Negated && !r.isSet && r.values != "" }
 
-func (r Requirement) matches(l Labels) bool {
+func (r Requirement) isMetBy(l Labels) bool {
 	has := l.Value(r.Name)
 	if r.values == "" {
 		return (has != "") != r.Negated
@@ -234,7 +234,7 @@ func (s Selector) Requirements() iter.Seq[Requirement] {
 // Matches reports whether labels meet every requirement.
 func (s Selector) Matches(l Labels) bool {
 	for r := range s.Requirements() {
-		if !r.matches(l) {
+		if !r.isMetBy(l) {
 			return false
 		}
 	}

@@ -75,7 +75,7 @@ func (e *election) admitLeaseWrite(ctx context.Context, p process, w leaseWrite)
 	l, refused := e.findOrReserve(p, w)
 	if l == nil && refused == nil {
 		candidate := &leadership{process: p, identity: w.identity, expires: expires, acquireTime: w.acquireTime}
-		l, refused = e.acquire(ctx, candidate, e.findEpochToRecover(p, w))
+		l, refused = e.acquireLeadership(ctx, candidate, e.findEpochToRecover(p, w))
 	}
 	if refused != nil {
 		return nil, refused
@@ -134,8 +134,8 @@ func (e *election) findOrReserve(p process, w leaseWrite) (*leadership, *gate.Re
 	return nil, nil
 }
 
-// acquire makes l the current leadership, if it gets a hold for it. expected is nil unless l is a recovery.
-func (e *election) acquire(ctx context.Context, l *leadership, expected *epoch.Epoch) (*leadership, *gate.Refusal) {
+// acquireLeadership makes l the current one, if it gets a hold for it. expected is nil unless l is a recovery.
+func (e *election) acquireLeadership(ctx context.Context, l *leadership, expected *epoch.Epoch) (*leadership, *gate.Refusal) {
 	var refused *gate.Refusal
 	e.resumeHold(ctx, l)
 	if !l.resumed {

@@ -199,7 +199,7 @@ func (q *prober) isOnlyForOriginalRequest(name string) bool {
 // maxProbes is reached.
 func (q *prober) enqueueProbes() {
 	e := q.effect
-	q.stopWatching = q.p.watched.watch(q)
+	q.stopWatching = q.p.watched.watchResource(q)
 	q.saveProbe()
 	isQueued := q.p.probes.tryAdd(q.p.stopCtx, q, q.pauseUntilNextProbe())
 	if isQueued {
@@ -481,8 +481,8 @@ type resource struct {
 	path        string
 }
 
-// watch tells q when a mutation of its resource succeeds, until stop is called.
-func (w *changeTracker) watch(q *prober) (stop func()) {
+// watchResource tells q when a mutation of its resource succeeds, until stop is called.
+func (w *changeTracker) watchResource(q *prober) (stop func()) {
 	r := q.resource
 	w.mu.Lock()
 	defer w.mu.Unlock()
