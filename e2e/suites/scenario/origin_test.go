@@ -81,7 +81,7 @@ func TestANodeConflictTellsTheTwoProcessesApart(t *testing.T) {
 	session := longSession()
 	session.Interval = 200 * time.Millisecond
 	b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
-	b.waitForOutput([]string{"nodes", "--health"}, " right ") // it has reported
+	b.waitForOutput([]string{"nodes", "--health"}, "right +-\n") // it has reported
 	b.opts.Dir = filepath.Join(b.opts.Dir, "twin")
 	twin := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session}).Local()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {

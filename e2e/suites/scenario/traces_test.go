@@ -145,7 +145,7 @@ func TestHeartbeatsThatFailDoNotFloodTheCollector(t *testing.T) {
 	t.Parallel()
 	spans := &collector.Collector{}
 	s := startTraced(t, spans)
-	s.waitForOutput([]string{"nodes", "--health"}, " right ") // it has renewed
+	s.waitForOutput([]string{"nodes", "--health"}, "right +-\n") // it has renewed
 	require.NoError(t, s.authority.Kill())
 	require.Eventually(t, func() bool { return len(spans.Spans()) > 0 }, waitTimeout, 10*time.Millisecond)
 	require.NoError(t, s.node.Stop()) // about ten heartbeats have failed until the first export
