@@ -222,7 +222,6 @@ func TestPorts_RunningJobFollowsTheInventory(t *testing.T) {
 	j.requireLines("sent")
 
 	require.NoError(t, l.authority.Reconfigure("devices", append(l.devices, phoneEntry(5, "tty", added.link))))
-	require.NoError(t, l.authority.Signal(syscall.SIGHUP))
 	l.awaitStates("held free free free free")
 	next := l.startJob(node, l.formatPrelude()+"send tty5 holder-5", "--scope", "acme/device:rack-5")
 	next.requireLines("sent")
