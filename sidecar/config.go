@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
@@ -213,14 +214,10 @@ func (c Config) validateListeners(p *conffile.Problems) {
 			p.Addf("ops.listen", "%q: must read host:port", c.Ops.Listen)
 		}
 	}
-	if len(c.Socket()) > maxSocket {
-		p.Addf("local.socket", "%q: a socket's path must have at most %d characters", c.Socket(), maxSocket)
+	if len(c.Socket()) > places.MaxSocketPath {
+		p.Addf("local.socket", "%q: a socket's path must have at most %d characters", c.Socket(), places.MaxSocketPath)
 	}
 }
-
-// maxSocket leaves room in the 107 bytes of a socket's address for the name under which
-// it is made.
-const maxSocket = 100
 
 // Socket returns the path of the local API: local.socket, or sidecar.sock in data_dir.
 func (c Config) Socket() string {

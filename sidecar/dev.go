@@ -37,8 +37,8 @@ func Dev(o DevOptions, cfg *Config) (places.DevAuthority, error) {
 	if cfg.DataDir, err = filepath.Abs(cmp.Or(o.DataDir, cfg.DataDir, filepath.Join(dir, "sidecar"))); err != nil {
 		return a, err
 	}
-	if socket := cfg.Socket(); len(socket) > maxSocket {
-		return a, fmt.Errorf("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, maxSocket)
+	if socket := cfg.Socket(); len(socket) > places.MaxSocketPath {
+		return a, fmt.Errorf("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, places.MaxSocketPath)
 	}
 	cfg.Authority = AuthorityConfig{Addresses: []string{a.Nodes}, PeopleAddress: a.People, CAFile: a.CA, JoinTokenFile: a.JoinTokenFile}
 	cfg.Node = cmp.Or(o.Node, cfg.Node, defaultDevNodeName(cfg.DataDir))
@@ -51,7 +51,7 @@ func addDevProviders(texts []string, cfg *Config) error {
 	for _, text := range texts {
 		name, url, ok := strings.Cut(text, "=")
 		if !ok || name == "" || !strings.Contains(url, "://") {
-			return fmt.Errorf("--provider %q: must read NAME=URL with a URL that starts with http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080", text)
+			return fmt.Errorf("--provider %q: must read NAME=URL with a URL that starts with connect://, http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080", text)
 		}
 		p := ProviderConfig{Name: name, URL: url}
 		if _, err := (Config{DataDir: cfg.DataDir, Providers: []ProviderConfig{p}}).buildProviders(); err != nil {

@@ -42,6 +42,7 @@ func TestDevMakesAWholeConfiguration(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, cfg.Validate())
 	require.Equal(t, filepath.Join(dir, "sidecar"), cfg.DataDir)
+	require.Equal(t, places.DevSocket(dir), cfg.Socket())
 	require.Equal(t, `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_PLANS/prod"`, cfg.FirstCommand())
 	cfg.Providers = cfg.Providers[1:]
 	require.Equal(t, `echo "$FORGEYARD_ADDR_DB"`, cfg.FirstCommand())
@@ -71,7 +72,7 @@ func TestDevKeepsTheNodesName(t *testing.T) {
 func TestDevSaysWhatIsWrongWithAProvider(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"plans":                        `--provider "plans": must read NAME=URL with a URL that starts with http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080`,
+		"plans":                        `--provider "plans": must read NAME=URL with a URL that starts with connect://, http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080`,
 		"=http://127.0.0.1":            `--provider "=http://127.0.0.1": must read NAME=URL`,
 		"plans=127.0.0.1:8080":         `--provider "plans=127.0.0.1:8080": must read NAME=URL`,
 		"plans=localhost:8080":         `--provider "plans=localhost:8080": must read NAME=URL`,

@@ -10,19 +10,32 @@ import (
 )
 
 // startSidecar is how a user starts a sidecar of their own.
-const startSidecar = "`forgeyard-sidecar dev --provider NAME=URL`"
+const startSidecar = "`forgeyard dev`"
+
+// inspectService is the next step on a machine whose sidecar is a service.
+const inspectService = "see `systemctl status forgeyard-sidecar`"
 
 // NoSidecar says why nothing responds at a socket, and which command helps. err is that
 // of the attempt to connect.
 func NoSidecar(socket string, err error) string {
-	return describeNoSidecar(socket, err, socket == UnitSocket && isUnitSetUp("/"))
+	return describeNoSidecar(socket, err, isSocketOfUnit(socket))
 }
 
-// isUnitSetUp reports whether the machine below root uses the packaged unit. The unit file alone does not
-// show that, because the package also serves those who try `dev`.
+// SidecarAdvice is the next step of NoSidecar alone, as a clause, for a socket at which nothing listens.
+func SidecarAdvice(socket string) string {
+	if isSocketOfUnit(socket) {
+		return inspectService
+	}
+	return "start a sidecar with " + startSidecar
+}
+
+func isSocketOfUnit(socket string) bool { return socket == UnitSocket && isUnitSetUp("/") }
+
+// isUnitSetUp reports whether the machine below root uses the packaged unit. The unit file and sidecar.yaml
+// do not show that: the package installs both, also for those who only try `forgeyard dev`.
 func isUnitSetUp(root string) bool {
 	return slices.ContainsFunc([]string{
-		filepath.Dir(UnitSocket), "/etc/forgeyard/sidecar.yaml", "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
+		filepath.Dir(UnitSocket), "/etc/forgeyard/join.token", "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
 	}, func(path string) bool {
 		_, err := os.Lstat(filepath.Join(root, path))
 		return err == nil
@@ -39,7 +52,7 @@ func describeNoSidecar(socket string, err error, isOfUnit bool) string {
 		return text + "start a sidecar of your own with " + startSidecar
 	}
 	if isOfUnit {
-		return text + ". The service is stopped or still starting: see `systemctl status forgeyard-sidecar`"
+		return text + ". The service is stopped or still starting: " + inspectService
 	}
 	return text + ". Start one with " + startSidecar + ", or the service forgeyard-sidecar of this machine"
 }
@@ -59,7 +72,7 @@ func Foreign(err error, instead string) error {
 }
 
 // StartAuthority returns the command that starts the dev authority of an operator's
-// file. It is empty when that one serves, or when the file is of another authority.
+// file, with its sidecar if none runs. It is empty when that one serves, or when the file is of another authority.
 func (p Places) StartAuthority(operatorFile string) string {
 	file, err := filepath.Abs(operatorFile)
 	if err != nil || filepath.Base(file) != OperatorFile {
@@ -72,10 +85,13 @@ func (p Places) StartAuthority(operatorFile string) string {
 	if _, err := FindDev(dir); !errors.Is(err, ErrNotServing) {
 		return ""
 	}
-	if usual, err := p.Dev(); err == nil && usual == dir {
+	if usual, err := p.Dev(); err != nil || usual != dir {
+		return CommandLine("forgeyard-authority", "dev", "--data-dir", dir)
+	}
+	if acceptsConnections(DevSocket(dir)) { // that sidecar was started by itself
 		return CommandLine("forgeyard-authority", "dev")
 	}
-	return CommandLine("forgeyard-authority", "dev", "--data-dir", dir)
+	return CommandLine("forgeyard", "dev")
 }
 
 // maxSymlinks is how many symbolic links foreignOwnerOfPath follows.

@@ -14,7 +14,8 @@ func TestAMachineWithTheUnitIsNotSentToDev(t *testing.T) {
 	for path, setUp := range map[string]bool{
 		"usr/lib/systemd/system/forgeyard-sidecar.service":                     false,
 		"etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service": true,
-		"etc/forgeyard/sidecar.yaml":                                           true,
+		"etc/forgeyard/sidecar.yaml":                                           false,
+		"etc/forgeyard/join.token":                                             true,
 		"run/forgeyard-sidecar":                                                true,
 	} {
 		root := t.TempDir()
@@ -22,9 +23,9 @@ func TestAMachineWithTheUnitIsNotSentToDev(t *testing.T) {
 		text := describeNoSidecar(UnitSocket, fs.ErrNotExist, isUnitSetUp(root))
 		if setUp {
 			require.Contains(t, text, "`systemctl status forgeyard-sidecar`", path)
-			require.NotContains(t, text, "forgeyard-sidecar dev", path)
+			require.NotContains(t, text, "`forgeyard dev`", path)
 		} else {
-			require.Contains(t, text, "forgeyard-sidecar dev", path)
+			require.Contains(t, text, "`forgeyard dev`", path)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestNoSidecarNamesTheCommandThatStartsOne(t *testing.T) {
 	t.Parallel()
 	text := places.NoSidecar("/nowhere/s", fs.ErrNotExist)
-	require.Contains(t, text, fs.ErrNotExist.Error()+". Start one with `forgeyard-sidecar dev --provider NAME=URL`")
+	require.Contains(t, text, fs.ErrNotExist.Error()+". Start one with `forgeyard dev`")
 }
 
 // A file of another user is needed, which only root can make.
@@ -43,7 +43,7 @@ func TestADevAuthorityThatStoppedIsStartedAgain(t *testing.T) {
 	home := t.TempDir()
 	p := places.Of([]string{"XDG_STATE_HOME=" + home})
 	usual, other := filepath.Join(home, "forgeyard", "dev"), filepath.Join(home, "other")
-	for dir, want := range map[string]string{usual: "forgeyard-authority dev", other: "forgeyard-authority dev --data-dir " + other} {
+	for dir, want := range map[string]string{usual: "forgeyard dev", other: "forgeyard-authority dev --data-dir " + other} {
 		require.NoError(t, os.MkdirAll(dir, 0o700))
 		file := filepath.Join(dir, places.OperatorFile)
 		require.Empty(t, p.StartAuthority(file), "it is of no dev authority")

@@ -37,6 +37,22 @@ type DevAuthority struct {
 // DevTenant is the tenant that a dev authority has unless it is told otherwise.
 const DevTenant = "acme"
 
+// CatchAllFlag gives a sidecar the provider that fences every connection of a confined job. It is
+// written for a shell.
+const CatchAllFlag = "--provider all='connect://*'"
+
+// MaxSocketPath is the longest path of a sidecar's socket. It leaves room in the 107 bytes of an
+// address for the name under which the socket is created.
+const MaxSocketPath = 100
+
+// DevSocket returns the socket of the sidecar that keeps its files in dir, the directory of its dev authority.
+func DevSocket(dir string) string { return filepath.Join(dir, "sidecar", "sidecar.sock") }
+
+// FirstRunArguments returns the arguments of the `forgeyard run` that the dev commands print.
+func FirstRunArguments(tenant string) []string {
+	return []string{"--confine", "--scope", tenant + "/environment:prod", "--", "./deploy.sh"}
+}
+
 // ErrNotServing says that no dev authority serves from a directory.
 var ErrNotServing = errors.New("no dev authority serves")
 

@@ -91,6 +91,16 @@ func removeSocketLinks(socket string, paths []string) error {
 	return errors.Join(problems...)
 }
 
+// IsSameFile reports whether two paths lead to one file or socket.
+func IsSameFile(a, b string) bool {
+	one, err := os.Stat(a)
+	if err != nil {
+		return false
+	}
+	other, err := os.Stat(b)
+	return err == nil && os.SameFile(one, other)
+}
+
 func acceptsConnections(socket string) bool {
 	conn, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {

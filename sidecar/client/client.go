@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -51,7 +52,11 @@ func Dial(socket string) (*Client, error) {
 		if at == "" { // resolved for each connection: the sidecar may have been started since
 			at = places.Of(os.Environ()).Socket(places.UnitSocket)
 		}
-		return (&net.Dialer{}).DialContext(ctx, "unix", at)
+		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", at)
+		if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED) {
+			return nil, fmt.Errorf("%w; %s", err, places.SidecarAdvice(at))
+		}
+		return conn, err
 	})
 }
 

@@ -9,6 +9,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
+func TestDial_AMissingSidecarLeadsToDev(t *testing.T) {
+	t.Parallel()
+	c, err := client.Dial("/nowhere/s")
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.Acquire(within(t), prod(t))
+	require.ErrorIs(t, err, client.ErrUnreachable)
+	require.ErrorContains(t, err, "start a sidecar with `forgeyard dev`")
+}
+
 // As for the forgeyard command, whose commands get the variable.
 func TestDialWithoutASocketFindsTheSidecar(t *testing.T) {
 	s := sidecartest.Start(t, slow())

@@ -18,7 +18,8 @@ import (
 )
 
 const devLong = `Run a local authority for development, without a configuration file. It has its own CA
-and an embedded store, and listens on loopback only.
+and an embedded store, and listens on loopback only. ` + "`forgeyard dev`" + ` starts it together
+with a sidecar.
 
 All its state is kept in one directory: records, certificates and tokens
 are the same after a restart, and so are ports that no --listen flag names. Without
@@ -125,22 +126,22 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 }
 
 // printDevNextSteps prints what to do once the authority serves. Other programs find it by
-// themselves in the usual directory.
+// themselves in the usual directory. This is the only output on standard output: `forgeyard dev`
+// takes it for the signal that the authority serves.
 func printDevNextSteps(out io.Writer, d *authority.Dev, usual, address string) {
 	sidecar, operatorHint := []string{"forgeyard-sidecar", "dev"}, ""
 	if d.Dir() != usual {
 		sidecar = append(sidecar, "--authority", d.Dir())
 		operatorHint = "\nTo use `forgeyard` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
 	}
-	sidecar = append(sidecar, "--provider", "plans=http://127.0.0.1:8080")
 	fmt.Fprintf(out, `
 The authority serves, with its files in %s. Start a sidecar, in another terminal.
-`+"`plans`"+` is the service that you deploy through:
+Its provider fences every connection of a job that runs with --confine:
 
-  %s
+  %s %s
 %s
 The dashboard is at https://%s. Sign in with the token in %s.
 Ctrl-C stops the authority.
 
-`, d.Dir(), places.CommandLine(sidecar...), operatorHint, address, d.AdminTokenFile())
+`, d.Dir(), places.CommandLine(sidecar...), places.CatchAllFlag, operatorHint, address, d.AdminTokenFile())
 }

@@ -104,8 +104,8 @@ func TestDevPrintsTheNextCommand(t *testing.T) {
 	state := t.TempDir()
 	usual, other := filepath.Join(state, "forgeyard", "dev"), filepath.Join(t.TempDir(), "with space")
 	for dir, want := range map[string]string{
-		"":    "\n  forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080\n",
-		other: "\n  forgeyard-sidecar dev --authority '" + other + "' --provider plans=http://127.0.0.1:8080\n\nTo use `forgeyard` with this authority:\n\n  export 'FORGEYARD_CONFIG=" + other + "/operator.yaml'\n",
+		"":    "\n  forgeyard-sidecar dev --provider all='connect://*'\n",
+		other: "\n  forgeyard-sidecar dev --authority '" + other + "' --provider all='connect://*'\n\nTo use `forgeyard` with this authority:\n\n  export 'FORGEYARD_CONFIG=" + other + "/operator.yaml'\n",
 	} {
 		ctx, stop := context.WithCancel(t.Context())
 		out := &firstText{written: stop}

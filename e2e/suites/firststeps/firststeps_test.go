@@ -10,13 +10,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The three commands that the dev programs print. The service of a test has another port, since
+// The commands that the dev programs print.
+const (
+	printedSidecar = `forgeyard-sidecar dev --provider all='connect://*'`
+	printedRun     = `forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh`
+)
+
+// Three commands that need no user namespace. The service of a test has another port, since
 // somebody else's may be on this one.
 const (
 	authority = `forgeyard-authority dev`
 	sidecar   = `forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080`
-	deploy    = `forgeyard run --scope acme/environment:prod -- sh -c 'curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_PLANS/prod"'`
+	deploy    = `forgeyard run --scope acme/environment:prod -- ` + putToBaseURL
+
+	putToBaseURL = `sh -c 'curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_PLANS/prod"'`
 )
+
+// replaceConfinement turns a printed run into one that works on a machine without user namespaces.
+func replaceConfinement(run string) string {
+	return strings.NewReplacer(" --confine", "", "./deploy.sh", putToBaseURL).Replace(run)
+}
 
 func (s service) substituteURL(command string) string {
 	return strings.Replace(command, "http://127.0.0.1:8080", s.url, 1)
@@ -26,9 +39,9 @@ func (s service) substituteURL(command string) string {
 func (n *newcomer) startDaemons(s service) (first, second terminal) {
 	n.t.Helper()
 	first, next := n.openTerminal(authority)
-	require.Equal(n.t, sidecar, next)
+	require.Equal(n.t, printedSidecar, next)
 	second, next = n.openTerminal(s.substituteURL(sidecar))
-	require.Equal(n.t, deploy, next)
+	require.Equal(n.t, printedRun, next)
 	return first, second
 }
 
@@ -63,7 +76,7 @@ func TestTheSidecarIsStartedTooEarly(t *testing.T) {
 	t.Parallel()
 	code, printed := newNewcomer(t).runCommand(sidecar)
 	require.Equal(t, 1, code)
-	require.Regexp(t, `^forgeyard-sidecar: no dev authority serves from .+\. Start one first, in another terminal: forgeyard-authority dev\n$`, printed)
+	require.Regexp(t, `^forgeyard-sidecar: no dev authority serves from .+\. Start both with .forgeyard dev., or the authority first, in another terminal: forgeyard-authority dev\n$`, printed)
 }
 
 // A test server that knows no PUT closes nothing. One that fails in the middle does,

@@ -20,8 +20,19 @@ func (n *newcomer) requireFailure(command, before string) string {
 func TestWithoutASidecarTheCommandThatStartsOneIsNamed(t *testing.T) {
 	t.Parallel()
 	n := newNewcomer(t)
-	for _, command := range []string{deploy, `forgeyard sidecar status`, `forgeyard-sidecar status`} {
-		n.requireFailure(command, ". Start one with `forgeyard-sidecar dev --provider NAME=URL`")
+	for _, command := range []string{
+		deploy,
+		`forgeyard run --scope acme/environment:prod --wait 1s -- true`,
+		`forgeyard acquire --scope acme/environment:prod --for 1m`,
+		`forgeyard once --operation acme/release.publish --subject shop --key k -- true`,
+		`FORGEYARD_HOLD_KEY=k forgeyard effect --provider git --operation push -- true`,
+		`forgeyard explain acme/environment:prod`,
+		`forgeyard leases`,
+		`forgeyard sidecar status`,
+		`forgeyard-sidecar status`,
+		sidecar,
+	} {
+		n.requireFailure(command, "`forgeyard dev`")
 	}
 }
 
@@ -33,7 +44,7 @@ func TestASecondStackIsStartedAsTheFirstOneSays(t *testing.T) {
 	n.openTerminal(n.requireFailure(authority, "To start a second one beside it: "))
 	flags := n.requireFailure(s.substituteURL(sidecar), "To start a second one beside it, add ")
 	_, next := n.openTerminal(s.substituteURL(sidecar) + " " + flags)
-	code, printed := n.runCommand(next)
+	code, printed := n.runCommand(replaceConfinement(next))
 	require.Zero(t, code, printed)
 	require.Len(t, s.puts, 1)
 }
@@ -84,7 +95,7 @@ func TestASecondSidecarIsAskedForAName(t *testing.T) {
 	require.Zero(t, code, printed)
 	again := s.substituteURL(sidecar) + " --data-dir two "
 	_, next := n.openTerminal(again + n.requireFailure(again, "Give this one a name of its own, for example "))
-	code, printed = n.runCommand(next)
+	code, printed = n.runCommand(replaceConfinement(next))
 	require.Zero(t, code, printed)
 }
 
@@ -97,8 +108,8 @@ func TestAfterAChangeOfTenantsThePrintedCommandsWork(t *testing.T) {
 	first.interrupt()
 	n.openTerminal(authority + " --tenant beta")
 	former, next := n.openTerminal(s.substituteURL(sidecar))
-	require.Equal(t, deploy, next)
-	code, printed := n.runCommand(next)
+	require.Equal(t, printedRun, next)
+	code, printed := n.runCommand(replaceConfinement(next))
 	require.Zero(t, code, printed)
 
 	_, start, found := strings.Cut(former.Tail(), "For scopes of beta, start another sidecar:\n\n  ")
@@ -106,6 +117,6 @@ func TestAfterAChangeOfTenantsThePrintedCommandsWork(t *testing.T) {
 	start, _, _ = strings.Cut(start, "\n")
 	_, next = n.openTerminal(start + strings.TrimPrefix(s.substituteURL(sidecar), "forgeyard-sidecar dev"))
 	require.Contains(t, next, "beta/environment:prod")
-	code, printed = n.runCommand(next)
+	code, printed = n.runCommand(replaceConfinement(next))
 	require.Zero(t, code, printed)
 }

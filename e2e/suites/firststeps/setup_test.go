@@ -8,8 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
+	"regexp"
 	"sync"
 	"syscall"
 	"testing"
@@ -42,6 +41,8 @@ var programs = sync.OnceValues(func() (string, error) {
 type newcomer struct {
 	t       *testing.T
 	dir     string
+	home    string
+	bin     string // has the programs
 	environ []string
 }
 
@@ -54,7 +55,7 @@ func newNewcomer(t *testing.T) *newcomer {
 	require.NoError(t, err)
 	home := shortdir.New(t)
 	runtime := t.TempDir()
-	return &newcomer{t: t, dir: t.TempDir(), environ: []string{
+	return &newcomer{t: t, dir: t.TempDir(), home: home, bin: bin, environ: []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, "XDG_RUNTIME_DIR=" + runtime, "XDG_STATE_HOME=",
 		places.SocketVariable + "=", places.ConfigVariable + "=", "http_proxy=", "HTTP_PROXY=",
 	}}
@@ -72,6 +73,12 @@ type terminal struct {
 // wants to be followed by: the first indented line that it prints.
 func (n *newcomer) openTerminal(command string) (terminal, string) {
 	n.t.Helper()
+	s := n.startInTerminal(command)
+	return s, s.waitForText(`(?m)^  (.*)\n`)
+}
+
+func (n *newcomer) startInTerminal(command string) terminal {
+	n.t.Helper()
 	log, err := os.MkdirTemp(n.t.TempDir(), "terminal")
 	require.NoError(n.t, err)
 	p, err := cluster.Start(cluster.Command{
@@ -79,22 +86,28 @@ func (n *newcomer) openTerminal(command string) (terminal, string) {
 	})
 	require.NoError(n.t, err)
 	n.t.Cleanup(func() { _ = p.Stop() }) // it may have ended
+	return terminal{p, n.t}
+}
+
+// waitForText blocks until the screen matches a pattern, and returns the last group of the match.
+func (s terminal) waitForText(pattern string) string {
+	s.t.Helper()
+	wanted := regexp.MustCompile(pattern)
 	late, tick := time.After(waitTimeout), time.NewTicker(20*time.Millisecond)
 	defer tick.Stop()
-	for {
-		text, err := os.ReadFile(filepath.Join(log, "screen.log"))
-		require.NoError(n.t, err)
-		for line := range strings.Lines(string(text)) {
-			if next, ok := strings.CutPrefix(line, "  "); ok && strings.HasSuffix(next, "\n") {
-				return terminal{p, n.t}, strings.TrimSpace(next)
-			}
+	for hasEnded := false; ; {
+		text, err := os.ReadFile(s.Log)
+		require.NoError(s.t, err)
+		if match := wanted.FindStringSubmatch(string(text)); match != nil {
+			return match[len(match)-1]
 		}
+		require.False(s.t, hasEnded, "it ended without %s\n%s", pattern, text)
 		select {
 		case <-tick.C:
-		case <-p.Gone():
-			require.FailNow(n.t, "it ended", "%s: %v\n%s", command, p.Err(), p.Tail())
+		case <-s.Gone():
+			hasEnded = true
 		case <-late:
-			require.FailNow(n.t, "it does not serve", "%s\n%s", command, p.Tail())
+			require.FailNow(s.t, "it does not print "+pattern, s.Tail())
 		}
 	}
 }
@@ -103,12 +116,18 @@ func (n *newcomer) openTerminal(command string) (terminal, string) {
 func (s terminal) interrupt() {
 	s.t.Helper()
 	require.NoError(s.t, s.Signal(syscall.SIGINT))
+	require.NoError(s.t, s.waitForExit(), "it ends cleanly\n%s", s.Tail())
+}
+
+// waitForExit returns nil for exit code 0.
+func (s terminal) waitForExit() error {
+	s.t.Helper()
 	select {
 	case <-s.Gone():
-		require.NoError(s.t, s.Err(), "it ends in order\n%s", s.Tail())
 	case <-time.After(waitTimeout):
 		require.FailNow(s.t, "it goes on", s.Tail())
 	}
+	return s.Err()
 }
 
 // runCommand types a command and waits for its end.

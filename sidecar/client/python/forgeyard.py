@@ -42,6 +42,8 @@ __all__ = ["BusyError", "Error", "Hold", "LostError", "RefusedError", "Supersede
 
 __tracebackhide__ = True  # pytest prints the arguments of each frame, and some contain the hold key
 
+_UNIT_SOCKET = "/run/forgeyard-sidecar/local.sock"
+
 # All times are seconds.
 _RETRY_PAUSE = 0.1
 _CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wait is longer than this
@@ -118,12 +120,24 @@ def _find_socket() -> str:
     if not os.path.isabs(state):
         state = os.path.join(os.environ.get("HOME", ""), ".local/state")
     paths = [
-        "/run/forgeyard-sidecar/local.sock",
+        _UNIT_SOCKET,
         "/run/forgeyard/sidecar.sock",
         os.path.join(os.environ.get("XDG_RUNTIME_DIR", ""), "forgeyard/sidecar.sock"),
         os.path.join(state, "forgeyard/sidecar.sock"),
     ]
     return next((path for path in paths if os.path.isabs(path) and os.access(path, os.W_OK)), paths[0])
+
+
+def _advise_on_sidecar(path: str) -> str:
+    """Return the next step when no sidecar responds at path, as the command forgeyard does."""
+    unit_files = [
+        os.path.dirname(_UNIT_SOCKET),
+        "/etc/forgeyard/join.token",
+        "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
+    ]
+    if path == _UNIT_SOCKET and any(os.path.lexists(file) for file in unit_files):
+        return "See `systemctl status forgeyard-sidecar`"
+    return "Start one with `forgeyard dev`, or set FORGEYARD_SOCKET"
 
 
 def _describe_holder(summary: _Message) -> str:
@@ -300,7 +314,7 @@ class _Sidecar:
 
     def build_unreachable_error(self, why: str) -> UnreachableError:
         return UnreachableError(
-            f"the sidecar at {self.path} does not respond: {why}. Start it, or set FORGEYARD_SOCKET",
+            f"the sidecar at {self.path} does not respond: {why}. {_advise_on_sidecar(self.path)}",
             "sidecar-unreachable",
         )
 

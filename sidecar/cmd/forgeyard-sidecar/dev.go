@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -17,7 +16,7 @@ import (
 )
 
 const devLong = `Run a sidecar for the dev authority of this machine, without a configuration
-file.
+file. ` + "`forgeyard dev`" + ` starts both with one command.
 
 Ports, leases and the node's name are kept across restarts. Its files are
 in the directory of the authority, so deleting that directory resets both.
@@ -30,7 +29,7 @@ func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
 	cmd := addConfigFlags(&cobra.Command{
 		Use: "dev", Short: "Run a sidecar for the dev authority of this machine", Long: devLong, Args: cmdline.NoArgs,
-		Example: "  forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080",
+		Example: "  forgeyard-sidecar dev " + places.CatchAllFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := sidecar.DefaultConfig()
 			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {
@@ -72,11 +71,11 @@ type devSidecar struct {
 // findDevAuthority finds the authority. When there is none, the error has the command that
 // starts it.
 func (d *devSidecar) findDevAuthority(o sidecar.DevOptions) error {
-	start := []string{"forgeyard-authority", "dev"}
+	advice := "Start both with `forgeyard dev`, or the authority first, in another terminal: forgeyard-authority dev"
 	dir, err := places.Of(d.environ).Dev()
 	if o.Authority != "" {
 		dir, err = filepath.Abs(o.Authority)
-		start = append(start, "--data-dir", dir)
+		advice = "Start one first, in another terminal: " + places.CommandLine("forgeyard-authority", "dev", "--data-dir", dir)
 	}
 	if err != nil {
 		return fmt.Errorf("--authority %q: must name the data directory of the dev authority: %w", o.Authority, err)
@@ -84,7 +83,7 @@ func (d *devSidecar) findDevAuthority(o sidecar.DevOptions) error {
 	o.Authority, d.authorityDir = dir, dir
 	d.authority, err = sidecar.Dev(o, &d.cfg)
 	if errors.Is(err, places.ErrNotServing) {
-		return fmt.Errorf("%w from %s. Start one first, in another terminal: %s", places.ErrNotServing, dir, places.CommandLine(start...))
+		return fmt.Errorf("%w from %s. %s", places.ErrNotServing, dir, advice)
 	}
 	return places.Foreign(err, "start an authority of your own with `forgeyard-authority dev --data-dir DIR`")
 }
@@ -98,14 +97,24 @@ func (d *devSidecar) addDataDirAdvice(err error) error {
 	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
+// firstRunArguments returns the arguments of a first `forgeyard run`. Without a provider a confined
+// script could reach nothing, so that run only shows its lease.
+func firstRunArguments(cfg sidecar.Config, tenant string) []string {
+	if len(cfg.Providers) == 0 {
+		return []string{"--scope", tenant + "/environment:prod", "--", "sh", "-c", cfg.FirstCommand()}
+	}
+	return places.FirstRunArguments(tenant)
+}
+
+// printNextSteps is the only output on standard output: `forgeyard dev` takes it for the signal that the sidecar serves.
 func (d *devSidecar) printNextSteps(ready sidecar.Ready) {
 	find := places.Of(d.environ)
 	run := []string{"forgeyard", "run"}
-	if !isSameFile(find.Socket(""), ready.Socket) {
+	if !places.IsSameFile(find.Socket(""), ready.Socket) {
 		run = append(run, "--socket", ready.Socket)
 	}
 	tenant, other := d.pickAllowedAndDeniedTenant()
-	run = append(run, "--scope", tenant+"/environment:prod", "--", "sh", "-c", d.cfg.FirstCommand())
+	run = append(run, firstRunArguments(d.cfg, tenant)...)
 	leases := []string{"forgeyard", "leases"}
 	if find.OperatorConfig() != d.authority.OperatorConfig {
 		leases = append(leases, "--config", d.authority.OperatorConfig)
@@ -122,14 +131,4 @@ List the leases with:
 %sCtrl-C stops the sidecar.
 
 `, ready.Node, places.CommandLine(run...), places.CommandLine(leases...), d.otherTenantAdvice(tenant, other))
-}
-
-// isSameFile reports whether two paths lead to one socket.
-func isSameFile(a, b string) bool {
-	one, err := os.Stat(a)
-	if err != nil {
-		return false
-	}
-	other, err := os.Stat(b)
-	return err == nil && os.SameFile(one, other)
 }

@@ -24,7 +24,7 @@ func TestDevNamesTheCommandThatStartsAnAuthority(t *testing.T) {
 		args, environ []string
 		want          string
 	}{
-		{nil, []string{"XDG_STATE_HOME=" + dir}, "no dev authority serves from " + dir + "/forgeyard/dev. Start one first, in another terminal: forgeyard-authority dev"},
+		{nil, []string{"XDG_STATE_HOME=" + dir}, "no dev authority serves from " + dir + "/forgeyard/dev. Start both with `forgeyard dev`, or the authority first, in another terminal: forgeyard-authority dev"},
 		{[]string{"--authority", dir}, nil, "no dev authority serves from " + dir + ". Start one first, in another terminal: forgeyard-authority dev --data-dir " + dir},
 		{nil, nil, `--authority "": must name the data directory of the dev authority: neither XDG_STATE_HOME nor HOME is set to an absolute path`},
 	} {

@@ -84,7 +84,7 @@ func TestRenderedAnswers(t *testing.T) {
 
 func TestRefusalsSayWhatToDoInOneLine(t *testing.T) {
 	t.Parallel()
-	const startsOne = ". Start one with `forgeyard-sidecar dev --provider NAME=URL`"
+	const startsOne = ". Start one with `forgeyard dev`"
 	config := serveAuthority(t)
 	dir := filepath.Dir(config)
 	stranger := t.TempDir()

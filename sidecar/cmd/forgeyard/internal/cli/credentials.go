@@ -16,7 +16,7 @@ func newNoConfigError(systemConfig string) error {
 	if _, err := os.ReadFile(systemConfig); errors.Is(err, fs.ErrPermission) {
 		return places.Foreign(err, "name a file of your own with --config")
 	}
-	return fmt.Errorf("%w. There is neither %s nor a dev authority of yours, which `forgeyard-authority dev` starts", errNoConfig, systemConfig)
+	return fmt.Errorf("%w. There is neither %s nor a dev authority of yours, which `forgeyard dev` starts", errNoConfig, systemConfig)
 }
 
 // LacksCredentials reports whether err says that this user has no operator's file, or cannot read it or

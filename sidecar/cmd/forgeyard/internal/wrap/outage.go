@@ -15,6 +15,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -247,11 +248,11 @@ func DescribeUnreachable(socket string, err error) string {
 	return strings.TrimPrefix(err.Error(), client.ErrUnreachable.Error()+": ")
 }
 
-// describeRetryCause is DescribeUnreachable for a job that still waits. It does not advise starting a
-// sidecar, because one that is starting cannot be told from none.
+// describeRetryCause is DescribeUnreachable for a job that still waits. Its advice is conditional,
+// because a sidecar that is starting cannot be told from none.
 func describeRetryCause(socket string, err error) string {
 	if cli.NoSidecar(socket) != "" && cli.MayServeLater(socket) {
-		return fmt.Sprintf("no sidecar responds at %s (--socket or FORGEYARD_SOCKET names it); it may still be starting", socket)
+		return fmt.Sprintf("no sidecar responds at %s (--socket or FORGEYARD_SOCKET names it); it may still be starting. If not, %s", socket, places.SidecarAdvice(socket))
 	}
 	return DescribeUnreachable(socket, err)
 }
