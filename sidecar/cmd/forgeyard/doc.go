@@ -16,6 +16,7 @@
 //	sites     `sites`, `domains`, `handover` and `take-over`
 //	wrap      `run`, `effect` and `once`, which run another command; `acquire` and `release`
 //	local     `sidecar`, which calls the sidecar of this machine
+//	dev       `dev`, which runs an authority and a sidecar
 //	guards    `guard`, for owners of databases and repositories
 //	convert   `convert`, which reads the files of CI systems
 //	cli       what all commands share

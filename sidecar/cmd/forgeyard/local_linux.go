@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/dev"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/local"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/effect"
@@ -14,9 +15,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 )
 
-// localCommands are those that need a sidecar on the same machine.
+// localCommands are those that need a sidecar on the same machine, or start one.
 func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
+		dev.NewCommand(a),
 		local.NewCommand(a), wrap.WithExitReporting(a, run.NewCommand(a)), wrap.WithExitReporting(a, effect.NewCommand(a)), wrap.WithExitReporting(a, once.NewCommand(a)),
 		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)),
 		giveback.NewCommand(a), offline.NewCommand(a),

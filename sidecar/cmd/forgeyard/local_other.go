@@ -14,6 +14,7 @@ import (
 // run on Linux only.
 func localCommands(*cli.App) []*cobra.Command {
 	return []*cobra.Command{
+		newLinuxOnlyCommand("dev", "Run an authority and a sidecar on this machine"),
 		newLinuxOnlyCommand("sidecar", "Inspect the sidecar of this machine"),
 		newLinuxOnlyCommand("run", "Run a command while holding a scope"),
 		newLinuxOnlyCommand("acquire", "Acquire a scope for the following steps of a job"),
@@ -29,7 +30,7 @@ func newLinuxOnlyCommand(name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short + " (on Linux)", DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux and a sidecar on the same machine; the operator commands, such as `forgeyard leases`, work here", c.CommandPath())}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux, because it works with a sidecar on the same machine; the operator commands, such as `forgeyard leases`, work here", c.CommandPath())}
 		},
 	}
 }

@@ -32,7 +32,8 @@ func runCLI(ctx context.Context, args []string, p cli.Process) error {
 // sidecar, it leaves out those for users, because `forgeyard run` starts this program three times.
 func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root := cli.NewParentCommand("forgeyard", "Run jobs under leases, and inspect and manage those leases")
-	root.Example = "  forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy\n" +
+	root.Example = "  forgeyard dev\n" +
+		"  forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh\n" +
 		"  forgeyard explain acme/environment:prod"
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()

@@ -1,0 +1,191 @@
+//go:build linux
+
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/filelock"
+	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/sdnotify"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+const long = `Run an authority and a sidecar on this machine, without root or a configuration file.
+The tenant is acme. The sidecar has the provider all='connect://*', which fences the
+connections of a job under ` + "`forgeyard run --confine`" + `.
+
+Records, ports and the dashboard's token are kept across restarts, in forgeyard/dev
+under $XDG_STATE_HOME or ~/.local/state. To start afresh, stop the command and delete
+that directory.
+
+Ctrl-C stops the sidecar, and then the authority. The sidecar first waits up to 25 s
+for open connections and writes. A second Ctrl-C ends that wait.
+
+The command runs ` + "`forgeyard-authority dev` and `forgeyard-sidecar dev`" + `. For other
+settings, start those two yourself.`
+
+const example = `  forgeyard dev
+  forgeyard dev --provider plans=http://127.0.0.1:8080
+
+  # In a script:
+  forgeyard dev &
+  forgeyard sidecar status --wait 1m`
+
+// lockFile is locked by the one `forgeyard dev` of a directory.
+const lockFile = "dev.lock"
+
+// NewCommand returns `forgeyard dev`.
+func NewCommand(a *cli.App) *cobra.Command {
+	var providers []string
+	cmd := &cobra.Command{
+		Use: "dev", Short: "Run an authority and a sidecar on this machine, to try Forgeyard", Long: long, Example: example, Args: cmdline.NoArgs,
+		// In place of App.Prepare, which would put the socket of another sidecar into the environment.
+		PersistentPreRunE: checkNoGlobalFlag,
+		RunE:              func(cmd *cobra.Command, _ []string) error { return runDev(cmd.Context(), a, providers) },
+	}
+	cmd.Flags().StringArrayVar(&providers, "provider", nil, "further service whose requests are fenced, as `NAME=URL`; can be repeated")
+	cmd.Flags().Lookup("provider").DefValue = "" // the help would show []
+	return cmd
+}
+
+// checkNoGlobalFlag rejects --socket and the like, because their user would expect the daemons there.
+func checkNoGlobalFlag(cmd *cobra.Command, _ []string) (err error) {
+	cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			err = cmdline.Usagef("--%s has no effect on `forgeyard dev`. For other settings, start `forgeyard-authority dev` and `forgeyard-sidecar dev` yourself", f.Name)
+		}
+	})
+	return err
+}
+
+func runDev(ctx context.Context, a *cli.App, providers []string) error {
+	s, err := newStack(a, providers)
+	if err != nil {
+		return err
+	}
+	lock, err := lockDirectory(s.dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := checkNoDaemonRuns(s.dir); err != nil {
+		return err
+	}
+	confineErr := wrap.CheckConfinement(a.Environ)
+	return s.runDaemons(ctx, func() error {
+		authority, err := places.FindDev(s.dir)
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(a.Out, formatGreeting(places.Of(a.Environ), s.dir, authority))
+		if confineErr != nil {
+			a.Say("a run with --confine will fail here: %v", confineErr)
+		}
+		return nil
+	})
+}
+
+// newStack finds the directory and both programs. It starts nothing.
+func newStack(a *cli.App, providers []string) (*stack, error) {
+	dir, err := places.Of(a.Environ).Dev()
+	if err != nil {
+		return nil, fmt.Errorf("there is no directory for the files of `forgeyard dev`: %w. Set one of them", err)
+	}
+	if socket := places.DevSocket(dir); len(socket) > places.MaxSocketPath {
+		return nil, fmt.Errorf("the sidecar's socket would be %s, but its path must have at most %d bytes. Set XDG_STATE_HOME to a shorter directory, in each terminal",
+			socket, places.MaxSocketPath)
+	}
+	providerFlags := []string{"--provider=all=connect://*"}
+	for _, provider := range providers {
+		providerFlags = append(providerFlags, "--provider="+provider)
+	}
+	environ := removeDaemonSettings(a)
+	authority, err := newDaemon("forgeyard-authority", nil, environ, a.Err)
+	if err != nil {
+		return nil, err
+	}
+	sidecar, err := newDaemon("forgeyard-sidecar", providerFlags, environ, a.Err)
+	if err != nil {
+		return nil, err
+	}
+	return &stack{app: a, dir: dir, authority: authority, sidecar: sidecar}, nil
+}
+
+// removeDaemonSettings returns the environment without what is meant for another installation. With
+// FORGEYARD_SIDECAR_DATA_DIR or FORGEYARD_SOCKET, the dev sidecar would take the place of a real one.
+func removeDaemonSettings(a *cli.App) []string {
+	for _, line := range a.Environ {
+		name, _, _ := strings.Cut(line, "=")
+		if strings.HasPrefix(name, cli.OwnPrefix+"SIDECAR_") || strings.HasPrefix(name, cli.OwnPrefix+"AUTHORITY_") {
+			a.Say("ignoring %s: `forgeyard dev` takes no settings from the environment", name)
+		}
+	}
+	return cli.Without(cli.Without(a.Environ, cli.OwnPrefix), sdnotify.SocketVariable+"=")
+}
+
+func lockDirectory(dir string) (*filelock.Lock, error) {
+	var lock *filelock.Lock
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		lock, err = filelock.Acquire(filepath.Join(dir, lockFile))
+	}
+	if !errors.Is(err, filelock.ErrHeld) {
+		return lock, places.Foreign(err, "set XDG_STATE_HOME to a directory of your own")
+	}
+	const running = "`forgeyard dev` runs already"
+	const advice = "Use that one, or stop it first"
+	if authority, err := places.FindDev(dir); err == nil {
+		return nil, fmt.Errorf("%s, with its dashboard at https://%s. %s", running, authority.People, advice)
+	}
+	return nil, fmt.Errorf("%s. %s", running, advice)
+}
+
+// checkNoDaemonRuns rejects a daemon that was started by itself. Ctrl-C could not stop it, and
+// its settings are unknown.
+func checkNoDaemonRuns(dir string) error {
+	if cli.NoSidecar(places.DevSocket(dir)) == "" {
+		return fmt.Errorf("a sidecar serves from %s already. Stop that `forgeyard-sidecar dev` first", dir)
+	}
+	if authority, err := places.FindDev(dir); err == nil {
+		return fmt.Errorf("a dev authority serves from %s already (process %d). Stop it first, or add a sidecar to it with `forgeyard-sidecar dev %s`",
+			dir, authority.PID, places.CatchAllFlag)
+	}
+	return nil
+}
+
+// formatGreeting says what to do next. found has the paths at which the user's other commands look.
+func formatGreeting(found places.Places, dir string, authority places.DevAuthority) string {
+	socket := places.DevSocket(dir)
+	findsSidecar := places.IsSameFile(found.Socket(""), socket)
+	findsAuthority := places.IsSameFile(found.OperatorConfig(), authority.OperatorConfig)
+
+	run := []string{"forgeyard", "run"}
+	if !findsSidecar {
+		run = append(run, "--socket", socket)
+	}
+	run = append(run, places.FirstRunArguments(places.DevTenant)...)
+
+	var b strings.Builder
+	fmt.Fprintf(&b, "Forgeyard is ready, with its files in %s.\n", dir)
+	fmt.Fprintf(&b, "Run your script under a lease, in another terminal:\n\n  %s\n\n", places.CommandLine(run...))
+	if !findsSidecar || !findsAuthority {
+		b.WriteString("Careful: other `forgeyard` commands do not reach this authority and sidecar by themselves,\n")
+		b.WriteString("and may act on another installation. Run this first, in each terminal:\n\n")
+		fmt.Fprintf(&b, "  %s\n\n", places.CommandLine("export", places.SocketVariable+"="+socket, places.ConfigVariable+"="+authority.OperatorConfig))
+	}
+	fmt.Fprintf(&b, "The dashboard is at https://%s. Your browser will warn of its certificate.\n", authority.People)
+	fmt.Fprintf(&b, "Sign in with the token in %s.\n", authority.AdminTokenFile)
+	b.WriteString("Ctrl-C stops the authority and the sidecar.\n")
+	return b.String()
+}

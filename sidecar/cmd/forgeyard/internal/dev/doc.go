@@ -1,0 +1,10 @@
+// Package dev is `forgeyard dev`. It runs `forgeyard-authority dev` and `forgeyard-sidecar dev` as its
+// children, so that the command forgeyard links neither.
+//
+// Guarantees: the sidecar stops before the authority (TestDev_StopsTheSidecarFirst). Neither child
+// outlives the other one, or this process (TestDev_EndsWhenADaemonDies, TestDev_LeavesNoDaemonAfterKill).
+// The printed command reaches these two, whatever the environment names
+// (TestDev_PrintedCommandsBypassAnotherInstallation).
+//
+// Not guaranteed: the order of the stops after kill -9 of this process.
+package dev
