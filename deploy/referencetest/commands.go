@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/cmdline"
 )
 
 // command is what the page and the man page say about one command.
@@ -118,7 +120,7 @@ func describeFlag(f *pflag.Flag) commandFlag {
 	switch {
 	case f.Annotations[cobra.BashCompOneRequiredFlag] != nil && !strings.Contains(meaning, "required"):
 		meaning += " (required)"
-	case !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) && !strings.Contains(meaning, "(default"):
+	case cmdline.ShownDefault(f) != "":
 		meaning += " (default `" + f.DefValue + "`)"
 	}
 	return commandFlag{Syntax: syntax, Meaning: meaning}

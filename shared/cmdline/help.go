@@ -105,11 +105,22 @@ func writeFlagList(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
 		}
 		shown := *f
 		shown.Value = plainFlag{f.Value}
+		shown.DefValue = ShownDefault(f)
 		sets[title].AddFlag(&shown)
 	})
 	for _, title := range titles {
 		fmt.Fprintf(b, "\n%s:\n%s", title, sets[title].FlagUsagesWrapped(usageWidth))
 	}
+}
+
+// ShownDefault returns the default that the help adds to the description of a flag. It is empty if the
+// default is a zero value, or if the description names it.
+func ShownDefault(f *pflag.Flag) string {
+	isZero := slices.Contains([]string{"0", "0s", "false", "[]"}, f.DefValue)
+	if isZero || strings.Contains(f.Usage, "(default") {
+		return ""
+	}
+	return f.DefValue
 }
 
 // plainFlag shows a flag without details of its type: a switch without true and false, a number
@@ -122,6 +133,8 @@ func (p plainFlag) Type() string {
 		return "boolfunc"
 	case "int32", "uint64":
 		return "number"
+	case "stringArray":
+		return "string"
 	case "func":
 		return "value"
 	default:

@@ -77,7 +77,6 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 	f.BoolVar(&r.IgnorePolicies, "ignore-policies", false, "hand over although the other site has other policies for these scopes")
 	f.BoolVar(&r.DropReservations, "drop-reservations", false, "end the reservations of these scopes, which do not move")
 	f.DurationVar(&h.timeout, "timeout", 0, "the authority cancels the handover if it has not ended this long after its start (default: never)")
-	f.Lookup("timeout").DefValue = "0" // the help names the default itself
 	f.BoolVar(&h.cancel, "cancel", false, "cancel a handover in progress, and grant leases here again")
 	return cmd
 }
