@@ -2,7 +2,6 @@ package cmdline
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -11,16 +10,12 @@ import (
 func NewParentCommand(name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short, Annotations: map[string]string{ParentAnnotation: "yes"},
-		Args: cobra.ArbitraryArgs, SuggestionsMinimumDistance: 2,
+		Args: cobra.ArbitraryArgs, SuggestionsMinimumDistance: maxTypos,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return c.Help()
 			}
-			hint := ""
-			if similar := c.SuggestionsFor(args[0]); len(similar) > 0 {
-				hint = "; did you mean " + strings.Join(similar, " or ") + "?"
-			}
-			return Usagef("unknown command %q: `%s --help` lists all commands%s", args[0], c.CommandPath(), hint)
+			return newUnknownCommandError(c, args[0])
 		},
 	}
 }

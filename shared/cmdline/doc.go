@@ -6,6 +6,8 @@
 //     wrapped command are never changed for that (TestPastedOptions).
 //   - Every flag of a type for durations or whole numbers reads them as packages moment and typed do
 //     (TestFlagsReadDurationsAndNumbersAsTyped).
+//   - The true or false after a boolean flag is never an argument, and never replaces a wrapped command
+//     (TestCheckBooleanFlags_RejectsASeparateValue).
 //
 // Not guaranteed: typographic quotes around several words. The shell has split them, so they are refused.
 package cmdline

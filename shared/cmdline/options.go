@@ -24,7 +24,7 @@ func Straighten(root *cobra.Command, args []string) ([]string, error) {
 		if word == "" {
 			if sub := findSubcommand(cmd, dashesToHyphens(args[i])); sub != nil {
 				cmd, args[i] = sub, dashesToHyphens(args[i])
-			} else if cmd.Annotations[WrapperAnnotation] != "" || args[i] == cobra.ShellCompRequestCmd {
+			} else if isWrapper(cmd) || args[i] == cobra.ShellCompRequestCmd {
 				break
 			}
 			continue

@@ -44,13 +44,7 @@ func ExitCode(err error) int {
 
 // Execute runs a program. What cobra rejects becomes a usage error.
 func Execute(ctx context.Context, root *cobra.Command) error {
-	onFlagError := root.FlagErrorFunc()
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		if own := onFlagError(c, err); own != err {
-			return own
-		}
-		return Usagef("%w", err)
-	})
+	wrapFlagErrors(root)
 	addUsageChecks(root)
 	c, err := root.ExecuteContextC(ctx)
 	if usage, ok := errors.AsType[*usageError](err); ok {
@@ -59,6 +53,22 @@ func Execute(ctx context.Context, root *cobra.Command) error {
 		}
 	}
 	return err
+}
+
+// wrapFlagErrors adds a hint to the errors of the flag parser. They become usage errors, unless the
+// command makes an error of its own.
+func wrapFlagErrors(c *cobra.Command) {
+	for _, sub := range c.Commands() { // first, because they inherit the function of c
+		wrapFlagErrors(sub)
+	}
+	onFlagError := c.FlagErrorFunc()
+	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		err = explainUnknownFlag(c, err)
+		if own := onFlagError(c, err); own != err {
+			return own
+		}
+		return Usagef("%w", err)
+	})
 }
 
 func addUsageChecks(c *cobra.Command) {

@@ -93,6 +93,13 @@ func normalizeDuration(text string) (string, error) {
 func SetArgs(root *cobra.Command, args []string) error {
 	ReadFlags(root, ByType)
 	args, err := Straighten(root, args)
+	if err != nil {
+		return err
+	}
+	line := ParseLine(root, args)
+	if err := line.CheckBooleanFlags(); err != nil {
+		line.Reject(err)
+	}
 	root.SetArgs(args)
-	return err
+	return nil
 }
