@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -17,40 +18,78 @@ import (
 // completionTimeout is how long somebody who presses Tab waits at most.
 const completionTimeout = time.Second
 
-// Complete lets the shell complete scopes, nodes and fixed words, for a command and those
-// below it.
+// Complete lets the shell complete the arguments and flags of a command and those below it. It offers
+// file names only where a file is meant.
 func (a *App) Complete(c *cobra.Command) {
-	if strings.Contains(c.Use, "<scope>") || strings.Contains(c.Use, "[scope]") {
-		c.ValidArgsFunction = a.CompleteScopes
+	c.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
+	if c.ValidArgsFunction == nil {
+		c.ValidArgsFunction = a.argumentCompletion(c)
 	}
-	if strings.Contains(c.Use, "<node>") {
-		c.ValidArgsFunction = a.completeNodes
-	}
-	words := func(all ...string) cobra.CompletionFunc {
-		return cobra.FixedCompletions(all, cobra.ShellCompDirectiveNoFileComp)
-	}
-	for flag, known := range map[string]cobra.CompletionFunc{
-		"scope":     a.CompleteScopes,
-		"node":      a.completeNodes,
-		"mode":      words(modeNames()...),
-		"operation": words("deploy", string(lease.OpRollback), string(lease.OpDestroy), string(lease.OpPublish), string(lease.OpMigration)),
-		"output":    words(TableFormat, jsonFormat, yamlFormat),
-	} {
-		if c.Flags().Lookup(flag) != nil || c.PersistentFlags().Lookup(flag) != nil {
-			_ = c.RegisterFlagCompletionFunc(flag, known) // fails for a flag that has one
+	register := func(f *pflag.Flag) {
+		if complete := a.flagCompletion(f); complete != nil {
+			_ = c.RegisterFlagCompletionFunc(f.Name, complete) // fails for a flag that has one
 		}
 	}
+	c.Flags().VisitAll(register)
+	c.PersistentFlags().VisitAll(register)
 	for _, sub := range c.Commands() {
 		a.Complete(sub)
 	}
 }
 
-func modeNames() []string {
-	var out []string
-	for _, m := range lease.Modes() {
-		out = append(out, string(m))
+// argumentCompletion chooses by the usage line. It returns nil if there is nothing to offer.
+func (a *App) argumentCompletion(c *cobra.Command) cobra.CompletionFunc {
+	switch {
+	case hasScopePlaceholder(c):
+		return a.CompleteScopes
+	case firstPlaceholder(c) == "node":
+		return a.completeNodes
+	case firstPlaceholder(c) == "file", strings.Contains(c.Use, "COMMAND"):
+		return completeFiles
 	}
-	return out
+	return nil
+}
+
+// flagCompletion chooses by the name of a flag, or by what its help calls the value. It returns nil if
+// there is nothing to offer.
+func (a *App) flagCompletion(f *pflag.Flag) cobra.CompletionFunc {
+	switch f.Name {
+	case scopeFlag:
+		return a.CompleteScopes
+	case "node":
+		return a.completeNodes
+	case "mode":
+		return fixedWords(lease.Modes()...)
+	case "operation":
+		return fixedWords("deploy", lease.OpRollback, lease.OpDestroy, lease.OpPublish, lease.OpMigration)
+	case "output":
+		return fixedWords(TableFormat, jsonFormat, yamlFormat)
+	case "config", "socket":
+		return completeFiles
+	}
+	value, _ := pflag.UnquoteUsage(f)
+	isPath := slices.Contains([]string{"file", "directory", "command"}, value)
+	if isPath || strings.HasSuffix(f.Name, "-file") || strings.HasSuffix(f.Name, "-dir") {
+		return completeFiles
+	}
+	return nil
+}
+
+// CompleteWords makes the shell offer these values for a flag of the command, and no others.
+func CompleteWords[Word ~string](c *cobra.Command, flag string, words ...Word) {
+	_ = c.RegisterFlagCompletionFunc(flag, fixedWords(words...)) // fails for a flag that is not there
+}
+
+func fixedWords[Word ~string](words ...Word) cobra.CompletionFunc {
+	var texts []string
+	for _, word := range words {
+		texts = append(texts, string(word))
+	}
+	return cobra.FixedCompletions(texts, cobra.ShellCompDirectiveNoFileComp)
+}
+
+func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return nil, cobra.ShellCompDirectiveDefault
 }
 
 // CompleteScopes returns the scopes with this beginning that are held or closed, or were granted

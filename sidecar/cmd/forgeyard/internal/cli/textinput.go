@@ -80,13 +80,11 @@ func (a *App) normalizeArguments(c *cobra.Command, args []string) error {
 	if c.Hidden || c.Annotations[WrapperAnnotation] != "" {
 		return nil
 	}
-	_, placeholders, _ := strings.Cut(c.Use, " ")
-	first, _, _ := strings.Cut(placeholders, " ")
 	for i, text := range args {
 		if !utf8.ValidString(text) {
 			return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("argument %d %q: %v", i+1, text, ErrNotText)}
 		}
-		args[i] = a.normalizeArgument(strings.Trim(first, "<>[]."), text)
+		args[i] = a.normalizeArgument(firstPlaceholder(c), text)
 	}
 	return nil
 }

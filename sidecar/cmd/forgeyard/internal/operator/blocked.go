@@ -272,6 +272,7 @@ func newEffectsCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "only this scope")
 	cmd.Flags().StringVar(&r.Node, "node", "", "only this node")
 	cmd.Flags().StringVar(&r.State, "state", "", "only this state: planned, started, succeeded, failed, unknown or reconciled")
+	cli.CompleteWords(cmd, "state", effect.States()...)
 	cmd.Flags().Int32Var(&r.Limit, "limit", 0, "maximum number of effects of each node, at most 1000 (0: 100)")
 	return cmd
 }

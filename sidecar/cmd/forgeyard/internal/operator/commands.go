@@ -122,8 +122,7 @@ func newGroupCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 			}
-			fmt.Fprintln(a.Out, s)
-			return nil
+			return a.PrintScope(s)
 		},
 	}
 }

@@ -22,7 +22,9 @@ func newIdempotencyCommand(a *cli.App) *cobra.Command {
 			"that was sent with several keys.",
 	}
 	cmd.Flags().StringVar(&r.State, "state", "", "only this state: in-progress, succeeded, failed-terminal or unknown")
+	cli.CompleteWords(cmd, "state", idempotency.InProgress, idempotency.Succeeded, idempotency.FailedTerminal, idempotency.Unknown)
 	cmd.Flags().StringVar(&r.Operation, "operation", "", "only this operation")
+	cli.CompleteWords[string](cmd, "operation")
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
 	cmd.AddCommand(newResolveKeyCommand(a))
 	return makeListCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListIdempotency,
@@ -81,6 +83,7 @@ func newResolveKeyCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&outcome, "outcome", "", "its outcome: succeeded, failed or not-executed (required)")
+	cli.CompleteWords(cmd, "outcome", outcomeSucceeded, outcomeFailed, outcomeNotExecuted)
 	cmd.Flags().StringVar(&r.Ref, "ref", "", "reference to its result, which every retry gets")
 	cmd.Flags().StringVar(&r.Seen, "seen", "", "what you found, and where, for the audit log (required)")
 	_ = cmd.MarkFlagRequired("outcome")

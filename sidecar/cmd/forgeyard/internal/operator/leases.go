@@ -14,7 +14,6 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
-	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -35,6 +34,7 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
 	cmd.Flags().StringVar(&r.Node, "node", "", "only this node")
 	cmd.Flags().StringVar(&r.State, "state", "", "only this state: granted, live, draining or ended")
+	cli.CompleteWords(cmd, "state", "granted", "live", "draining", "ended")
 	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended leases")
@@ -141,12 +141,7 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 			"charts of waiting, holding and blocked time. Both say held where explain says owned, and\n" +
 			"blocked where it says blocked-for-reconciliation.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 && r.Scope != "" {
-				return cmdline.Usagef("--scope %q: cannot be combined with the argument %q; give only one of them", r.Scope, args[0])
-			}
-			if len(args) > 0 {
-				r.Scope = args[0]
-			}
+			r.Scope = cmp.Or(strings.Join(args, ""), r.Scope) // unlike other lists, it accepts an empty argument
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewScopeServiceClient(conn).ListScopes)
 				if status.Code(err) == codes.Unimplemented {

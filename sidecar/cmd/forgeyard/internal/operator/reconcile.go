@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -132,6 +133,7 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&effects, "effect", nil, "id of an effect; can be repeated")
 	cmd.Flags().StringArrayVar(&outcomes, "outcome", nil, "its outcome: succeeded, failed, or unknown, which keeps its key refused")
+	cli.CompleteWords(cmd, "outcome", effect.Succeeded, effect.Failed, effect.Unknown)
 	cmd.Flags().StringArrayVar(&seen, "seen", nil, "what you found, and where")
 	cmd.Flags().StringVar(&reopen, "reopen", "", "reopen the scope; describe the state that you found")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "after a data loss, do not wait for the report of these `nodes`, with * as a wildcard; needs --reason")

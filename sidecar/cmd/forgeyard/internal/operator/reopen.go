@@ -15,6 +15,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -80,6 +81,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
 	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of the effect that --outcome belongs to; can be repeated")
 	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "outcome of the effect: succeeded, failed, or unknown, which keeps its key refused")
+	cli.CompleteWords(cmd, "outcome", effect.Succeeded, effect.Failed, effect.Unknown)
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
 	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a data loss, do not wait for the report of these `nodes`, with * as a wildcard")

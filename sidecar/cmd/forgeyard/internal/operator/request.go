@@ -195,6 +195,7 @@ func newWaitersCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
 	cmd.Flags().StringVar(&r.Node, "node", "", "only this node")
 	cmd.Flags().StringVar(&r.State, "state", "", "only this state: waiting, parked, granted or left")
+	cli.CompleteWords(cmd, "state", "waiting", "parked", "granted", "left")
 	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include requests that have left the queue")

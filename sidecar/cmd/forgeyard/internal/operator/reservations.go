@@ -16,6 +16,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -35,6 +36,7 @@ func newReservationsCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp+", with their freezes")
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
 	cmd.Flags().StringVar(&r.Kind, "kind", "", "only this kind: units, freeze or drain")
+	cli.CompleteWords(cmd, "kind", reservation.Kinds()...)
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended ones")
 	cmd.AddCommand(newRenewReservationCommand(a), newEndReservationCommand(a, "release <id>", "End a reservation early", false))
 	return makeListCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations,
@@ -70,12 +72,18 @@ func formatReservationReason(r *pb.Reservation) string {
 	return why
 }
 
-// periodFlags are --from and --until.
-type periodFlags struct{ from, until string }
+// periodFlags are --from, and --until or --for.
+type periodFlags struct {
+	from, until string
+	length      time.Duration
+}
 
 func (m *periodFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&m.from, "from", "", "start: now (the default), or "+moment.NextHelp)
 	cmd.Flags().StringVar(&m.until, "until", "", "end: "+moment.NextHelp+". A weekday or a time of day is the first one after --from")
+	cmd.Flags().DurationVar(&m.length, "for", 0, "duration, instead of --until")
+	cmd.MarkFlagsOneRequired("until", "for")
+	cmd.MarkFlagsMutuallyExclusive("until", "for")
 }
 
 func (m periodFlags) applyToRequest(a *cli.App, r *pb.CreateReservationRequest, now time.Time) error {
@@ -93,12 +101,14 @@ func (m periodFlags) applyToRequest(a *cli.App, r *pb.CreateReservationRequest, 
 		}
 		r.ExpiresAt = timestamppb.New(until)
 	}
+	if m.length != 0 {
+		r.Last = durationpb.New(m.length)
+	}
 	return nil
 }
 
 func newReserveCommand(a *cli.App) *cobra.Command {
 	r, m := &pb.CreateReservationRequest{Kind: "units"}, &periodFlags{}
-	var last time.Duration
 	cmd := &cobra.Command{
 		Use: "reserve <scope>", Short: "Reserve a scope, or units of it, for a time",
 		Long: "Reserve a scope, or units of it, from --from until the reservation is used,\n" +
@@ -108,18 +118,12 @@ func newReserveCommand(a *cli.App) *cobra.Command {
 		Example: "  forgeyard reserve acme/device:board-1 --from '18:00' --for 2h --owner 'nightly run'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if last != 0 {
-				r.Last = durationpb.New(last)
-			}
 			return createReservation(a, cmd.Context(), r, args[0], *m)
 		}}
 	m.addFlags(cmd)
-	cmd.Flags().DurationVar(&last, "for", 0, "duration, instead of --until")
 	cmd.Flags().Int32Var(&r.Units, "units", 1, "number of units, for a scope with a capacity")
 	cmd.Flags().StringVar(&r.Owner, "owner", "", "name of the owner, shown to others (default: you)")
 	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to rejected runs")
-	cmd.MarkFlagsOneRequired("until", "for")
-	cmd.MarkFlagsMutuallyExclusive("until", "for")
 	return cmd
 }
 
@@ -127,8 +131,8 @@ func newFreezeCommand(a *cli.App) *cobra.Command {
 	r, m := &pb.CreateReservationRequest{Kind: "freeze"}, &periodFlags{}
 	cmd := &cobra.Command{
 		Use: "freeze <pattern>", Short: "Reject new runs on matching scopes until a given time",
-		Long: "Reject new runs on every scope that matches the pattern, until --until or\n" +
-			"`forgeyard unfreeze`. Current holders keep their leases. In the\n" +
+		Long: "Reject new runs on every scope that matches the pattern, until the freeze ends or\n" +
+			"`forgeyard unfreeze` lifts it. Current holders keep their leases. In the\n" +
 			"pattern, * stands for any characters. The tenant must be written out.",
 		Example: "  forgeyard freeze 'acme/environment:prod-*' --until monday --reason 'no deployments until Monday'",
 		Args:    cobra.ExactArgs(1),
@@ -138,7 +142,6 @@ func newFreezeCommand(a *cli.App) *cobra.Command {
 	}
 	m.addFlags(cmd)
 	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to rejected runs (required)")
-	_ = cmd.MarkFlagRequired("until")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
 }
@@ -157,6 +160,7 @@ func newDrainCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Cause, "cause", "", "maintenance, unhealthy, retired or other (required)")
 	cmd.Flags().StringVar(&r.Why, "reason", "", "what is wrong, shown to rejected runs (required)")
 	cmd.Flags().StringVar(&r.Why, "note", "", "same as --reason")
+	cli.CompleteWords(cmd, "cause", reservation.Maintenance, reservation.Unhealthy, reservation.Retired, reservation.OtherCause)
 	_ = cmd.MarkFlagRequired("cause")
 	cmd.MarkFlagsOneRequired("reason", "note")
 	cmd.MarkFlagsMutuallyExclusive("reason", "note")

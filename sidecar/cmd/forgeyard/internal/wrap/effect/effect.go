@@ -53,6 +53,8 @@ func NewCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f.addFlags(cmd.Flags())
+	cli.CompleteWords(cmd, "retry-safety", effect.Declarable()...)
+	cli.CompleteWords[string](cmd, "operation")
 	wrap.EndFlagsAtCommand(cmd)
 	return cmd
 }

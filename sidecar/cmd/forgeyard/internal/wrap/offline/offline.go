@@ -30,7 +30,7 @@ sidecar or the authority did not respond, 117 if the request was refused, as aft
 func NewCommand(a *cli.App) *cobra.Command {
 	var name, reason string
 	cmd := &cobra.Command{
-		Use: "offline --reason TEXT [--scope SCOPE]", Short: "Take the device of this job out of service", Long: help,
+		Use: "offline [scope] --reason TEXT", Short: "Take the device of this job out of service", Long: help,
 		Example: `  forgeyard offline --reason "the screen stays black"`, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {

@@ -53,7 +53,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f.addFlags(cmd.Flags())
-	_ = cmd.RegisterFlagCompletionFunc("operation", cobra.NoFileCompletions) // fails for a flag that is not there
+	cli.CompleteWords[string](cmd, "operation")
 	wrap.EndFlagsAtCommand(cmd)
 	return cmd
 }

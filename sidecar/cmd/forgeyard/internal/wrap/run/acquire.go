@@ -47,7 +47,7 @@ type acquireFlags struct {
 func NewAcquireCommand(a *cli.App) *cobra.Command {
 	f := acquireFlags{limit: cli.Period{Longest: maxDetach}}
 	cmd := &cobra.Command{
-		Use: "acquire --scope SCOPE --for DURATION [flags]", Short: "Acquire a scope for the following steps of a job", Long: acquireHelp, Example: acquireExamples,
+		Use: "acquire <scope>... --for DURATION [flags]", Short: "Acquire a scope for the following steps of a job", Long: acquireHelp, Example: acquireExamples,
 		DisableFlagsInUseLine: true, Annotations: map[string]string{cli.EndAnnotation: acquireHelpEnd},
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			return f.out.printShellFailure(a, cmd.OutOrStdout(), cmd.Root().PersistentPreRunE(cmd, args))
@@ -64,6 +64,7 @@ func NewAcquireCommand(a *cli.App) *cobra.Command {
 	})
 	f.addFlags(cmd.Flags())
 	listAsCommon(cmd.Flags(), "for", "format", "scope", "wait")
+	cli.CompleteWords(cmd, "format", shellFormat, githubFormat, dotenvFormat, jsonFormat)
 	return cmd
 }
 
@@ -71,7 +72,7 @@ func checkNoArguments(args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("%q: `forgeyard acquire` takes no command; `forgeyard run` does", args[0])}
+	return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("%q is no scope, and `forgeyard acquire` takes no command; `forgeyard run` does", args[0])}
 }
 
 // addFlags adds its own flags, and those of a run that need no command.
