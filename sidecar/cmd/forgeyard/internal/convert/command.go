@@ -166,8 +166,7 @@ func newScopeCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 			}
-			_, err = fmt.Fprintln(a.Out, s)
-			return err
+			return a.PrintScope(s)
 		},
 	}
 	// A branch can be called --help, or begin with a typographic dash.
