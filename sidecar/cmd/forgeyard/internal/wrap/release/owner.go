@@ -65,6 +65,22 @@ func (r *releaseRun) selectOnlyJob(holds []*pb.HoldEvent) ([]*pb.HoldEvent, erro
 		"--lineage %s: %d jobs have acquired scopes with it, so nothing is released. Run the release with the variables of `forgeyard acquire`, or as shown above", r.lineage, len(jobs))}
 }
 
+// checkAllAreNamed rejects a release that names some of the job's scopes, and would end others too. It
+// cannot end only the named ones: the next release would report their leases as lost.
+func (r *releaseRun) checkAllAreNamed(own []*pb.HoldEvent) error {
+	if len(r.scopes) == 0 {
+		return nil
+	}
+	for _, h := range own {
+		if wrap.IsHeld(h) && !slices.Contains(r.scopes, h.GetScope()) {
+			return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf(
+				"this job has acquired %s, which is not among %q, so nothing is released. The scopes of a lineage are released together: name all of them, or none",
+				h.GetScope(), r.scopes)}
+		}
+	}
+	return nil
+}
+
 func rootJobOf(h *pb.HoldEvent) ownership.Job { return ownership.Job(h.GetJob()).Root() }
 
 // sayHoldsOfOtherJobs names what has the lineage and stays, with the command that ends it.

@@ -56,6 +56,7 @@ const helpEnd = `Exit codes:
 // releaseRun is one call of the command.
 type releaseRun struct {
 	app         *cli.App
+	scopes      []string // that the user has named
 	lineage     string
 	succeeded   bool
 	result      lease.JobResult // for the history of the scope
@@ -72,10 +73,11 @@ type releaseRun struct {
 func NewCommand(a *cli.App) *cobra.Command {
 	r := &releaseRun{app: a, reported: map[string]bool{}, repeats: map[string]bool{}}
 	cmd := &cobra.Command{
-		Use: "release [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
+		Use: "release [scope]... [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
 		Example: "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded", Annotations: map[string]string{cli.EndAnnotation: helpEnd},
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.dialAndRelease(cmd.Context()) },
 	}
+	cmd.Flags().StringArrayVar(&r.scopes, "scope", nil, "release nothing if the job has acquired more than this `scope`; can be repeated")
 	cmd.Flags().StringVar(&r.lineage, "lineage", "", "`name` that was given to forgeyard acquire (default: $"+wrap.LineageVariable+", which it prints)")
 	cmd.Flags().BoolVar(&r.succeeded, "succeeded", false, "record that the steps have succeeded; --ordinal and --keep-for of forgeyard acquire count only then")
 	return cmd
@@ -119,6 +121,9 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	}
 	own, err := r.selectOwnHolds(all)
 	if err != nil {
+		return err
+	}
+	if err := r.checkAllAreNamed(own); err != nil {
 		return err
 	}
 	others := slices.DeleteFunc(slices.Clone(all), func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) || slices.Contains(own, h) })
