@@ -115,7 +115,7 @@ func TestRefusalsSayWhatToDoInOneLine(t *testing.T) {
 		"output format":   {[]string{"sidecar", "status", "-o", "xml"}, 1, []string{`output "xml"`, "table, json or yaml"}},
 		"unknown flag":    {[]string{"sidecar", "status", "--socked", "x"}, cli.ExitUsage, []string{"--socked"}},
 		"unknown command": {[]string{"concurrency", "waitres"}, cli.ExitUsage, []string{`unknown command "waitres"`, "did you mean waiters?"}},
-		"extra argument":  {[]string{"leases", "acme"}, cli.ExitUsage, []string{"`forgeyard leases` takes no argument", `but got "acme"`, "leases --help"}},
+		"extra argument":  {[]string{"status", "acme"}, cli.ExitUsage, []string{"`forgeyard status` takes no argument", `but got "acme"`, "status --help"}},
 		"no subcommand":   {[]string{"nodes", "acme"}, cli.ExitUsage, []string{`takes no argument, and has no subcommand "acme"`}},
 		"none of ours":    {[]string{"lock"}, cli.ExitUsage, []string{`unknown command "lock"`, "did you mean run"}},
 	} {

@@ -20,11 +20,12 @@ import (
 // runCLI is the program without the process around it.
 func runCLI(ctx context.Context, args []string, p cli.Process) error {
 	root := newRootCommand(&cli.App{Process: p}, args...)
-	args, err := cmdline.Straighten(root, args)
+	straight, err := cmdline.Straighten(root, args)
 	if err != nil {
-		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+		c, _, _ := root.Find(args)
+		return c.FlagErrorFunc()(c, err) // that of `acquire` also fails the eval around it
 	}
-	root.SetArgs(args)
+	root.SetArgs(cli.ApplyGrammar(root, straight))
 	return cmdline.Execute(ctx, root)
 }
 
@@ -50,11 +51,12 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
 		operator.AddCommands(a, root)
 		cmdline.AddCommandGroup(root, "Manage sites", sites.Commands(a)...)
-		root.AddCommand(guards.NewCommand(a), convert.Command(a), cmdline.NewVersionCommand())
+		root.AddCommand(guards.NewCommand(a), convert.Command(a), a.NewVersionCommand())
 		addSynonyms(root)
 	}
 	addTracingToCommands(a, root)
 	root.SetUsageFunc(cmdline.Usage)
+	cli.AddScopeForms(root)
 	a.Complete(root)
 	a.NormalizeFlagInput(root)
 	root.SetIn(a.In)

@@ -46,7 +46,8 @@ func requireComplete(t *testing.T, line string) {
 	line, _, _ = strings.Cut(line, " -- ") // a wrapped command may continue on the next line
 	words, err := exec.Command("sh", "-c", `forgeyard() { printf '%s\n' "$@"; }; `+line).Output()
 	require.NoError(t, err, line)
-	c, rest, err := newRootCommand(&cli.App{}).Find(strings.Split(strings.TrimSpace(string(words)), "\n"))
+	root := newRootCommand(&cli.App{})
+	c, rest, err := root.Find(cli.ApplyGrammar(root, strings.Split(strings.TrimSpace(string(words)), "\n")))
 	require.NoError(t, err, line)
 	if err := c.ParseFlags(rest); !errors.Is(err, pflag.ErrHelp) {
 		require.NoError(t, err, line)
