@@ -64,9 +64,12 @@ func requestNameOf(r *http.Request) string {
 	return name
 }
 
+// hasOwnRoute reports whether a route of the configuration has matched, so that the path may hold a secret.
+func (c call) hasOwnRoute() bool { return slices.Contains(c.upstream.provider.OwnRoutes, c.op.Name) }
+
 // formatRequestName returns the method and the path, without what may be a secret.
 func (f *FixedCall) formatRequestName() string {
-	if slices.Contains(f.call.upstream.provider.OwnRoutes, f.call.op.Name) {
+	if f.call.hasOwnRoute() {
 		return fmt.Sprintf("%.20s of the route %q", f.r.Method, f.call.op.Name)
 	}
 	return fmt.Sprintf("%.20s %.500s", f.r.Method, effect.MaskSecrets(f.call.path))

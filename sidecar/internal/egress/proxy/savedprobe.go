@@ -2,8 +2,11 @@ package proxy
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,36 +21,55 @@ const maxSavedProbe = 4 << 10
 
 // savedProbe is effect.Effect.SavedProbe. It exists only for a request without credentials. A probe must not be
 // sent without those of its request, because a provider may respond to a stranger with 404.
+//
+// The provider's URL, the path of an own route and the headers that a route gives its probe may hold secrets. The
+// next sidecar takes them from its configuration.
 type savedProbe struct {
 	// The write, by which the next sidecar finds the route in its own configuration.
-	ProviderURL     string `json:"provider_url"`
+	URLDigest       string `json:"url_digest"`
 	Route           string `json:"route"`
 	Method          string `json:"method"`
-	Path            string `json:"path"`
-	ServerBasePath  string `json:"server_base_path,omitempty"`
+	Path            string `json:"path,omitempty"` // empty: it is exactly that of an own route
 	InterceptedHost string `json:"intercepted_host,omitempty"`
 
-	Header        http.Header       `json:"header"`         // of the probe
+	Header        http.Header       `json:"header"`         // of the probe, without those of its route
 	RequestValues map[string]string `json:"request_values"` // by the text of their route.Place
 	Ended         boottime.Instant  `json:"ended"`
 	Changed       bool              `json:"changed,omitempty"`
 }
 
-// buildSavedProbe returns nil if the request may have had credentials.
+// buildSavedProbe returns nil if the request may have had credentials, or a secret in its path.
 func (q *prober) buildSavedProbe(c call, request *http.Request) *savedProbe {
-	hasTokenInPath := effect.MaskSecrets(c.path) != c.path
-	if hasTokenInPath || request.URL.RawQuery != "" || q.mayHaveCredentials(request.Header) {
+	path, ok := c.pathToSave()
+	if !ok || request.URL.RawQuery != "" || q.mayHaveCredentials(request.Header) {
 		return nil
 	}
 	values := map[string]string{}
 	for place, value := range q.requestValues {
 		values[place.String()] = value
 	}
-	return &savedProbe{
-		ProviderURL: c.upstream.url, Route: c.op.Name, Method: request.Method, Path: c.path,
-		ServerBasePath: c.serverBasePath(), InterceptedHost: c.interceptedHost,
-		Header: q.header, RequestValues: values, Ended: q.ended,
+	header := q.header.Clone()
+	for name := range c.op.Probe.Headers {
+		header.Del(name)
 	}
+	return &savedProbe{
+		URLDigest: c.digestURL(), Route: c.op.Name, Method: request.Method, Path: path, InterceptedHost: c.interceptedHost,
+		Header: header, RequestValues: values, Ended: q.ended,
+	}
+}
+
+// pathToSave returns false if the path may hold a secret, and the configuration does not spell it out.
+func (c call) pathToSave() (path string, ok bool) {
+	if c.hasOwnRoute() {
+		return "", c.path == c.op.Path
+	}
+	return c.path, effect.MaskSecrets(c.path) == c.path
+}
+
+// digestURL tells whether a restored call goes where the write went.
+func (c call) digestURL() string {
+	text := c.upstream.url + "\x00" + c.serverBasePath() + "\x00" + c.path
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 }
 
 // mayHaveCredentials is true for any header that is not known to carry none.
@@ -93,7 +115,7 @@ func (p *Proxy) resumeProbes() {
 			continue
 		}
 		p.skipProbe(e)
-		p.cfg.Log.Warn("a probe cannot go on after the restart, because it needs the credentials of its request or its route has changed; an operator has to find out the outcome",
+		p.cfg.Log.Warn("a probe cannot go on after the restart, because its request may have had a secret, which is not stored, or its route has changed; an operator has to find out the outcome",
 			zap.Stringer("scope", e.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", e.Epoch), zap.String("effect", e.ID),
 			zap.String("provider", e.Provider), zap.String("operation", e.Operation))
 	}
@@ -110,12 +132,13 @@ func (p *Proxy) restoreProber(e effect.Effect) *prober {
 		return nil
 	}
 	q := newProber(p, c, e)
-	q.saved, q.header = &saved, saved.Header
+	q.saved = &saved
 	for _, place := range c.op.Probe.Needs() {
 		if value, found := saved.RequestValues[place.String()]; found {
 			q.requestValues[place] = value
 		}
 	}
+	q.header = q.buildProbeHeaders(saved.Header)
 	if !q.setTarget(c, "") {
 		return nil
 	}
@@ -125,14 +148,37 @@ func (p *Proxy) restoreProber(e effect.Effect) *prober {
 
 func (p *Proxy) restoreCall(e effect.Effect, saved savedProbe) (call, bool) {
 	u := p.first.byName[e.Provider]
-	if u == nil || u.url != saved.ProviderURL {
+	if u == nil {
 		return call{}, false
 	}
-	op, err := u.provider.Routes.Match(saved.Method, saved.Path, "")
+	c, ok := saved.findURL(u)
+	if !ok {
+		return call{}, false
+	}
+	op, err := u.provider.Routes.Match(saved.Method, c.path, "")
 	if err != nil || op.Name != saved.Route || len(op.Probe.Answers) == 0 {
 		return call{}, false
 	}
-	return call{upstream: u, op: op, path: saved.Path, base: saved.ServerBasePath, interceptedHost: saved.InterceptedHost}, true
+	c.op = op
+	return c, true
+}
+
+// findURL returns a call to the URL of the write, without its route. It is false if the configuration has changed.
+func (s savedProbe) findURL(u *upstream) (call, bool) {
+	paths := []string{s.Path}
+	if s.Path == "" {
+		paths = u.provider.Routes.ListPaths(s.Route)
+	}
+	for _, name := range u.provider.Names() {
+		base := strings.TrimSuffix(name.EscapedPath(), "/")
+		for _, path := range paths {
+			c := call{upstream: u, path: path, base: base, interceptedHost: s.InterceptedHost}
+			if c.digestURL() == s.URLDigest {
+				return c, true
+			}
+		}
+	}
+	return call{}, false
 }
 
 // restoreProgress sets the end of the attempt, and makes the latest probe that has come due the next one.

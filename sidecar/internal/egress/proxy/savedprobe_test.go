@@ -1,8 +1,10 @@
 package proxy_test
 
 import (
+	"bytes"
 	"net/http"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
@@ -20,9 +23,8 @@ type failedWrite struct {
 	id      string
 }
 
-// failOneWrite uses the window of the profile, so that the first proxy has hardly time to probe. Later writes
-// succeed, and each read gets 404.
-func failOneWrite(t *testing.T, path string, header ...string) failedWrite {
+// startFailingProvider responds to the first write with 503. Later writes succeed, and each read gets 404.
+func startFailingProvider(t *testing.T) (address string) {
 	var writes atomic.Int64
 	up := startRecorder(t, func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -32,16 +34,28 @@ func failOneWrite(t *testing.T, path string, header ...string) failedWrite {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
-	b := setup(t, up.addr, optionsFromProfile(t, "http"))
+	return up.addr
+}
+
+// failOneWrite uses the window of the profile, so that the first proxy has hardly time to probe.
+func failOneWrite(t *testing.T, path string, header ...string) failedWrite {
+	return failOneWriteWith(t, startFailingProvider(t), optionsFromProfile(t, "http"), path, header...)
+}
+
+func failOneWriteWith(t *testing.T, address string, o options, path string, header ...string) failedWrite {
+	b := setup(t, address, o)
 	resp, _ := b.sendRequest("PUT", path, "plan 7", header...)
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
-	return failedWrite{b, up.addr, b.journal.List(journal.Filter{State: effect.Unknown})[0].ID}
+	return failedWrite{b, address, b.journal.List(journal.Filter{State: effect.Unknown})[0].ID}
 }
 
 // restart returns the next proxy. Its window begins with the write too.
 func (w failedWrite) restart(t *testing.T, address string, window time.Duration) failedWrite {
+	return w.restartWith(t, address, withProbeWindow(optionsFromProfile(t, "http"), window))
+}
+
+func (w failedWrite) restartWith(t *testing.T, address string, o options) failedWrite {
 	w.stop()
-	o := withProbeWindow(optionsFromProfile(t, "http"), window)
 	o.file = w.file
 	return failedWrite{setup(t, address, o), address, w.id}
 }
@@ -99,10 +113,64 @@ func TestProbe_IsNotSavedWithCredentials(t *testing.T) {
 		w = w.restart(t, w.address, time.Millisecond)
 		w.awaitEffect(isSkipped)
 		require.Equal(t, effect.Unknown, w.getEffect().State, name)
-		w.stop()
-		stored, err := os.ReadFile(w.file)
-		require.NoError(t, err)
-		require.NotContains(t, string(stored), "hunter2", name)
+		w.requireNoSecretOnDisk(name)
+	}
+}
+
+// requireNoSecretOnDisk stops the proxy.
+func (w failedWrite) requireNoSecretOnDisk(name string) {
+	w.t.Helper()
+	w.stop()
+	stored, err := os.ReadFile(w.file)
+	require.NoError(w.t, err)
+	require.False(w.t, bytes.Contains(stored, []byte("hunter2")), "the journal has the secret of %s", name)
+}
+
+// optionsWithOwnRoute has one route of the configuration, whose probe has a credential.
+func optionsWithOwnRoute(t *testing.T, path string) options {
+	routes := optionsFromProfile(t, "http").routes
+	own := routes[slices.IndexFunc(routes, func(r route.Route) bool { return r.Name == "put" })]
+	var login route.Template
+	require.NoError(t, login.UnmarshalText([]byte("hunter2")))
+	require.NoError(t, own.Probe.Path.UnmarshalText([]byte("/state")))
+	own.Path, own.Probe.Headers = path, map[string]route.Template{"X-Login": login}
+	return options{routes: []route.Route{own}, own: []string{own.Name}}
+}
+
+func TestProbe_GoesOnWithoutStoringSecretsOfTheConfiguration(t *testing.T) {
+	t.Parallel()
+	probes := make(chan *http.Request, 8)
+	up := startRecorder(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			probes <- r
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	address, o := up.addr+"/base-hunter2", optionsWithOwnRoute(t, "/hooks/hunter2")
+	w := failOneWriteWith(t, address, o, "/hooks/hunter2")
+	w.awaitEffect(isSaved)
+	w.requireNoSecretOnDisk("the url, the path or the header")
+
+	w.restartWith(t, address, withProbeWindow(o, time.Second))
+	select {
+	case probe := <-probes:
+		require.Equal(t, "/base-hunter2/state", probe.URL.Path)
+		require.Equal(t, "hunter2", probe.Header.Get("X-Login"))
+	case <-time.After(time.Minute):
+		require.Fail(t, "the probe has not gone on")
+	}
+}
+
+func TestProbe_OfAnOwnRouteEndsUnlessTheConfigurationHasItsPath(t *testing.T) {
+	t.Parallel()
+	for name, paths := range map[string]struct{ before, after string }{
+		"a placeholder":  {"/hooks/{token}", "/hooks/{token}"},
+		"a changed path": {"/hooks/hunter2", "/hooks/other"},
+	} {
+		w := failOneWriteWith(t, startFailingProvider(t), optionsWithOwnRoute(t, paths.before), "/hooks/hunter2")
+		w = w.restartWith(t, w.address, optionsWithOwnRoute(t, paths.after))
+		w.awaitEffect(isSkipped)
+		w.requireNoSecretOnDisk(name)
 	}
 }
 

@@ -59,6 +59,7 @@ type options struct {
 	flush  time.Duration // of the journal
 	file   string        // of the journal; empty: a new one
 	routes []route.Route
+	own    []string // names of the routes that no profile has brought
 	limit  time.Duration
 	body   int64
 	scopes scope.Patterns
@@ -110,7 +111,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	b := &bench{t: t, journal: j, file: path, logs: logs, gateWaits: make(chan struct{}, 1)}
 	b.gate = gate.New(sidecartest.ReportingClock(b.gateWaits))
 	provider := proxy.Provider{
-		Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes,
+		Name: "p", URL: u, Aliases: o.aliases, Routes: table, OwnRoutes: o.own, Scopes: o.scopes,
 		Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form,
 		Roots: o.roots, CAFile: o.caFile, ReuseWithin: o.reuseWithin, FencingSignature: o.signer != nil,
 	}

@@ -105,6 +105,16 @@ func (t Table) FindRequiredPrecondition() string {
 	return ""
 }
 
+// ListPaths returns the Path of each route with this name.
+func (t Table) ListPaths(name string) (paths []string) {
+	for _, r := range t.routes {
+		if r.Name == name {
+			paths = append(paths, r.Path)
+		}
+	}
+	return paths
+}
+
 func (r Route) compile() (pattern, error) {
 	if r.Name == "" {
 		return nil, fmt.Errorf("name: must not be empty")
