@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -85,6 +86,8 @@ func (m *metrics) initSeriesAtZero() {
 	}
 }
 
+const handOnPrefix = "hand-on:"
+
 // initAcquireSeries gives the reasons of a refusal only to the default kind of holder. With all kinds they
 // would be thousands of series.
 func (m *metrics) initAcquireSeries(kind string) {
@@ -96,8 +99,11 @@ func (m *metrics) initAcquireSeries(kind string) {
 		m.expired.WithLabelValues(kind, string(h))
 	}
 	m.expired.WithLabelValues(kind, string(lease.HolderDelegation))
-	for _, result := range refusedAcquireResults() {
+	for _, result := range acquireResultsWithReason() {
 		m.acquire.WithLabelValues(kind, result, string(lease.HolderRun))
+	}
+	for _, result := range handOnResults() {
+		m.acquire.WithLabelValues(kind, handOnPrefix+result, "") // the command names no kind of holder
 	}
 	m.wait.WithLabelValues(kind, string(waitqueue.Granted), string(lease.HolderRun)) // each has twelve series
 }
@@ -117,11 +123,33 @@ func formatResult(code lease.Code, reason lease.Reason) string {
 	return string(code) + ":" + string(reason)
 }
 
-func refusedAcquireResults() []string {
-	return formatResults(lease.Rejected,
-		lease.WaitOver, lease.Cancelled, lease.ReplacedByNewer, lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeFrozen,
-		lease.ScopeDrained, lease.QueueFull, lease.GroupBusy, lease.NotSupersedable, lease.Deadlock, lease.SelfDeadlock,
-		lease.Outdated, lease.NeverFits, lease.VersionConflict, lease.OtherSite)
+func acquireResultsWithReason() []string {
+	closed := []lease.Reason{
+		lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeCleaning, lease.ScopeFrozen, lease.ScopeDrained,
+		lease.ScopeReserved, lease.ReservationNotDue,
+	}
+	paused := []lease.Reason{lease.HistoryCut, lease.Switchover, lease.SiteWaits, lease.Handover, lease.Recalling}
+	ofQueue := []lease.Reason{
+		lease.WaitOver, lease.Cancelled, lease.ReplacedByNewer, lease.QueueFull, lease.GroupBusy, lease.NotSupersedable,
+		lease.Deadlock, lease.SelfDeadlock,
+	}
+	ofRequest := []lease.Reason{
+		lease.InvalidRequest, lease.KeyConflict, lease.Outdated, lease.NeverFits, lease.VersionConflict, lease.OtherSite, lease.NotKept,
+		lease.NotBlocked, lease.NotAllowed, lease.ReservationConflict, lease.ReservationEnded, lease.EpochExhausted,
+	}
+	ofSession := []lease.Reason{
+		lease.SessionUnknown, lease.SessionExpired, lease.SessionEnded, lease.WrongNonce, lease.TTLOutOfBounds, lease.NodeRevoked,
+	}
+	return slices.Concat(
+		formatResults(lease.Queued, slices.Concat(closed, paused)...),
+		formatResults(lease.Busy, paused...),
+		formatResults(lease.Busy, lease.QuotaExceeded),
+		formatResults(lease.Rejected, slices.Concat(closed, paused, ofQueue, ofRequest, ofSession)...),
+	)
+}
+
+func handOnResults() []string {
+	return []string{string(lease.Done), formatResult(lease.Lost, lease.NoLease), formatResult(lease.Rejected, lease.NoSuccessor)}
 }
 
 func staleResults() []string {
@@ -131,12 +159,17 @@ func staleResults() []string {
 
 func forceResults() []string {
 	results := []string{string(lease.Done), string(lease.IsDraining), string(lease.AlreadyEnded)}
-	return append(results, formatResults(lease.Rejected, lease.WrongEpoch, lease.NoLease)...)
+	refusals := formatResults(lease.Rejected,
+		lease.WrongEpoch, lease.NoLease, lease.SecondPersonNeeded, lease.ScopeBlocked, lease.ScopeQuarantined, lease.OtherSite)
+	return append(results, refusals...)
 }
 
 func keepResults() []string {
 	results := []string{"made", "not-made"}
-	for _, why := range []lease.EndReason{lease.Continued, lease.GivenBack, lease.RanOut, lease.ScopeClosed, lease.ForceReleased} {
+	ends := []lease.EndReason{
+		lease.Continued, lease.GivenBack, lease.RanOut, lease.ScopeClosed, lease.ForceReleased, lease.ForcedUnreconciled, lease.Superseded,
+	}
+	for _, why := range ends {
 		results = append(results, string(why))
 	}
 	return results
@@ -150,10 +183,14 @@ func reconcileResults() (results []string) {
 	}
 	add(decide.VerbAccount, string(lease.Done), string(lease.AlreadyEnded))
 	add(decide.VerbRecordResult, string(lease.Done), string(lease.AlreadyEnded))
-	add(decide.VerbReclaim, string(lease.Claimed))
-	add(decide.VerbRestoreLease, string(lease.Done))
+	add(decide.VerbReclaim, string(lease.Claimed), formatResult(lease.Lost, lease.NoLease))
+	add(decide.VerbRestoreLease, string(lease.Done), string(lease.AlreadyEnded), string(lease.Busy))
+	add(decide.VerbRestoreLease, formatResult(lease.Rejected, lease.ScopeQuarantined))
 	add(decide.VerbReconcile, string(lease.Acquired), string(lease.Busy))
-	add(decide.VerbResolve, string(lease.Done), formatResult(lease.Rejected, lease.Unresolved))
+	add(decide.VerbReconcile, formatResults(lease.Rejected, lease.NotBlocked, lease.ScopeBlocked, lease.ScopeQuarantined)...)
+	add(decide.VerbResolve, string(lease.Done), string(lease.AlreadyEnded))
+	add(decide.VerbResolve, formatResults(lease.Rejected,
+		lease.Unresolved, lease.NotReconciler, lease.NotAllowed, lease.WrongEpoch, lease.ScopeBlocked, lease.ScopeQuarantined)...)
 	return results
 }
 
@@ -226,7 +263,7 @@ func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
 	case decide.VerbAccount, decide.VerbRecordResult, decide.VerbReclaim, decide.VerbRestoreLease, decide.VerbReconcile, decide.VerbResolve:
 		m.reconcile.WithLabelValues(kind, string(a.Verb)+":"+result).Inc()
 	case decide.VerbHandOn:
-		m.acquire.WithLabelValues(kind, "hand-on:"+result, string(a.Holder)).Inc()
+		m.acquire.WithLabelValues(kind, handOnPrefix+result, string(a.Holder)).Inc()
 	case decide.VerbKeyBegin, decide.VerbKeyComplete, decide.VerbKeyInspect, decide.VerbKeyResolve:
 	case decide.VerbCancel, decide.VerbLowerOrdinal, decide.VerbRegister, decide.VerbRevoke, decide.VerbClose, decide.VerbSettle, decide.VerbRecordPlannedEnd:
 	}

@@ -2,6 +2,11 @@ package coordinator_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -131,5 +136,54 @@ func TestTheMetricsOfOwnershipExistBeforeTheFirstRequest(t *testing.T) {
 		"concurrency_stale_fence_rejected_total", "concurrency_force_release_total", "idempotency_conflict_total", "idempotency_unknown_total",
 	} {
 		require.Zero(t, r.Sum(name))
+	}
+}
+
+// listUncountedReasons returns the reasons that no counter has in its label result.
+func listUncountedReasons() []lease.Reason {
+	beforeTransaction := []lease.Reason{lease.CommandTooOld, lease.ForeignTenant, lease.RateLimited, lease.UpgradeNeeded}
+	ofRegistration := []lease.Reason{lease.NodeConflict, lease.WrongSite}
+	ofOtherCommands := []lease.Reason{lease.NotWaiting, lease.WrongOrdinal}
+	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands)
+}
+
+// listDeclaredReasons reads the source, because Go cannot list the constants of a type.
+func listDeclaredReasons(t *testing.T) (reasons []lease.Reason) {
+	declaration := regexp.MustCompile(`\bReason = "([^"]+)"`)
+	paths, err := filepath.Glob("../../../shared/lease/*.go")
+	require.NoError(t, err)
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(path)
+		require.NoError(t, err)
+		for _, match := range declaration.FindAllStringSubmatch(string(source), -1) {
+			reasons = append(reasons, lease.Reason(match[1]))
+		}
+	}
+	require.Contains(t, reasons, lease.ScopeFrozen)
+	return reasons
+}
+
+func TestMetrics_EachReasonStartsAtZero(t *testing.T) {
+	t.Parallel()
+	r := startCounting(t, replicatest.Database{Kind: "sqlite", Address: t.TempDir() + "/store/authority.db"})
+	families, err := r.Metrics.Gather()
+	require.NoError(t, err)
+	started := map[lease.Reason]bool{}
+	for _, family := range families {
+		for _, series := range family.GetMetric() {
+			for _, label := range series.GetLabel() {
+				result := label.GetValue()
+				if at := strings.LastIndex(result, ":"); at >= 0 && label.GetName() == "result" {
+					started[lease.Reason(result[at+1:])] = true
+				}
+			}
+		}
+	}
+	for _, reason := range listDeclaredReasons(t) {
+		isCounted := !slices.Contains(listUncountedReasons(), reason)
+		assert.Equal(t, isCounted, started[reason], "put %q either into the results of metrics.go or into listUncountedReasons", reason)
 	}
 }
