@@ -17,7 +17,8 @@ import (
 )
 
 // storedState is what the next sidecar process must know of an election. It grants nothing: a leader also
-// needs its hold, which the keeper restores. If it is outdated, the Lease only seems to expire earlier.
+// needs its hold, which the keeper restores. If it is outdated, the Lease only seems to expire earlier. That would
+// end a leadership at a restart, so each renewal is stored.
 type storedState struct {
 	BootID string         `json:"boot_id"`
 	Leader *storedLeader  `json:"leader,omitempty"`
@@ -47,13 +48,14 @@ func (s storedLeader) toLeadership() *leadership {
 	}
 }
 
-// storeState blocks until the state is on the disk.
+// storeState blocks until the next process can read the state. It needs no sync: only a crash of the machine loses
+// the write, and the state of another boot is ignored.
 func (e *election) storeState() {
 	e.storing.Lock()
 	defer e.storing.Unlock()
 	text, err := json.Marshal(e.buildState())
 	if err == nil {
-		err = atomicfile.Write(e.stateFile, text, 0o600)
+		err = atomicfile.WriteUnsynced(e.stateFile, text, 0o600)
 	}
 	if err != nil {
 		e.log.Warn("store the state of an election; a restart may end the leadership", zap.Stringer("scope", e.scope), zap.Error(err))
