@@ -5,11 +5,13 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
 )
@@ -61,5 +63,31 @@ func TestGuard_KnowsThePortsAfterARestartInAnOutage(t *testing.T) {
 	cfg.ListDevicePaths = func(context.Context) (map[string][]string, error) { return nil, errors.New("away") }
 	restarted := New(cfg)
 	restarted.refreshInventory(t.Context(), 0)
+	require.Equal(t, listed, restarted.listDevices())
+}
+
+func TestGuard_NewRunsShareOnlyARecentListWithoutPorts(t *testing.T) {
+	t.Parallel()
+	listed, queries := map[string][]string{}, 0
+	now := clocktest.New(time.Now())
+	cfg := Config{Dir: t.TempDir(), Clock: now, Log: zap.NewNop()}
+	cfg.ListDevicePaths = func(context.Context) (map[string][]string, error) {
+		queries++
+		return listed, nil
+	}
+	countQueriesOfThreeRuns := func(g *Guard) int {
+		queries = 0
+		for range 3 {
+			g.refreshForNewRun(t.Context())
+		}
+		return queries
+	}
+	require.Equal(t, 1, countQueriesOfThreeRuns(New(cfg)))
+	restarted := New(cfg)
+	require.Equal(t, 1, countQueriesOfThreeRuns(restarted), "a stored list is not recent")
+
+	listed = map[string][]string{"acme/device:a": {"/dev/ttyUSB0"}}
+	now.Advance(refreshInterval)
+	require.Equal(t, 3, countQueriesOfThreeRuns(restarted))
 	require.Equal(t, listed, restarted.listDevices())
 }

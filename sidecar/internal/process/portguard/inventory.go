@@ -20,9 +20,10 @@ const updateTimeout = time.Second
 
 // inventory is the last list of the authority. It outlasts a restart, after which the authority may be away.
 type inventory struct {
-	mu      sync.Mutex
-	paths   map[string][]string // by scope; nil before the first list. It is never changed in place
-	askedAt boottime.Instant    // when the last query began
+	mu        sync.Mutex
+	paths     map[string][]string // by scope; nil before the first list. It is never changed in place
+	askedAt   boottime.Instant    // when the last query began
+	checkedAt boottime.Instant    // askedAt of the last query that has ended; zero: none has
 }
 
 // refreshInventory asks the authority, unless the last query is younger than maxAge. After a failure the
@@ -48,12 +49,31 @@ func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
 	paths, err := g.cfg.ListDevicePaths(ctx)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
+	inv.checkedAt = max(inv.checkedAt, now)
 	switch {
 	case err == nil:
 		g.setInventoryLocked(paths)
 	case inv.paths == nil:
 		g.warnOnce("the authority has not listed the ports of devices. Until it does, confined jobs can open all of them, and only the "+
 			"processes that were started under a lease delay its release. If the authority is of an earlier release, upgrade it", zap.Error(err))
+	}
+}
+
+// hadNoPortsLately reports whether a query within the last refreshInterval has left an empty list. An older list
+// does not count, because a job that starts without ports never gets covers.
+func (g *Guard) hadNoPortsLately() bool {
+	inv := &g.inventory
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	isEmpty := inv.paths != nil && len(inv.paths) == 0
+	isRecent := inv.checkedAt != 0 && g.cfg.Clock.Boot().Sub(inv.checkedAt) < refreshInterval
+	return isEmpty && isRecent
+}
+
+// refreshForNewRun spares a burst of jobs on a node without ports all queries but one.
+func (g *Guard) refreshForNewRun(ctx context.Context) {
+	if !g.hadNoPortsLately() {
+		g.refreshInventory(ctx, 0)
 	}
 }
 

@@ -44,7 +44,7 @@ func (g *Guard) ServeRun(stream *jobnet.Stream, uid uint32, holdKeys []string) {
 		defer cancel()
 		run.receiveAcknowledgements()
 	}()
-	g.refreshInventory(ctx, 0)
+	g.refreshForNewRun(ctx)
 	g.runs.Store(run, nil)
 	defer g.runs.Delete(run)
 	timer := g.cfg.Clock.NewTimer(refreshInterval)
