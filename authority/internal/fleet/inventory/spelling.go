@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // ParseSelector reads a selector for the devices of a pool. Only they show whether name==value is
@@ -66,7 +67,7 @@ func (x labelIndex) findKey(fits func(string) bool) (least device.Labels) {
 }
 
 // isMistyped reports whether two words differ only in case, or by a swap of two neighbouring letters. Words
-// with other digits are other models or versions.
+// with other digits are other models or versions. An edit distance cannot tell a swap from two other letters.
 func isMistyped(word, known string) bool {
 	if strings.EqualFold(word, known) {
 		return true
@@ -91,8 +92,8 @@ func differsByOneLetter(short, long string) bool {
 	if len(short) < minTypoLength || len(long) != len(short)+1 {
 		return false
 	}
-	i := countCommonPrefix(short, long)
-	return unicode.IsLetter(rune(long[i])) && short[i:] == long[i+1:]
+	added := long[countCommonPrefix(short, long)]
+	return unicode.IsLetter(rune(added)) && typed.EditDistance(short, long) == 1
 }
 
 func countCommonPrefix(a, b string) int {
