@@ -1,6 +1,7 @@
 package exectest
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"testing"
@@ -36,6 +37,28 @@ func HideCgroups(t testing.TB) []string {
 	prefix := []string{"unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$0" "$@"`}
 	needCommand(t, "root and a mount namespace to hide cgroups", append(prefix, "true")...)
 	return prefix
+}
+
+// NeedProcFiles skips a test that counts the reads of a search for descendants, on a kernel without the files for
+// that. Where CI is set it fails instead.
+func NeedProcFiles(t testing.TB) {
+	t.Helper()
+	for _, path := range []string{"/proc/thread-self/io", "/proc/thread-self/children"} {
+		if _, err := os.Stat(path); err != nil {
+			require.Empty(t, os.Getenv("CI"), "this test needs %s: %v", path, err)
+			t.Skipf("needs %s: %v", path, err)
+		}
+	}
+}
+
+// CountReadCalls returns the read calls so far of an entry of /proc, such as self or thread-self.
+func CountReadCalls(entry string) (calls int, err error) {
+	text, err := os.ReadFile("/proc/" + entry + "/io")
+	if err != nil {
+		return 0, err
+	}
+	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d\nsyscr: %d", new(int), new(int), &calls)
+	return calls, err
 }
 
 func needCommand(t testing.TB, what string, probe ...string) {

@@ -3,13 +3,13 @@ package leader_test
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -183,20 +183,15 @@ func TestDescendant_IsToldThatItsControllerHasNoMark(t *testing.T) {
 	c.startChild().requireNoWrite("could not mark the leader")
 }
 
-func countOwnReads(t *testing.T) (reads int) {
-	text, err := os.ReadFile("/proc/self/io")
-	require.NoError(t, err)
-	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d\nsyscr: %d", new(int), new(int), &reads)
+func countOwnReads(t *testing.T) int {
+	reads, err := exectest.CountReadCalls("self")
 	require.NoError(t, err)
 	return reads
 }
 
 // It is not parallel, because it counts the reads of the whole process.
 func TestDescendant_CostsNoMoreBesideOtherProcesses(t *testing.T) {
-	if _, err := os.Stat("/proc/thread-self/children"); err != nil {
-		require.Empty(t, os.Getenv("CI"), "this test needs the kernel's lists of children: %v", err)
-		t.Skipf("needs the kernel's lists of children: %v", err)
-	}
+	exectest.NeedProcFiles(t)
 	const others = 400
 	f := newFixture(t, sidecartest.Options{})
 	c, standby := f.startController("a"), f.startController("b")

@@ -1,45 +1,32 @@
 package observe_test
 
 import (
-	"fmt"
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
 // countReads returns how many read calls f makes.
 func countReads(t *testing.T, f func()) int {
 	t.Helper()
-	var counts [2]int
-	readCount := func(into *int) error {
-		text, err := os.ReadFile("/proc/thread-self/io")
-		if err != nil {
-			return err
-		}
-		_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d\nsyscr: %d", new(int), new(int), into)
-		return err
-	}
-	require.NoError(t, runOnOwnThread(func() error {
-		if err := readCount(&counts[0]); err != nil {
+	var before, after int
+	require.NoError(t, runOnOwnThread(func() (err error) {
+		if before, err = exectest.CountReadCalls("thread-self"); err != nil {
 			return err
 		}
 		f()
-		return readCount(&counts[1])
+		after, err = exectest.CountReadCalls("thread-self")
+		return err
 	}))
-	return counts[1] - counts[0]
+	return after - before
 }
 
 func TestListDescendants_CostsNoMoreBesideOtherProcesses(t *testing.T) {
 	t.Parallel()
-	for _, needed := range []string{"/proc/thread-self/io", "/proc/thread-self/children"} {
-		if _, err := os.Stat(needed); err != nil {
-			require.Empty(t, os.Getenv("CI"), "this test needs %s: %v", needed, err)
-			t.Skipf("needs %s: %v", needed, err)
-		}
-	}
+	exectest.NeedProcFiles(t)
 	const others = 20
 	for range others {
 		startChild(t)
