@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
 )
@@ -91,9 +90,7 @@ func TestDevices_ARecheckFindsWhatTheFreeListHasMissed(t *testing.T) {
 	s.at = first
 	s.release(held)
 	s.at = second
-	for i := range store.Heads {
-		s.acquireDevices(fmt.Sprint(i), time.Hour, "a")
-	}
+	s.fillQueueHeads("a")
 	w.passRecheck(s)
 	require.Equal(t, lease.Queued, s.acquireDevices("late", time.Hour, "b").Code)
 	w.passRecheck(s)

@@ -2,7 +2,6 @@ package inmemory_test
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -126,9 +125,7 @@ func TestDeviceWaiters_AreServedIfTheReplicaDiesAfterARelease(t *testing.T) {
 	s := w.register(second, "lab")
 	s.askForAny("model=a")
 	held := s.askForAny("model=b").Lease
-	for i := range store.Heads {
-		s.acquireDevices(fmt.Sprint(i), time.Hour, "a")
-	}
+	s.fillQueueHeads("a")
 	w.clock.Advance(time.Millisecond)
 	s.acquireDevices("last", time.Hour, "b")
 	w.passRecheck(s)

@@ -33,6 +33,13 @@ func (s session) acquireDevices(job string, wait time.Duration, models ...string
 	return s.acquireAsGiven(s.deviceRequest(job, wait, models...))
 }
 
+// fillQueueHeads queues as many jobs for a model as a transaction loads of one queue.
+func (s session) fillQueueHeads(model string) {
+	for i := range store.Heads {
+		s.acquireDevices(fmt.Sprint(i), time.Hour, model)
+	}
+}
+
 func (s session) deviceRequest(job string, wait time.Duration, models ...string) inmemory.Acquisition {
 	r := inmemory.Acquisition{Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: job}, Wait: wait, Live: true}
 	for _, model := range models {
@@ -173,9 +180,7 @@ func TestAJobFarBackInTheQueueGoesBeforeALaterOneThatNamesItsDevice(t *testing.T
 	s := w.register(w.start(labOf("a1", "b1")), "lab")
 	s.acquireDevices("holder", 0, "a")
 	held := s.acquireDevices("holder", 0, "b").Lease
-	for i := range store.Heads {
-		s.acquireDevices(fmt.Sprint(i), time.Hour, "a")
-	}
+	s.fillQueueHeads("a")
 	for _, job := range [][2]string{{"first", "b"}, {"second", "b1"}} {
 		w.clock.Advance(time.Millisecond)
 		s.acquireDevices(job[0], time.Hour, job[1])
