@@ -18,33 +18,17 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/device"
+	"github.com/forgeyard/concurrency/e2e/internal/loopssh"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// setUpSSH makes a key for both sides in the current folder. $0 is the port.
-const setUpSSH = `
-ssh-keygen -q -t ed25519 -N '' -f key
-echo "* $(cat key.pub)" >known_hosts
-cat >sshd_config <<END
-ListenAddress 127.0.0.1:$0
-HostKey $PWD/key
-AuthorizedKeysFile $PWD/key.pub
-AuthenticationMethods publickey
-PidFile none
-StrictModes no
-SetEnv HOME=$PWD RECORDS=$PWD
-END
-cat >ssh_config <<END
-HostName 127.0.0.1
-Port $0
-User $(id -un)
-IdentityFile $PWD/key
-UserKnownHostsFile $PWD/known_hosts
-BatchMode yes
-KexAlgorithms curve25519-sha256
-END`
+// serveSSH runs the sshd $1 from the current folder. $0 is the port.
+const serveSSH = loopssh.SetUpScript + `
+echo "SetEnv HOME=$PWD RECORDS=$PWD" >>sshd_config
+echo "KexAlgorithms curve25519-sha256" >>ssh_config
+exec "$1" -D -e -f "$PWD/sshd_config"`
 
 // targets are the servers that jobs reach over raw connections, all on loopback.
 type targets struct {
@@ -77,7 +61,7 @@ func (s *targets) startSSH() {
 	asUser := func(c *exec.Cmd) { c.Dir, c.SysProcAttr.Credential = s.records, postgresCredential(s.t) }
 	sshd := startProcess(s.t, cluster.Command{
 		Name: "sshd", Path: "sh", Dir: s.records, Prepare: asUser,
-		Args: []string{"-ec", setUpSSH + "\n" + `exec "$1" -D -e -f "$PWD/sshd_config"`, fmt.Sprint(reservePort(s.t)), findProgram(s.t, "sshd")},
+		Args: []string{"-ec", serveSSH, fmt.Sprint(reservePort(s.t)), findProgram(s.t, "sshd")},
 	})
 	waitUntil(s.t, "sshd listens", func() bool {
 		require.False(s.t, hasEnded(sshd), sshd.Tail())
