@@ -85,6 +85,15 @@ func (c *conn) roundTrip(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, err
 	if err := c.enqueueFrame(ctx, f, func(down *pb.DownFrame) { reply <- down }); err != nil {
 		return nil, err
 	}
+	down, err := awaitResponse(ctx, reply)
+	if err != nil {
+		c.takeResponseHandler(f.GetSeq())
+	}
+	return down, err
+}
+
+// awaitResponse waits for what the handler of a frame has received.
+func awaitResponse(ctx context.Context, reply <-chan *pb.DownFrame) (*pb.DownFrame, error) {
 	select {
 	case down := <-reply:
 		if down == nil {
@@ -92,7 +101,6 @@ func (c *conn) roundTrip(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, err
 		}
 		return down, nil
 	case <-ctx.Done():
-		c.takeResponseHandler(f.GetSeq())
 		return nil, ctx.Err()
 	}
 }

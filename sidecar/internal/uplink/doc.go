@@ -31,7 +31,7 @@
 //     renews nothing for too long. After a slow replica, it waits longer for the next one, so
 //     that an overload does not spread
 //     (TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft,
-//     TestAReplicaThatRenewsNothingIsLeftForAnother,
+//     TestAReplicaThatRenewsNothingIsLeftForAnother, TestHeartbeat_TimesOutAfterItsCallerHasGivenUp,
 //     TestFC41_AnOverloadedReplicaIsGivenTheTimeThatItAsksFor).
 //   - Nothing is sent before the keeper has made a registration durable
 //     (TestNothingIsSentBeforeTheRegistrationIsDurable).

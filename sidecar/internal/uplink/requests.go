@@ -109,17 +109,14 @@ func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, e
 	if err != nil {
 		return node.BeatAnswer{}, err
 	}
-	answered := u.startHeartbeatTimer(c)
-	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
+	down, err := u.sendTimedHeartbeat(ctx, c, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
 		Session: b.Session, Nonce: b.Nonce, Applied: wire.ToVersion(b.Applied), Effects: wire.ToEffects(b.Effects, u.cfg.Node),
 		Health: wire.ToHealthReport(b.Health), AcceptsProvisional: b.AcceptsProvisional,
 	}}})
-	answered(down.GetHeartbeat() != nil)
 	if err != nil {
 		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", err)
 	}
 	h := down.GetHeartbeat()
-	u.failOverIfNotRenewing(c, h != nil)
 	if f := down.GetFault(); f != nil {
 		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", faultToError(f))
 	}

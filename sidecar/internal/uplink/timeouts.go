@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 )
 
@@ -52,6 +53,26 @@ func (u *Uplink) tunnelOptions() tunnel.Options {
 		*d = max(*d, min(u.scaleTimeout(*d), maxHandshakeTimeout))
 	}
 	return o
+}
+
+// sendTimedHeartbeat judges the replica by its response, even if ctx ends first. The keeper gives a heartbeat up
+// sooner than a scaled timeout passes, so the replica would otherwise never be left.
+func (u *Uplink) sendTimedHeartbeat(ctx context.Context, c *conn, f *pb.UpFrame) (*pb.DownFrame, error) {
+	answered := u.startHeartbeatTimer(c)
+	reply := make(chan *pb.DownFrame, 1)
+	err := c.enqueueFrame(ctx, f, func(down *pb.DownFrame) {
+		renewed := down.GetHeartbeat() != nil
+		answered(renewed)
+		if down != nil { // otherwise the stream has ended, and c is locked
+			u.failOverIfNotRenewing(c, renewed)
+		}
+		reply <- down
+	})
+	if err != nil {
+		answered(false)
+		return nil, err
+	}
+	return awaitResponse(ctx, reply)
 }
 
 // startHeartbeatTimer abandons the replica unless the returned function is called in time.

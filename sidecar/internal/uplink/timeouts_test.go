@@ -1,6 +1,7 @@
 package uplink_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -35,6 +36,42 @@ func TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft(t *testing.T) {
 	f.pass()
 	f.connected(second.register(t, "s1"))
 	require.Equal(t, second.addr, f.Address())
+}
+
+// The keeper gives a heartbeat up before a doubled timeout has passed.
+func TestHeartbeat_TimesOutAfterItsCallerHasGivenUp(t *testing.T) {
+	t.Parallel()
+	for name, respondsLate := range map[string]bool{"a silent replica is left": false, "a slow replica is kept": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			pki := tunneltest.NewPKI(t)
+			first, second := serveReplica(t, pki), serveReplica(t, pki)
+			f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(first.addr, second.addr))
+			s := first.register(t, "s1")
+			f.connected(s)
+			ctx, giveUp := context.WithCancel(t.Context())
+			sent := f.beat(ctx)
+			heartbeat := s.frame()
+			giveUp()
+			require.ErrorIs(t, receive(t, sent).err, context.Canceled)
+			if !respondsLate {
+				f.pass()
+				receive(t, s.gone)
+				return
+			}
+			s.answer(fault(heartbeat.GetSeq(), false))
+			f.requireResponse(s) // responses are read in their order
+			f.pass()
+			f.requireResponse(s)
+		})
+	}
+}
+
+func (f *fixture) requireResponse(s *stream) {
+	f.t.Helper()
+	sent := f.do(f.t.Context(), "probe")
+	s.answer(released(s.frame().GetSeq()))
+	require.NoError(f.t, receive(f.t, sent).err)
 }
 
 // A replica without its store answers every heartbeat with a fault. With
