@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -54,6 +55,18 @@ type App struct {
 // Say tells users what happens to their command, in one line.
 func (a *App) Say(format string, args ...any) {
 	fmt.Fprintln(a.Err, "forgeyard:", plaintext.Visible(fmt.Sprintf(format, args...)))
+}
+
+// IsTerminal reports whether a stream is a device other than the null device, which is as much as every
+// system tells.
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	null, _ := os.Stat(os.DevNull)
+	return err == nil && info.Mode()&os.ModeCharDevice != 0 && !os.SameFile(info, null)
 }
 
 // Prepare is what every command begins with.

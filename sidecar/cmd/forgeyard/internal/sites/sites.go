@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -93,7 +92,7 @@ func newAddSiteCommand(a *cli.App) *cobra.Command {
 
 func addSite(ctx context.Context, a *cli.App, c client, r *pb.MeetSiteRequest) error {
 	met, err := c.AddSite(ctx, r)
-	if err == nil && !met.GetStored() && a.Output == cli.TableFormat && isTerminal(a.In) && isTerminal(a.Err) {
+	if err == nil && !met.GetStored() && a.Output == cli.TableFormat && cli.IsTerminal(a.In) && cli.IsTerminal(a.Err) {
 		if !promptYesNo(a, "The site at %s has the code %s.\nDoes `forgeyard sites` at %s show the same? [y/N] ", r.GetAddress(), met.GetCode(), r.GetName()) {
 			return &cli.ExitError{Code: cli.ExitRefused, Text: "nothing was stored"}
 		}
@@ -133,18 +132,6 @@ func (c client) siteURL(site string) string {
 		return "URL-OF-" + strings.ToUpper(site)
 	}
 	return "https://" + conn.Target()[strings.LastIndex(conn.Target(), "/")+1:]
-}
-
-// isTerminal reports whether a stream is a device other than the null device, which is as much as every
-// system tells.
-func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	null, _ := os.Stat(os.DevNull)
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 && !os.SameFile(info, null)
 }
 
 // promptYesNo takes everything but a yes for a no.
