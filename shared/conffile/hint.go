@@ -14,9 +14,9 @@ var (
 	reserved = lazyregexp.New("(?m)^(?:[^#\"'\n]*?(?:: +|- +|[\\[,] *))(\\*(?:[^\\w\n]|$)|[@`%])")
 )
 
-// addSyntaxErrorHint adds the cause to an error of syntax, where the YAML library names neither it
+// AddSyntaxErrorHint adds the cause to an error of syntax, where the YAML library names neither it
 // nor the line.
-func addSyntaxErrorHint(err error, text []byte) error {
+func AddSyntaxErrorHint(err error, text []byte) error {
 	line := func(offset int) int { return 1 + strings.Count(string(text[:offset]), "\n") }
 	if at := codeFence().FindIndex(text); at != nil {
 		return fmt.Errorf("line %d has the ``` of a Markdown page: remove it: %w", line(at[0]), err)

@@ -24,7 +24,7 @@ func (s *source) parseYAML(text []byte, t reflect.Type) (map[string]any, error) 
 	}
 	document, err := parseSingleDocument(text)
 	if err != nil {
-		return nil, addSyntaxErrorHint(err, text)
+		return nil, AddSyntaxErrorHint(err, text)
 	}
 	for _, root := range document.Content {
 		if root.Kind != yaml.MappingNode {
