@@ -74,8 +74,9 @@ func newSystemCommand(a *cli.App, system plan.System, what, example string, read
 		Use: string(system) + " <file>...", Short: "Convert " + what, Args: cobra.ArbitraryArgs,
 		Long: "Convert " + what + ".\n\n" +
 			"It prints the policy section for the authority, and below it the line of `forgeyard run` for\n" +
-			"each job. Standard error lists settings that change their meaning or were not converted. It changes\n" +
-			"no file and needs no authority.",
+			"each job. The lines have --confine, which fences the job. Standard error lists settings that change\n" +
+			"their meaning or were not converted, and work that is not fenced. It changes no file and needs no\n" +
+			"authority.",
 		Example: fmt.Sprintf("  forgeyard convert %s --tenant acme %s", system, example),
 		RunE: func(_ *cobra.Command, names []string) error {
 			result, err := v.convertFiles(names)
@@ -109,7 +110,7 @@ func (v *conversion) convertFiles(names []string) (plan.Result, error) {
 		return plan.Result{}, err
 	}
 	p := &plan.Plan{System: v.system, Options: plan.Options{Tenant: v.tenant, Wait: cmp.Or(v.wait.Time, defaultWait), KeepFor: cmp.Or(v.keepFor.Time, defaultKeepFor)}}
-	if err := v.read(p, files); err != nil {
+	if err := v.read(p, skipEmptyFiles(p, files)); err != nil {
 		return plan.Result{}, err
 	}
 	return p.Result()
@@ -140,7 +141,7 @@ func (v *conversion) writeResult(a *cli.App, r plan.Result) error {
 		return err
 	}
 	if v.jobs {
-		text = r.Jobs("")
+		text = r.Advice() + r.Jobs("")
 	}
 	_, err = fmt.Fprint(a.Out, text)
 	return err

@@ -52,7 +52,7 @@ func TestWhatALineDoesNotCoverIsNoted(t *testing.T) {
 		additions map[string]string
 	}{
 		{plan.GitHub, "jobs: {a: {concurrency: {group: g, queue: max}, steps: [{run: x}], %}}", map[string]string{
-			"container: node": unknown + `"container"`, "new-key: 1": unknown + `"new-key"`, "defaults: {run: {shell: pwsh}}": `"shell: pwsh"`,
+			"container: node": "only a lock", "new-key: 1": unknown + `"new-key"`, "defaults: {run: {shell: pwsh}}": `"shell: pwsh"`,
 			"runs-on: '${{ matrix.os }}'": "runs-on with an expression", "runs-on: macos-15": "needs Linux",
 		}},
 		{plan.GitHub, "jobs: {a: {concurrency: {group: g, queue: max}, steps: [{run: x}, %]}}", map[string]string{
@@ -65,7 +65,7 @@ func TestWhatALineDoesNotCoverIsNoted(t *testing.T) {
 		}},
 		{plan.GitHub, "jobs: {a: {concurrency: {group: 'g%', queue: max}, steps: [{run: x}]}}", map[string]string{"${{ github.workspace }}": "has another value in a step"}},
 		{plan.GitLab, unordered + "a: {resource_group: g, script: x, extends: .b}\n.c: [y]\n.b: {%}", map[string]string{
-			"release: {tag_name: v}": unknown + `"release"`, "image: node": unknown + `"image"`, "tags: [saas-windows-medium]": "needs Linux",
+			"release: {tag_name: v}": unknown + `"release"`, "image: node": "only a lock", "tags: [saas-windows-medium]": "needs Linux",
 			"after_script: [!reference [.c]]": "has 2 steps",
 		}},
 		{plan.GitLab, unordered + "a: {resource_group: g, script: x}\n%", map[string]string{

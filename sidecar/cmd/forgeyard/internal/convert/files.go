@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -70,4 +71,19 @@ func readTextFile(name string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return text, nil
+}
+
+// contentLine matches a line that is neither blank nor a comment of YAML or Groovy.
+var contentLine = regexp.MustCompile(`(?m)^[ \t]*(?:[^\s#/]|/[^/])`)
+
+// skipEmptyFiles returns the files with content. It notes the others, because a failed download leaves such a file.
+func skipEmptyFiles(p *plan.Plan, files []plan.File) (kept []plan.File) {
+	for _, f := range files {
+		if contentLine.Match(f.Text) {
+			kept = append(kept, f)
+		} else {
+			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is empty, or has only comments; check that it is the right file")
+		}
+	}
+	return kept
 }

@@ -14,7 +14,7 @@ var (
 	knownStageKeys = []string{"stage", "displayName", "pool", "dependsOn", "condition", "variables", "jobs", "lockBehavior", "trigger", "isSkippable"}
 	knownJobKeys   = []string{
 		"job", "deployment", "displayName", "dependsOn", "condition", "continueOnError", "timeoutInMinutes", "cancelTimeoutInMinutes",
-		"variables", "strategy", "pool", "workspace", "environment", "steps",
+		"variables", "strategy", "pool", "workspace", "environment", "steps", "container",
 	}
 	knownStepKeys = []string{"script", "bash", "displayName", "name", "env", "workingDirectory", "timeoutInMinutes"}
 )
@@ -25,6 +25,8 @@ var macro = regexp.MustCompile(`\$\([\w.]+\)`)
 // readWork returns the steps of a job and of all hooks of its strategy. pool is that of its stage or pipeline.
 func readWork(job, pool *yamltree.Node) plan.Work {
 	w := plan.Work{Unknown: job.UnknownKeys(knownJobKeys), Runners: cmp.Or(job.Get("pool"), pool).FirstTexts()}
+	w.InContainer = job.Get("container").Exists()
+	w.Deploys = job.Get("environment").Exists()
 	addSteps(&w, job.Get("steps"))
 	for n := range job.Get("strategy").All() {
 		switch n.Key {

@@ -2,6 +2,8 @@ package buildkite
 
 import (
 	"cmp"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
@@ -12,22 +14,30 @@ import (
 var knownStepKeys = []string{
 	"command", "commands", "type", "label", "name", "key", "id", "identifier", "depends_on", "allow_dependency_failure", "if", "if_changed",
 	"branches", "skip", "agents", "env", "secrets", "concurrency", "concurrency_group", "concurrency_method", "priority", "parallelism",
-	"matrix", "retry", "soft_fail", "timeout_in_minutes", "artifact_paths", "cancel_on_build_failing", "notify", "plugins",
+	"matrix", "retry", "soft_fail", "timeout_in_minutes", "artifact_paths", "cancel_on_build_failing", "notify", "plugins", "image",
 }
+
+// containerPlugin matches the plugins that run the command in a container.
+var containerPlugin = regexp.MustCompile(`(^|/)(docker|docker-compose|kubernetes)(-buildkite-plugin)?(\.git)?(#|$)`)
 
 func (s step) commands() []string { return cmp.Or(s.Get("command"), s.Get("commands")).Texts() }
 
 // readWork returns the work of a step. A plugin can run before, after or in the place of the command.
 func (s step) readWork(pipelineAgents *yamltree.Node) plan.Work {
 	w := plan.Work{Commands: s.commands(), Unknown: s.UnknownKeys(knownStepKeys), Runners: cmp.Or(s.Get("agents"), pipelineAgents).FirstTexts()}
+	var plugins []string
 	for _, plugin := range s.Get("plugins").List() {
 		if !plugin.IsMap() {
-			w.Unwrapped = append(w.Unwrapped, "plugin "+plugin.Text())
+			plugins = append(plugins, plugin.Text())
 		}
 		for _, entry := range plugin.Entries() {
-			w.Unwrapped = append(w.Unwrapped, "plugin "+entry.Key)
+			plugins = append(plugins, entry.Key)
 		}
 	}
+	for _, name := range plugins {
+		w.Unwrapped = append(w.Unwrapped, "plugin "+name)
+	}
+	w.InContainer = s.Get("image").Exists() || slices.ContainsFunc(plugins, containerPlugin.MatchString)
 	return w
 }
 

@@ -13,13 +13,15 @@ import (
 var (
 	knownJobKeys = []string{
 		"name", "permissions", "needs", "if", "runs-on", "environment", "concurrency", "outputs", "env", "defaults", "steps",
-		"timeout-minutes", "strategy", "continue-on-error",
+		"timeout-minutes", "strategy", "continue-on-error", "container",
 	}
 	knownStepKeys = []string{"id", "name", "run", "env", "shell", "working-directory", "timeout-minutes"}
 )
 
 func readWork(workflow, job *yamltree.Node) plan.Work {
 	w := plan.Work{Unknown: job.UnknownKeys(knownJobKeys), Runners: cmp.Or(job.Get("runs-on", "labels"), job.Get("runs-on")).Texts()}
+	w.InContainer = job.Get("container").Exists()
+	w.Deploys = job.Get("environment").Exists()
 	if slices.ContainsFunc(w.Runners, func(label string) bool { return !parseValue(label).IsLiteral() }) {
 		w.Unknown = append(w.Unknown, "runs-on with an expression")
 	}

@@ -12,7 +12,7 @@ import (
 var knownJobKeys = []string{
 	"script", "before_script", "after_script", "stage", "tags", "variables", "rules", "only", "except", "when", "start_in", "manual_confirmation",
 	"needs", "dependencies", "artifacts", "environment", "extends", "inherit", "allow_failure", "retry", "timeout", "parallel", "coverage",
-	"id_tokens", "secrets", "identity", "interruptible", "resource_group",
+	"id_tokens", "secrets", "identity", "interruptible", "resource_group", "image",
 }
 
 // readWork returns all that a job does while it holds its group.
@@ -25,15 +25,23 @@ func (c *pipelineConfig) readWork(job string) plan.Work {
 	}
 	keys := c.listUnknownKeys(job, map[string]bool{})
 	keys = append(keys, c.listUnknownKeys("default", map[string]bool{})...)
-	for _, key := range append(keys, "image", "services", "cache") {
+	for _, key := range append(keys, "services", "cache") {
 		if value := c.resolveWithDefault(job, key); len(value.List()) > 0 {
 			w.Unknown = append(w.Unknown, key)
 		}
 	}
+	w.InContainer = c.resolveWithDefault(job, "image").Exists()
+	w.Deploys = c.isDeployment(job)
 	if job == "pages" {
 		w.Unwrapped = append(w.Unwrapped, "the deployment to GitLab Pages")
 	}
 	return w
+}
+
+// isDeployment is false for a job that only prepares, verifies or accesses its environment.
+func (c *pipelineConfig) isDeployment(job string) bool {
+	action := c.resolveValue(job, "environment", "action").Text()
+	return c.resolveValue(job, "environment").Exists() && slices.Contains([]string{"", "start", "stop"}, action)
 }
 
 // listUnknownKeys lists the keys of a job and of its templates that are not in knownJobKeys.

@@ -27,7 +27,7 @@ func addAgent(w *plan.Work, agent []token) {
 	for _, t := range agent {
 		switch {
 		case slices.ContainsFunc(containerSteps, t.hasSource):
-			w.Unknown = append(w.Unknown, "an agent in a container")
+			w.InContainer = true
 			return // its arguments can have secrets
 		case len(t.pieces) > 1 || t.kind == word && !slices.Contains([]string{"label", "node", "customWorkspace"}, t.source):
 			w.Unknown = append(w.Unknown, "an agent with an expression")

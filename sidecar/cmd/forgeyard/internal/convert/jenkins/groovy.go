@@ -125,6 +125,8 @@ func (l *lexer) readToken(t *token, before []token) (err error) {
 		t.inner, err = l.readTokensUntil(")]}"[strings.IndexByte("([{", c)])
 	case c == ')' || c == ']' || c == '}':
 		err = l.at.Errorf("%c closes no bracket", c)
+	case strings.HasPrefix(rest, "```"):
+		err = l.at.Errorf("the line has the ``` of a Markdown page: remove it")
 	case c == '\n':
 		t.kind = newline
 		l.skipBytes(1)

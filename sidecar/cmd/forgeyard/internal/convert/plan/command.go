@@ -37,8 +37,12 @@ func (p *Plan) buildJobCommand(j Job) (string, []Setting) {
 	if p.System.signalsOnlyTheShell() {
 		b.words = append(b.words, "exec")
 	}
-	for _, l := range j.Locks {
-		b.appendRunCommand(l)
+	for i, l := range j.Locks {
+		b.words = append(b.words, "forgeyard", "run")
+		if i == 0 && j.isConfined() { // that confines the inner runs too
+			b.words = append(b.words, "--confine")
+		}
+		b.appendRunFlags(l)
 	}
 	last := Placeholder
 	if j.Kind == AcquireOnly {
@@ -47,8 +51,7 @@ func (p *Plan) buildJobCommand(j Job) (string, []Setting) {
 	return strings.Join(append(b.words, last), " "), b.env
 }
 
-func (b *commandBuilder) appendRunCommand(l Lock) {
-	b.words = append(b.words, "forgeyard", "run")
+func (b *commandBuilder) appendRunFlags(l Lock) {
 	for _, w := range l.Wants {
 		b.appendFlagIfSet("--scope", b.scopeShellWord(w.Name))
 		if w.Units > 1 {

@@ -23,7 +23,8 @@ const (
 func Systems() []System { return []System{GitHub, GitLab, Buildkite, Azure, Jenkins} }
 
 // scopeKind is the kind of the system's scopes. Names of workflow groups ignore case, as GitHub does.
-// Both kinds are free after an unclean end, as the locks of all five systems are.
+// Both kinds are free after an unclean end, as the locks of all five systems are. The rules of
+// deployments change that.
 func (s System) scopeKind() scope.Kind {
 	if s == GitHub {
 		return scope.WorkflowGroup

@@ -62,12 +62,21 @@ func (r Result) YAML() (string, error) {
 		return "", fmt.Errorf("write policy: %w", err)
 	}
 	if len(r.Steps) > 0 {
-		b.WriteString("\n# Put the command of each job in the place of " + Placeholder + ". --jobs prints this part without the #.\n")
+		b.WriteString("\n" + r.Advice())
+		b.WriteString("# Put the command of each job in the place of " + Placeholder + ". --jobs prints this part without the #.\n")
 		if strings.HasPrefix(r.Steps[0].Command, "exec ") {
 			b.WriteString("# exec lets a cancel reach it. Nothing after it runs, so put several commands into one script.\n")
 		}
 	}
 	return b.String() + r.Jobs("#   "), nil
+}
+
+// Advice returns comments on what the steps need and protect, or "" without steps.
+func (r Result) Advice() string {
+	if len(r.Steps) == 0 {
+		return ""
+	}
+	return fenceAdvice
 }
 
 // Jobs returns the steps, each below a comment that names its job. prefix begins each of their lines.

@@ -19,15 +19,16 @@ const maxListedLocations = 3
 
 // Rule is a rule of a policy, with the keys that a conversion sets.
 type Rule struct {
-	Match        string            `json:"match" yaml:"match"`
-	Why          string            `json:"why" yaml:"why"`
-	Requirement  lease.Requirement `json:"requirement,omitempty" yaml:"requirement,omitempty"`
-	Capacity     int               `json:"capacity,omitempty" yaml:"capacity,omitempty"`
-	Mode         lease.Mode        `json:"mode,omitempty" yaml:"mode,omitempty"`
-	Supersedable bool              `json:"supersedable,omitempty" yaml:"supersedable,omitempty"`
-	Cleanup      bool              `json:"supersede_cleanup,omitempty" yaml:"supersede_cleanup,omitempty"`
-	QueueLimit   int               `json:"queue_limit,omitempty" yaml:"queue_limit,omitempty"`
-	WaitTimeout  string            `json:"wait_timeout,omitempty" yaml:"wait_timeout,omitempty"`
+	Match        string             `json:"match" yaml:"match"`
+	Why          string             `json:"why" yaml:"why"`
+	Requirement  lease.Requirement  `json:"requirement,omitempty" yaml:"requirement,omitempty"`
+	Capacity     int                `json:"capacity,omitempty" yaml:"capacity,omitempty"`
+	Mode         lease.Mode         `json:"mode,omitempty" yaml:"mode,omitempty"`
+	OnUncleanEnd lease.OnUncleanEnd `json:"on_unclean_end,omitempty" yaml:"on_unclean_end,omitempty"`
+	Supersedable bool               `json:"supersedable,omitempty" yaml:"supersedable,omitempty"`
+	Cleanup      bool               `json:"supersede_cleanup,omitempty" yaml:"supersede_cleanup,omitempty"`
+	QueueLimit   int                `json:"queue_limit,omitempty" yaml:"queue_limit,omitempty"`
+	WaitTimeout  string             `json:"wait_timeout,omitempty" yaml:"wait_timeout,omitempty"`
 }
 
 // patternUsage collects the settings of all locks with one scope pattern.
@@ -37,6 +38,9 @@ type patternUsage struct {
 	locations    []Place
 	modes        []lease.Mode
 	overlapNoted bool // a note says that another rule limits some of its names
+	deployment   *Job // the first job that deploys under it; nil: none
+	hasCancels   bool // a newer run can stop one of its jobs
+	blocks       bool // its scopes are blocked after an unclean end
 }
 
 // buildRules returns one rule for all scopes of the system, and one for each pattern. The last rule
@@ -49,6 +53,7 @@ func (p *Plan) buildRules() ([]Rule, error) {
 	if len(uses) > MaxRules {
 		return nil, uses[MaxRules].At.Errorf("the files have %d groups, must have at most %d; convert fewer files at once", len(uses), MaxRules)
 	}
+	p.chooseBlockingPatterns(uses)
 	out := []Rule{p.buildCatchAllRule(uses[0].At)}
 	slices.SortStableFunc(uses, func(a, b *patternUsage) int { return cmp.Compare(b.ruleOrderRank(), a.ruleOrderRank()) })
 	for i, u := range uses {
@@ -66,7 +71,7 @@ func (p *Plan) buildCatchAllRule(first Place) Rule {
 	for _, j := range p.Jobs {
 		for _, l := range j.Locks {
 			longest, r.Supersedable = max(longest, l.Wait), r.Supersedable || l.canSupersede()
-			r.Cleanup = r.Cleanup || l.Mode == lease.ModeCancelPrevious || l.ModeFrom != "" // as after a cancel by the CI system
+			r.Cleanup = r.Cleanup || l.mayCancel() // as after a cancel by the CI system
 		}
 	}
 	r.WaitTimeout = moment.Short(longest)
@@ -77,7 +82,7 @@ func (p *Plan) buildCatchAllRule(first Place) Rule {
 func (p *Plan) groupUsageByPattern() []*patternUsage {
 	var out []*patternUsage
 	byPattern := map[string]*patternUsage{}
-	add := func(w Want, mode lease.Mode) {
+	add := func(w Want, mode lease.Mode) *patternUsage {
 		w.Capacity = max(w.Capacity, 1)
 		pattern := p.Pattern(w.Name)
 		u := byPattern[pattern]
@@ -86,12 +91,13 @@ func (p *Plan) groupUsageByPattern() []*patternUsage {
 			byPattern[pattern], out = u, append(out, u)
 		}
 		p.mergeIntoUsage(u, w, mode)
+		return u
 	}
 	for _, j := range p.Jobs {
 		for _, l := range j.Locks {
 			for _, w := range l.Wants {
 				if j.Kind != GiveBack {
-					add(w, l.Mode)
+					add(w, l.Mode).recordJob(&j)
 				}
 			}
 		}
@@ -118,6 +124,14 @@ func (p *Plan) mergeIntoUsage(u *patternUsage, w Want, mode lease.Mode) {
 		if len(u.modes) > 1 && slices.Contains(u.modes, lease.ModeQueue) {
 			p.Notef(w.At, "%s has another mode here than at %s; jobs that only queue have no --ordinal, so an older run can replace them", w.Setting, u.locations[0])
 		}
+	}
+}
+
+// recordJob records what a job under the pattern means for its policy after an unclean end.
+func (u *patternUsage) recordJob(j *Job) {
+	u.hasCancels = u.hasCancels || j.mayBeCancelled()
+	if u.deployment == nil && j.Work.Deploys {
+		u.deployment = j
 	}
 }
 
@@ -148,6 +162,10 @@ func (u *patternUsage) toRule() Rule {
 	r := Rule{Match: u.pattern, Why: u.Setting + " at " + strings.Join(places, ", "), Requirement: lease.Exclusive, QueueLimit: u.QueueLimit}
 	if len(u.locations) > maxListedLocations {
 		r.Why += " and more"
+	}
+	if u.blocks {
+		r.OnUncleanEnd = lease.ReconcileAfter
+		r.Why += "; a deployment that may be half done blocks the next one"
 	}
 	if u.Capacity > 1 {
 		r.Requirement, r.Capacity = "", u.Capacity

@@ -48,7 +48,7 @@ func (p *Plan) AddSpan(s Span, members []Member) {
 			p.addMember(m, s.locksForJob(i < len(chain)-1))
 		}
 	} else {
-		p.Notef(s.At, "%s cannot pass its scope from job to job, so two added lines acquire it and give it back; the jobs between them are not fenced, must end within %s (--keep-for), and have no scope if they are run again alone", s.Title, keepFor)
+		p.Notef(s.At, "%s cannot pass its scope from job to job, so two added lines acquire it and give it back; the jobs between them have only a lock, so they are not fenced and a crash blocks nothing; they must end within %s (--keep-for), and have no scope if they are run again alone", s.Title, keepFor)
 		p.Add(Job{At: s.At, Title: s.First, Locks: s.locksForJob(true), Kind: AcquireOnly})
 		for _, m := range members {
 			if m.FailureGuard != "" {

@@ -17,6 +17,9 @@ type Work struct {
 	Unwrapped []string // its other steps
 	Unknown   []string // settings that can add work, or change where or whether a step runs
 	Runners   []string // the labels that choose its machine
+
+	InContainer bool // its commands run in a container
+	Deploys     bool // it names an environment of its system, and changes that
 }
 
 var (
@@ -35,7 +38,7 @@ func (w Work) differences() []string {
 	addf := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	switch {
 	case len(w.Unwrapped) > 0:
-		addf("has work that no line can wrap, so it runs without the scope: %s; replace it by a command, or use `forgeyard acquire`", listNames(w.Unwrapped))
+		addf("has work that no line can wrap, so it runs without the scope: %s; replace it by a command, or use `forgeyard acquire`, which gives it only a lock and no fence", listNames(w.Unwrapped))
 	case len(w.Commands) == 0:
 		addf("has no command that a line could wrap")
 	}
@@ -49,7 +52,11 @@ func (w Work) differences() []string {
 		addf("has settings that are not converted: %s; check that its line runs, and that nothing outside it needs the scope", listNames(w.Unknown))
 	}
 	if i := slices.IndexFunc(w.Runners, otherSystems.MatchString); i >= 0 {
-		addf("runs on %.40q, and `forgeyard run` needs Linux", w.Runners[i])
+		addf("runs on %.40q, and `forgeyard run` needs Linux, so it gets neither a lock nor a fence there; move it to Linux, or leave its setting in the file", w.Runners[i])
+	}
+	if w.InContainer {
+		addf("runs in a container, so its line is only a lock; mount forgeyard and the socket of the sidecar, " +
+			"and to fence it, allow user namespaces in the container and add --confine")
 	}
 	return out
 }

@@ -46,7 +46,7 @@ func Parse(f plan.File) ([]*Node, error) {
 		if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
 			return out, nil
 		} else if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Name, err)
+			return nil, fmt.Errorf("%s: %w", f.Name, conffile.AddSyntaxErrorHint(err, text))
 		}
 		for _, root := range doc.Content {
 			n, err := x.expandAliases(root, 0)
