@@ -14,7 +14,7 @@ const onceExamples = `  Publish a release once, and have its address in any case
       sh -c './publish shop 1.4 >&2; echo registry/shop:1.4 >"$FORGEYARD_RESULT"')
 
   The same inside a run, which keeps other releases of the channel away:
-    forgeyard run --scope acme/release-channel:stable --wait 30m -- \
+    forgeyard run --confine --scope acme/release-channel:stable --wait 30m -- \
       forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" -- ./publish shop 1.4`
 
 const onceHelpEnd = `The command can write its result into the file that $FORGEYARD_RESULT names. The last

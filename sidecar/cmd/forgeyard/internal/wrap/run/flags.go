@@ -111,7 +111,7 @@ func (f *runFlags) addIdentityFlags(set *pflag.FlagSet) {
 
 // addCommandFlags adds the flags that need a command, and --status-file.
 func (f *runFlags) addCommandFlags(set *pflag.FlagSet) {
-	set.BoolVar(&f.confine, "confine", false, "give the command a network in which only the sidecar is reachable")
+	set.BoolVar(&f.confine, "confine", false, "fence each connection of the command, by a network in which only the sidecar is reachable")
 	addFlagGroup(set, "Stopping the command", f.addStopFlags)
 	addFlagGroup(set, "After a failure", f.addFailureFlags)
 	addFlagGroup(set, "Output", f.addOutputFlags)
