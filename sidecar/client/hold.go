@@ -46,6 +46,7 @@ type Hold struct {
 	released  bool
 	kept      time.Time // the end of the keep that its release has made
 	blocks    []string  // see Blocks
+	unfenced  []string  // see UnfencedScopes
 	err       error
 	listenErr error // why the sidecar does not listen in the container of this process
 	readyOnce sync.Once
@@ -333,9 +334,22 @@ func (h *Hold) Blocks() []string {
 	return slices.Clone(h.blocks)
 }
 
-func (h *Hold) recordBlock(last *pb.HoldEvent) {
+// UnfencedScopes returns the scopes with the policy reconcile, if Release has found that the supervised command
+// had no fence: it was not confined, and the sidecar fenced no request or effect. It returns none if that is
+// unknown, as with a sidecar of 0.4.
+func (h *Hold) UnfencedScopes() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return slices.Clone(h.unfenced)
+}
+
+// recordNotices keeps what the last event of a release says for users.
+func (h *Hold) recordNotices(last *pb.HoldEvent) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if last.GetLackedFence() && !slices.Contains(h.unfenced, last.GetScope()) {
+		h.unfenced = append(h.unfenced, last.GetScope())
+	}
 	notice := last.GetBlockNotice()
 	if notice != "" && !slices.Contains(h.blocks, notice) {
 		h.blocks = append(h.blocks, notice)

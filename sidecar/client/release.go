@@ -128,7 +128,7 @@ func (h *Hold) unknownHoldEvent() Event {
 func (h *Hold) readReleaseResult(m *pb.HoldEvent) (unknown int, err error) {
 	for _, part := range append([]*pb.HoldEvent{m}, m.GetMore()...) {
 		unknown += int(part.GetUnknownEffects())
-		h.recordBlock(part)
+		h.recordNotices(part)
 		if part.GetState() == string(ownership.Lost) {
 			h.lostBefore.CompareAndSwap(nil, h.newLostError(h.c.eventFromProto(part)))
 		}

@@ -55,6 +55,9 @@ type jobState struct {
 	wasRun      bool        // it has supervised a command
 	hasTimedOut bool        // its caller has not come back after a restart
 	hasLeftJob  bool        // its command has ended, and it stays held only for debugging
+	// omitsUnfenced says that its holds do not report a missing fence: it shares a lease, or a member was confined,
+	// had a request fenced, or has made that report. It is not stored, because a restored hold reports nothing.
+	omitsUnfenced bool
 }
 
 func (r *request) jobKey() jobKey { return jobKey{r.UID, r.Job.Root()} }
@@ -169,6 +172,22 @@ func (r *request) addMember(other *request) {
 		r.members = holdSet{}
 	}
 	r.members[other.holds[0]] = true
+	r.omitsUnfenced = r.omitsUnfenced || other.Confined
+}
+
+// noteFence follows the release of a lease. isUnfenced says that the gate has admitted no request under it.
+func (n *jobs) noteFence(h *hold, isUnfenced bool) {
+	r := h.request
+	if isUnfenced && !r.Confined && !r.omitsUnfenced {
+		h.term.Unfenced = true
+	}
+	// The steps of a job release all its leases in one command, which makes one report of them.
+	hasReported := !r.isDetached() && h.term.Unfenced && h.term.ExpectsFence()
+	if hasReported || !h.unfenced {
+		for first := range r.members {
+			first.request.omitsUnfenced = true
+		}
+	}
 }
 
 // removeRequest leaves the lost leases of r with the other members.

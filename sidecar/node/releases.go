@@ -156,6 +156,7 @@ func (n *releases) sendRelease(h *hold, q lease.Quiescence) {
 	c.Succeeded = h.hasLeaseSucceeded()
 	hadCommandOrSteps := h.request.Binding.Work != "" || h.request.Binding.Detach > 0
 	c.Unfenced = h.unfenced && !h.shared && hadCommandOrSteps
+	n.jobs.noteFence(h, c.Unfenced)
 	c.Result = h.jobResult
 	if h.isTimeOver {
 		c.Result.Interruption = lease.JobTimeOver

@@ -143,6 +143,7 @@ func (n *sharing) shareLease(h, outer *hold) {
 	h.setStage(outer.stage)
 	n.holds.assignLease(h, outer.grant)
 	h.shared = true
+	h.request.omitsUnfenced = true
 	h.term = outer.term
 	h.term.Key, h.term.Holder = before.Key, before.Holder
 	n.indexHold(h)

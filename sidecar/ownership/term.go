@@ -127,6 +127,9 @@ type Term struct {
 	Cause string
 	// BlockNotice tells users that the release has blocked the scope, why, and what to do next.
 	BlockNotice string
+	// Unfenced is set by the release, if the job is known to have had no fence, and no other part of it has
+	// been told so. It is only shown to users.
+	Unfenced bool
 	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool
 	// Cleaning: nothing runs under the hold any more but the reset hook, or a process that has a
@@ -161,6 +164,12 @@ type Term struct {
 
 	Successor *lease.Summary // the current holder, if it is another one and known
 	Place     *Place         // of a request that waits; immutable
+}
+
+// ExpectsFence reports whether users rely on a fence for the scope: its policy is to block it after an
+// unknown outcome. A device is often reached by USB, which no sidecar can fence.
+func (t Term) ExpectsFence() bool {
+	return t.OnUncleanEnd == lease.ReconcileAfter && t.Purpose != lease.Reconcile && t.Scope.Kind() != scope.Device
 }
 
 // Shown is the state in one word for users.

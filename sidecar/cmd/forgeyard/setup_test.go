@@ -83,7 +83,7 @@ func startProgram(t *testing.T, args []string) *program {
 	t.Helper()
 	exectest.SkipIfShort(t)
 	p := &program{t: t, cmd: exec.Command(args[0], args[1:]...), lines: make(chan string, mostLines), errs: make(chan string, mostLines)}
-	p.cmd.Env = append(os.Environ(), asProgram+"=1")
+	p.cmd.Env = append(os.Environ(), asProgram+"=1", "CI=") // a job in CI says more
 	out, err := p.cmd.StdoutPipe()
 	require.NoError(t, err)
 	errs, err := p.cmd.StderrPipe()

@@ -3,6 +3,7 @@ package localapi
 import (
 	"maps"
 	"os"
+	"slices"
 	"sort"
 	"syscall"
 	"time"
@@ -20,9 +21,12 @@ import (
 // noticeToEvent returns the event of a hold, with those of the other holds of its request. It is
 // final when all of them are.
 func (v *service) noticeToEvent(n node.Notice) *pb.HoldEvent {
+	hadNoFence := n.Term.Unfenced && !slices.ContainsFunc(n.More, func(t ownership.Term) bool { return !t.Unfenced })
 	e := v.termToEvent(n.Term, true)
+	e.LackedFence = hadNoFence && n.Term.ExpectsFence()
 	for _, t := range n.More {
 		more := v.termToEvent(t, true)
+		more.LackedFence = hadNoFence && t.ExpectsFence()
 		e.Final = e.Final && more.GetFinal()
 		e.More = append(e.More, more)
 	}

@@ -652,6 +652,10 @@ type HoldEvent struct {
 	Cause string `protobuf:"bytes,25,opt,name=cause,proto3" json:"cause,omitempty"`
 	// After a release that has blocked the scope: why, and what to do next. For people.
 	BlockNotice string `protobuf:"bytes,26,opt,name=block_notice,json=blockNotice,proto3" json:"block_notice,omitempty"`
+	// After the release of a command, or of the steps of a job: the scope has the policy reconcile, but the job
+	// was not confined, and the sidecar fenced no request or effect. Of nested runs, only one gets it. False if
+	// that is unknown, because the sidecar was restarted or is older than 0.5.
+	LackedFence bool `protobuf:"varint,27,opt,name=lacked_fence,json=lackedFence,proto3" json:"lacked_fence,omitempty"`
 	// While it waits in the authority's queue:
 	Request  string   `protobuf:"bytes,30,opt,name=request,proto3" json:"request,omitempty"`    // its name there: what a holder hands the scope on to
 	Position int32    `protobuf:"varint,31,opt,name=position,proto3" json:"position,omitempty"` // 1 is next; 0: not known
@@ -905,6 +909,13 @@ func (x *HoldEvent) GetBlockNotice() string {
 		return x.BlockNotice
 	}
 	return ""
+}
+
+func (x *HoldEvent) GetLackedFence() bool {
+	if x != nil {
+		return x.LackedFence
+	}
+	return false
 }
 
 func (x *HoldEvent) GetRequest() string {
@@ -3050,7 +3061,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\x80\x12\n" +
+	"\x11_expected_version\"\xa3\x12\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3080,7 +3091,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\taddresses\x18\x17 \x03(\v22.forgeyard.concurrency.v1.HoldEvent.AddressesEntryR\taddresses\x12\x1a\n" +
 	"\bcleaning\x18\x18 \x01(\bR\bcleaning\x12\x14\n" +
 	"\x05cause\x18\x19 \x01(\tR\x05cause\x12!\n" +
-	"\fblock_notice\x18\x1a \x01(\tR\vblockNotice\x12\x18\n" +
+	"\fblock_notice\x18\x1a \x01(\tR\vblockNotice\x12!\n" +
+	"\flacked_fence\x18\x1b \x01(\bR\vlackedFence\x12\x18\n" +
 	"\arequest\x18\x1e \x01(\tR\arequest\x12\x1a\n" +
 	"\bposition\x18\x1f \x01(\x05R\bposition\x125\n" +
 	"\x05ahead\x18  \x03(\v2\x1f.forgeyard.concurrency.v1.AheadR\x05ahead\x12\x16\n" +

@@ -138,6 +138,9 @@ func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effe
 	case prior != nil:
 		return *prior, nil
 	}
+	if a.Provider == effect.CommandProvider { // it only records that a command was killed, and fences nothing
+		d.cfg.Gate.UncountAdmitted(a.Lease)
+	}
 	d.trackRunning(a, life)
 	return life.Effect, nil
 }

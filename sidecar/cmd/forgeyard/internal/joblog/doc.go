@@ -5,7 +5,9 @@
 //	https://github.com/actions/runner, ScriptHandler.cs: commands count on standard error too
 //	https://docs.gitlab.com/ci/jobs/job_logs/: "Create custom collapsible sections"
 //
-// Guarantees: it writes to standard error only, and nothing outside of these two systems or with
+// It also prints the line of a job that had no fence.
+//
+// Guarantees: it writes to standard error only, and no mark outside of these two systems or with
 // FORGEYARD_JOB_LOG=plain (TestOnlyTwoSystemsGetMarks). A text cannot end its line or give a command
 // (TestATextGivesNoCommand).
 package joblog

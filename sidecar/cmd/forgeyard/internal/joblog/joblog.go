@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 )
@@ -80,4 +81,14 @@ func (l Log) Failure(title, reason string) {
 // escapeForGitHub returns text as the value of a command. The runner would turn %0A into a line break.
 func escapeForGitHub(text string) string {
 	return strings.ReplaceAll(plaintext.Visible(text), "%", "%25")
+}
+
+// ReportMissingFence says in one line that a job had no fence on these scopes. It prints only to a terminal
+// or in a CI job, because cron would mail the line after each run.
+func ReportMissingFence(a *cli.App, scopes []string) {
+	hasReader := cli.IsTerminal(a.Err) || cijob.IsJob(a.Process)
+	if len(scopes) > 0 && hasReader {
+		a.Say("%s had a lock but no fence, so the sidecar could not have stopped this job's writes after a lost lease. "+
+			"To fence a command, start it with `forgeyard run --confine`", strings.Join(scopes, " and "))
+	}
 }

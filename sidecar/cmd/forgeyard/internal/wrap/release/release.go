@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -64,6 +65,7 @@ type releaseRun struct {
 	repeats     map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
 	unkept      error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
 	lost        error           // a lease has ended while this command ran
+	unfenced    []string        // the released scopes on which the job lacked a fence
 	alsoTried   string          // names the sidecars of other sites, for the end of an error message
 	grace       wrap.GraceWait
 }
@@ -133,6 +135,7 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
+	joblog.ReportMissingFence(r.app, r.unfenced)
 	switch {
 	case unreachable != nil && (len(own) == 0 || lost != nil): // the leases may be there
 		return unreachable
@@ -259,6 +262,9 @@ func (r *releaseRun) reportResult(ctx context.Context, c *client.Client, last *p
 		return
 	}
 	r.reported[last.GetLease()] = true
+	if last.GetLackedFence() {
+		r.unfenced = append(r.unfenced, last.GetScope())
+	}
 	switch scope := last.GetScope(); {
 	case last.GetState() == string(ownership.Lost):
 		r.lost = newEndedBeforeError(scope, last.GetLease(), describeEnd(last))

@@ -23,6 +23,9 @@ import (
 // needsNamespace is false inside a confined job: the command shares the namespace of that one.
 func (r *scopeRun) needsNamespace() bool { return r.flags.confine && !control.IsConfined() }
 
+// isConfined reports whether the command reaches only the sidecar, because of this run or of one around it.
+func (r *scopeRun) isConfined() bool { return r.flags.confine || control.IsConfined() }
+
 // checkConfinement ends a run that could not confine its command, before it waits for a scope.
 func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
 	if !r.needsNamespace() {
@@ -81,7 +84,7 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) []string {
 	r.sshFolder = sshmux.NewFolder()
 	env = r.sshFolder.AddAnsibleVariable(env)
-	if !r.flags.confine && !control.IsConfined() {
+	if !r.isConfined() {
 		return env
 	}
 	wrapped, err := r.sshFolder.WrapClients(env, supervisor.File())

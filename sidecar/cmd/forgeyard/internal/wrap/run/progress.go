@@ -334,8 +334,9 @@ func (r *scopeRun) reportFencedRequests(parts []client.Part, before, after fence
 		switch {
 		case !knewFirst || !knowsLast:
 			r.app.Say("%s: fenced requests: unknown, because the lease has ended, or the sidecar was restarted or is older", p.Scope())
-		case last == first:
-			r.app.Say("%s: fenced requests: 0. The command sent no write through the sidecar, so only a guard can reject its stale writes", p.Scope())
+		case last == first && !r.isConfined():
+			r.app.Say("%s: fenced requests: 0. The command sent no write through the sidecar, so only a guard can reject its stale writes. "+
+				"To fence its connections, use --confine", p.Scope())
 		default:
 			r.app.Say("%s: fenced requests: %d", p.Scope(), last-first)
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
@@ -172,6 +173,9 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, at.Client, hold, code)
 	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
+	}
+	if !r.flags.verbose { // reportFencedRequests has said it
+		joblog.ReportMissingFence(r.app, hold.UnfencedScopes())
 	}
 	switch {
 	case unconfirmed != nil:
