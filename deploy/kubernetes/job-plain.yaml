@@ -43,12 +43,14 @@ spec:
             - |
               echo $$$$ > /run/forgeyard/job.pid
               forgeyard sidecar status --wait 2m
-              exec forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy
+              exec forgeyard run --confine --scope acme/environment:prod --wait 30m -- ./deploy
           env:
             - {name: FORGEYARD_SOCKET, value: /run/forgeyard/sidecar.sock}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
+            # --confine needs a user namespace. Under Pod Security baseline or restricted, use a Localhost profile.
+            seccompProfile: {type: Unconfined}
           volumeMounts:
             - {name: socket, mountPath: /run/forgeyard}
       volumes:

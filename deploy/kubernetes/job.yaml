@@ -42,13 +42,14 @@ spec:
       containers:
         - name: job
           image: your-job   # with the program forgeyard in it
-          command: [forgeyard, run, --scope, "acme/environment:prod", --wait, 30m, --, ./deploy]
+          command: [forgeyard, run, --confine, --scope, "acme/environment:prod", --wait, 30m, --, ./deploy]
           env:
             - {name: FORGEYARD_SOCKET, value: /run/forgeyard/sidecar.sock}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-            # seccompProfile: {type: Unconfined}   # for `forgeyard run --confine`
+            # --confine needs a user namespace. Under Pod Security baseline or restricted, use a Localhost profile.
+            seccompProfile: {type: Unconfined}
           volumeMounts:
             - {name: socket, mountPath: /run/forgeyard}
       volumes:

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A namespace with the strictest Pod Security Standard warns of a job that it would not run.
+// A namespace with the strictest Pod Security Standard warns of a job that it would not run. With the
+// seccomp profile that the guide names for such a namespace, it has nothing to warn of.
 func TestKubernetesAcceptsTheManifests(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, false, "kubectl", "kube-apiserver", "etcd")
@@ -19,7 +20,10 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 	require.NoError(t, err)
 	s.setenv("MANIFESTS=" + manifests)
 	kubectl := "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy --warnings-as-errors "
+	s.runShell(kubectl + `create --validate=strict --dry-run=server -f "$MANIFESTS"`)
+	s.runShell(`mkdir restricted; cp "$MANIFESTS"/*.yaml restricted
+		sed -i 's/type: Unconfined/type: Localhost, localhostProfile: forgeyard.json/' restricted/*`)
 	s.runShell(kubectl + "label namespace default pod-security.kubernetes.io/warn=restricted")
 	require.Equal(t, "configmap/forgeyard-sidecar created\nserviceaccount/deployer created\njob.batch/deploy-plain created\njob.batch/deploy created\n",
-		s.runShell(kubectl+`create --validate=strict -f "$MANIFESTS"`))
+		s.runShell(kubectl+`create --validate=strict -f restricted`))
 }

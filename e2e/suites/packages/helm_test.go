@@ -146,16 +146,17 @@ const setHostAliases = `ALIASES=$(kubectl get services -A -o json |
 `
 
 // startJob starts the job of deploy/kubernetes. It writes twice under its lease, and once after the release.
+// The first write goes to the real address, so only --confine gives it a token.
 func (k kubernetes) startJob(provider string) {
 	k.Helper()
 	k.runScript(setHostAliases + `PROVIDER=` + provider + `
 		kubectl create configmap forgeyard-ca --from-file=keys/ca.pem
-		sed "s|authority.example.com|forgeyard.forgeyard.svc|; s|http://plans.example.com|$PROVIDER|" deploy/kubernetes/config.yaml | kubectl create -f -
+		sed "s|authority.example.com|forgeyard.forgeyard.svc|; s|providers:|&\n      - {name: plans, url: '$PROVIDER'}|" deploy/kubernetes/config.yaml | kubectl create -f -
 		work='echo "$FORGEYARD_URL_PLANS" >/run/forgeyard/url
-			wget -qO- --post-data first "$FORGEYARD_URL_PLANS/plan"
+			wget -qO- --post-data first "$PROVIDER/plan"
 			until wget -qO- "$PROVIDER"; do sleep 1; done
 			until wget -qO- --post-data second "$FORGEYARD_URL_PLANS/plan"; do sleep 1; done'
-		job='forgeyard run --scope acme/environment:prod --wait 5m -- sh -ec "$WORK"
+		job='forgeyard run --confine --scope acme/environment:prod --wait 5m -- sh -ec "$WORK"
 			echo "after the release: $(wget -qO- --post-data third "$(cat /run/forgeyard/url)/plan" 2>&1)"'
 		kubectl create -f deploy/kubernetes/job.yaml --dry-run=client -o json |
 			jq --argjson aliases "$ALIASES" --arg job "$job" --arg work "$work" --arg provider "$PROVIDER" '.spec.template.spec |= (

@@ -1,12 +1,15 @@
 package scenario_test
 
 import (
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/provider"
 )
 
 const (
@@ -21,6 +24,9 @@ func TestASidecarEndsWithItsJob(t *testing.T) {
 	token := b.runAsOperator("token", "create", "--tenant", "acme", "--uses", "1000000", "--valid-for", "8760h")
 	require.NoError(t, os.WriteFile(filepath.Join(b.opts.Dir, "pods.token"), []byte(token), 0o600))
 	t.Run("as a native sidecar", func(t *testing.T) { nativeSidecar(b.newPod(t, "job.yaml", "native", putPlan)) })
+	for name, file := range map[string]string{"unedited": "job.yaml", "unedited-plain": "job-plain.yaml"} {
+		t.Run(name, func(t *testing.T) { uneditedScript(b.newPod(t, file, name, "")) })
+	}
 	t.Run("after several runs", func(t *testing.T) { severalRuns(b.newPod(t, "job-plain.yaml", "several", putPlan)) })
 	t.Run("that was over before it started", func(t *testing.T) {
 		p := b.newPod(t, "job-plain.yaml", "short", "")
@@ -43,6 +49,20 @@ func nativeSidecar(p *pod) {
 	require.Contains(p.t, p.runAsOperator("concurrency", "leases"), p.name)
 	require.Contains(p.t, p.runAsOperator("concurrency", "nodes"), p.name)
 	require.NoError(p.t, sidecar.Signal(syscall.SIGTERM))
+	p.leavesNothing(sidecar)
+}
+
+// The script knows nothing of the sidecar, and its server is no provider of its own.
+func uneditedScript(p *pod) {
+	server := httptest.NewServer(provider.New())
+	defer server.Close()
+	p.writeFile("deploy.sh", "curl -fsS -X PUT -d done "+server.URL+"/plans/prod && forgeyard effects")
+	sidecar := p.startContainer("forgeyard-sidecar")
+	p.waitUntilReady()
+	job := p.startContainer("job")
+	p.requireSuccess(job)
+	require.Regexp(p.t, `all .*`+server.Listener.Addr().String(), job.Tail())
+	_ = sidecar.Signal(syscall.SIGTERM) // with job.pid_file it may have ended
 	p.leavesNothing(sidecar)
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // manifest is what these tests read of the files in deploy/kubernetes.
@@ -61,6 +62,7 @@ type pod struct {
 // newPod prepares a pod whose job runs script as ./deploy. All pods of a bench share one join token.
 func (b *bench) newPod(t *testing.T, file, name, script string) *pod {
 	t.Helper()
+	exectest.NeedNamespaces(t)
 	spec := readManifest(t, file).Spec.Template.Spec
 	p := &pod{
 		bench: &bench{t: t, opts: b.opts, authority: b.authority}, name: name, dir: filepath.Join(b.opts.Dir, name),
@@ -69,7 +71,7 @@ func (b *bench) newPod(t *testing.T, file, name, script string) *pod {
 	plans := httptest.NewServer(p.plans)
 	t.Cleanup(plans.Close)
 	p.settings = strings.NewReplacer("authority.example.com:7400", b.authority.Nodes, "authority.example.com:7401", b.authority.People,
-		"http://plans.example.com", plans.URL, ":7410", "127.0.0.1:0")
+		"providers:\n", "providers:\n  - {name: plans, url: \""+plans.URL+"\"}\n", ":7410", "127.0.0.1:0")
 	for _, volume := range []string{"socket", "data", "config", "join"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(p.dir, volume), 0o700))
 	}
