@@ -1,6 +1,6 @@
-# docs/guides/pipelines.md explains this action.
+# docs/ci.md explains this action, and docs/guides/pipelines.md its inputs.
 name: Forgeyard lease
-description: Hold scopes from this step until the job ends
+description: Lock scopes until the job ends. To fence a run step too, start its command with forgeyard run --confine
 inputs:
   scope:
     description: The scopes, as tenant/kind:name, between spaces or line breaks. Without this input and any, the action only starts a sidecar
@@ -13,7 +13,7 @@ inputs:
     description: The longest time of the lease, at most 24h
     default: 6h
   sidecar-config:
-    description: A sidecar.yaml. If no sidecar runs, the action starts one with it for this job
+    description: A sidecar.yaml. If no sidecar runs, the action starts one with it for this job. For --confine, give it the provider connect://*
   audience:
     description: The sidecar that the action starts joins with an identity token of GitHub for this audience
   node-prefix:

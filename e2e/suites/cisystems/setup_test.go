@@ -20,6 +20,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 const (
@@ -47,6 +48,7 @@ type step struct{ File, Job, Step string }
 
 func newSite(t *testing.T, bin, system string, patterns ...string) *site {
 	t.Helper()
+	exectest.NeedNamespaces(t)
 	s := &site{t: t, bin: bin, system: system}
 	args := []string{"convert", system, "--tenant", "acme"}
 	for _, pattern := range patterns {

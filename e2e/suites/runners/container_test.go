@@ -37,6 +37,19 @@ func newSiteWithProviders(t *testing.T, more ...cluster.Provider) *site {
 		fmt.Fprintf(w, "%s has a token: %t\n", body, r.Header.Get("Fencing-Token") != "")
 	}))
 	t.Cleanup(plans.Close)
+	s := newSite(t)
+	providers := append(more, cluster.Provider{Name: "plans", URL: plans.URL}, cluster.Provider{Name: "echo", URL: "tcp://" + startEchoServer(t)})
+	config := cluster.SidecarConfig{Node: "with-providers", Session: longSession, Providers: providers}
+	var err error
+	s.runner, err = cluster.StartSidecar(t.Context(), cluster.Options{Bin: s.bin, Dir: shortdir.New(t)}, s.authority, config)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.runner.Stop() })
+	return s
+}
+
+// startEchoServer returns the address of a server that responds to each line.
+func startEchoServer(t *testing.T) string {
+	t.Helper()
 	echo, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { echo.Close() })
@@ -50,13 +63,7 @@ func newSiteWithProviders(t *testing.T, more ...cluster.Provider) *site {
 			}()
 		}
 	}()
-	s := newSite(t)
-	providers := append(more, cluster.Provider{Name: "plans", URL: plans.URL}, cluster.Provider{Name: "echo", URL: "tcp://" + echo.Addr().String()})
-	config := cluster.SidecarConfig{Node: "with-providers", Session: longSession, Providers: providers}
-	s.runner, err = cluster.StartSidecar(t.Context(), cluster.Options{Bin: s.bin, Dir: shortdir.New(t)}, s.authority, config)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = s.runner.Stop() })
-	return s
+	return echo.Addr().String()
 }
 
 // startContainer runs a script as process 1 of a container. Flags such as --net give it further namespaces.
@@ -142,24 +149,24 @@ func TestAJobInAContainerLearnsWhatItCannotReach(t *testing.T) {
 	require.Regexp(t, `another network than its sidecar.*address already in use.*\nit runs`, j.readLog())
 }
 
-// readRecipe returns the block of a guide that contains a text.
-func readRecipe(t *testing.T, guide, text string) string {
+// readRecipe returns the first block of a page under docs/ that contains a text.
+func readRecipe(t *testing.T, name, text string) string {
 	t.Helper()
-	page, err := os.ReadFile(root + "docs/guides/" + guide)
+	page, err := os.ReadFile(root + "docs/" + name)
 	require.NoError(t, err)
 	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], text) {
 			return block[1]
 		}
 	}
-	require.FailNow(t, "no such block", "%s: %s", guide, text)
+	require.FailNow(t, "no such block", "%s: %s", name, text)
 	return ""
 }
 
 func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	recipe := readRecipe(t, "kubernetes.md", "forgeyard-sidecar run")
+	recipe := readRecipe(t, "guides/kubernetes.md", "forgeyard-sidecar run")
 	for name, c := range map[string]struct {
 		script string
 		code   int
@@ -194,7 +201,7 @@ func TestRecipeForHostedRunners_FailsAtOnceIfItsSidecarIsRefused(t *testing.T) {
 	require.NoError(t, os.Rename(with["sidecar-config"], j.path("repo/sidecar.yaml")))
 	j.env = append(j.env, "CI_JOB_ID=1", "FORGEYARD_SIDECAR_JOB_ENABLED=true")
 
-	j.startContainer(readRecipe(t, "kubernetes.md", "forgeyard-sidecar run") + "true").awaitExit()
+	j.startContainer(readRecipe(t, "guides/kubernetes.md", "forgeyard-sidecar run") + "true").awaitExit()
 
 	require.Equal(t, 116, j.cmd.ProcessState.ExitCode())
 	require.Contains(t, j.readLog(), "has exited before it was ready")
@@ -203,7 +210,7 @@ func TestRecipeForHostedRunners_FailsAtOnceIfItsSidecarIsRefused(t *testing.T) {
 
 func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
 	t.Parallel()
-	workflow := readRecipe(t, "kubernetes.md", "actions/setup-go")
+	workflow := readRecipe(t, "ci.md", "actions/setup-go")
 	find := func(pattern string) string { return regexp.MustCompile(pattern).FindStringSubmatch(workflow)[1] }
 	workspace, programs := t.TempDir(), t.TempDir()
 	checkout, err := filepath.Abs(root)
@@ -226,10 +233,10 @@ func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
 func TestTheRecipeForContainersPassesACancelOn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	steps := regexp.MustCompile(`run: \|\n((?: {10}.*\n)+)`).FindAllStringSubmatch(readRecipe(t, "pipelines.md", "container:"), -1)
+	steps := regexp.MustCompile(`run: \|\n((?: {10}.*\n)+)`).FindAllStringSubmatch(readRecipe(t, "guides/pipelines.md", "container:"), -1)
 	require.Len(t, steps, 2)
 	j := s.newJob(t)
-	require.NoError(t, os.WriteFile(j.path("repo/deploy"), []byte("#!/bin/sh\ntrap 'echo cleaned up; exit 143' TERM\n"+work), 0o700))
+	require.NoError(t, os.WriteFile(j.path("repo/deploy.sh"), []byte("#!/bin/sh\ntrap 'echo cleaned up; exit 143' TERM\n"+work), 0o700))
 	inOwnFolder := strings.NewReplacer("/tmp/", j.path("tmp")+"/")
 	j.start("sh", "-ec", inOwnFolder.Replace(steps[0][1])).awaitLog(holding)
 	require.True(t, s.newJob(t).start("sh", "-ec", inOwnFolder.Replace(steps[1][1])).awaitExit())

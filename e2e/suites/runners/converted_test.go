@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // keys are those of a job or a step.
@@ -27,6 +28,7 @@ type conversion struct {
 // newConvertedSite converts a file, and starts a site with its policy.
 func newConvertedSite(t *testing.T, system, text string) (*site, conversion) {
 	t.Helper()
+	exectest.NeedNamespaces(t)
 	var c conversion
 	s := newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
 		file := filepath.Join(opts.Dir, "ci.yml")

@@ -149,8 +149,14 @@ func (j *job) writeYAML(name string, v any) {
 	j.t.Helper()
 	text, err := yaml.Marshal(v)
 	require.NoError(j.t, err)
+	j.writeFile(name, string(text))
+}
+
+// writeFile creates an executable file of the job, and its folder.
+func (j *job) writeFile(name, text string) {
+	j.t.Helper()
 	require.NoError(j.t, os.MkdirAll(filepath.Dir(j.path(name)), 0o700))
-	require.NoError(j.t, os.WriteFile(j.path(name), text, 0o600))
+	require.NoError(j.t, os.WriteFile(j.path(name), []byte(text), 0o700))
 }
 
 // createRepository creates the repository of the job, with its files and with folders of deploy/.

@@ -1,0 +1,125 @@
+package runners_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/exectest"
+)
+
+const (
+	ciPage = "ci.md"
+	prod   = "acme/environment:prod"
+)
+
+// writeDeployScript writes a script that knows nothing of the sidecar. Its server is no provider of its own.
+func (j *job) writeDeployScript() {
+	address := strings.Replace(startEchoServer(j.t), ":", "/", 1)
+	j.writeFile("repo/deploy.sh", "#!/bin/bash\nexec 3<>/dev/tcp/"+address+"\necho v41 >&3\nhead -n 1 <&3\n")
+}
+
+// newSiteForScripts gives the runner the provider that the page asks for.
+func newSiteForScripts(t *testing.T) *site {
+	t.Helper()
+	exectest.NeedNamespaces(t)
+	return newSiteWithProviders(t, cluster.Provider{Name: "all", URL: "connect://*"})
+}
+
+// requireDeployed waits for the job, and checks how many connections the sidecar has fenced under its lease.
+func (s *site) requireDeployed(j *job, fenced string) {
+	j.t.Helper()
+	require.True(j.t, j.awaitExit())
+	require.Contains(j.t, j.readLog(), "v41 is echoed")
+	leases := exec.Command(filepath.Join(s.bin, "forgeyard"), "leases", "--ended", "-o", "json", "--config", s.authority.OperatorConfig)
+	out, err := leases.CombinedOutput()
+	require.NoError(j.t, err, "%s", out)
+	require.Regexp(j.t, `"sent-writes":\s*"`+fenced+`"`, string(out))
+	line := strings.TrimSpace(readRecipe(j.t, ciPage, "no fence"))
+	require.Equal(j.t, fenced == "0", strings.Contains(j.readLog(), line), "the line of a job without a fence")
+}
+
+func (j *job) startPrintedWorkflow(workflow string) *job {
+	j.writeFile("repo/.github/workflows/deploy.yml", "on: push\n"+workflow)
+	j.createRepository()
+	require.NoError(j.t, os.CopyFS(j.path("forgeyard/deploy/github-action"), os.DirFS(root+"deploy/github-action")))
+	return j.runAct("--local-repository", "forgeyard/concurrency@main="+j.path("forgeyard"))
+}
+
+func (j *job) startPrintedPipeline(pipeline string) *job {
+	j.writeFile("repo/.gitlab-ci.yml", pipeline)
+	require.NoError(j.t, os.CopyFS(j.path("repo/templates"), os.DirFS(root+"deploy/gitlab/templates")))
+	j.createRepository()
+	return j.runGitLab("deploy")
+}
+
+// Without --confine, each recipe must print the line that the page shows.
+func TestCIPage_RecipesFenceAnUneditedScript(t *testing.T) {
+	t.Parallel()
+	oneStep := readRecipe(t, ciPage, "# GitHub Actions")
+	beforeStep, _, _ := strings.Cut(oneStep, "      - run:")
+	for name, c := range map[string]struct {
+		recipe string
+		start  func(*job, string) *job
+	}{
+		"github":    {oneStep, (*job).startPrintedWorkflow},
+		"shell":     {beforeStep + readRecipe(t, ciPage, "shell:"), (*job).startPrintedWorkflow},
+		"action":    {readRecipe(t, ciPage, "github-action@main"), (*job).startPrintedWorkflow},
+		"gitlab":    {readRecipe(t, ciPage, "# GitLab CI"), (*job).startPrintedPipeline},
+		"component": {readRecipe(t, ciPage, "extends: .lease"), (*job).startPrintedPipeline},
+	} {
+		for fenced, recipe := range map[string]string{"1": c.recipe, "0": strings.ReplaceAll(c.recipe, " --confine", "")} {
+			t.Run(name+"/fenced="+fenced, func(t *testing.T) {
+				t.Parallel()
+				s := newSiteForScripts(t)
+				j := s.newJob(t)
+				j.writeDeployScript()
+				s.requireDeployed(c.start(j, recipe), fenced)
+				s.requireFree(t, prod)
+			})
+		}
+	}
+}
+
+// The steps that build the programs have a test of their own. A mock issues the join token as the identity token.
+func TestCIPage_HostedRunnerFencesAnUneditedScript(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	s := newSite(t)
+	token, err := os.ReadFile(s.authority.JoinTokenFile)
+	require.NoError(t, err)
+	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		assert.NoError(t, json.NewEncoder(w).Encode(map[string]string{"value": strings.TrimSpace(string(token))}))
+	}))
+	t.Cleanup(issuer.Close)
+	var workflow struct {
+		Jobs map[string]struct {
+			Steps []struct {
+				With inputs
+				Run  string
+			}
+		}
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(readRecipe(t, ciPage, "actions/setup-go")), &workflow))
+	steps := workflow.Jobs["deploy"].Steps
+	action, deploy := steps[len(steps)-2], steps[len(steps)-1]
+
+	j := s.newJob(t)
+	j.env = append(j.env, "FORGEYARD_SOCKET="+j.path("none.sock"), "ACTIONS_ID_TOKEN_REQUEST_URL="+issuer.URL, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job")
+	addresses := strings.NewReplacer("authority.example.com:7400", s.authority.Nodes, "authority.example.com:7401", s.authority.People)
+	j.writeFile("repo/sidecar.yaml", addresses.Replace(readRecipe(t, ciPage, "# sidecar.yaml")))
+	require.NoError(t, os.Symlink(s.authority.CA, j.path("repo/ca.pem")))
+	j.writeDeployScript()
+
+	s.requireDeployed(j.startWorker([]inputs{action.With}, deploy.Run), "1")
+}
