@@ -19,7 +19,7 @@ func TestInCITheWaitIsAGroupAndStandardOutputStaysClean(t *testing.T) {
 		"GITHUB_ACTIONS=true": `^::group::forgeyard: waiting up to 10m: .*; next in the queue\n::endgroup::\n`,
 		"GITLAB_CI=true":      `^\x1b\[0Ksection_start:\d+:\w+\[collapsed=true\]\r\x1b\[0Kforgeyard: waiting up to 10m: .*\n\x1b\[0Ksection_end:\d+:\w+\r\x1b\[0K\n`,
 	} {
-		s := sidecartest.Start(t, slow())
+		s := sidecartest.Start(t, neverBlocked()) // so the run says nothing of a fence
 		s.Authority.Occupy(parse(t, prod))
 		p := startRunBy(t, []string{"env", variable}, s.Socket, []string{"--wait", "10m"}, "echo", "value")
 		p.hear(p.errs)
@@ -60,7 +60,7 @@ func TestOnGitHubTheHoldKeyIsMasked(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile("/proc/self/comm", []byte("Runner.Worker"), 0))
 	defer os.WriteFile("/proc/self/comm", []byte(strings.TrimSpace(string(name))), 0)
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, neverBlocked()) // so the run says nothing of a fence
 	p := startRunBy(t, []string{"env", "GITHUB_ACTIONS=true"}, s.Socket, nil, "printenv", "FORGEYARD_HOLD_KEY")
 	p.end()
 	require.Equal(t, "\n::add-mask::"+p.hear(p.lines)+"\n", p.stderr())
