@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -8,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/forgeyard/concurrency/e2e/provider"
 )
 
 const (
@@ -52,16 +51,16 @@ func nativeSidecar(p *pod) {
 	p.leavesNothing(sidecar)
 }
 
-// The script knows nothing of the sidecar, and its server is no provider of its own.
+// The write of the script does not name the sidecar, and its server is no provider of its own.
 func uneditedScript(p *pod) {
-	server := httptest.NewServer(provider.New())
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer server.Close()
-	p.writeFile("deploy.sh", "curl -fsS -X PUT -d done "+server.URL+"/plans/prod && forgeyard effects")
+	p.writeFile("deploy.sh", "curl -fsS -X PUT -d done "+server.URL+"/plans/prod && forgeyard sidecar status -o json | grep -i fenced")
 	sidecar := p.startContainer("forgeyard-sidecar")
 	p.waitUntilReady()
 	job := p.startContainer("job")
 	p.requireSuccess(job)
-	require.Regexp(p.t, `all .*`+server.Listener.Addr().String(), job.Tail())
+	require.Regexp(p.t, `(?i)"fenced_?requests":\s*"?1\b`, job.Tail())
 	_ = sidecar.Signal(syscall.SIGTERM) // with job.pid_file it may have ended
 	p.leavesNothing(sidecar)
 }
