@@ -175,7 +175,8 @@ func (r *request) addMember(other *request) {
 	r.omitsUnfenced = r.omitsUnfenced || other.Confined
 }
 
-// noteFence follows the release of a lease. isUnfenced says that the gate has admitted no request under it.
+// noteFence decides at the release of a lease whether h reports a missing fence, and silences the other members
+// after a report or a fenced request. isUnfenced is h.unfenced, but false unless a command or steps had the lease.
 func (n *jobs) noteFence(h *hold, isUnfenced bool) {
 	r := h.request
 	if isUnfenced && !r.Confined && !r.omitsUnfenced {
