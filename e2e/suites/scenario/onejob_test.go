@@ -1,6 +1,8 @@
 package scenario_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -21,6 +23,9 @@ func TestASidecarEndsWithItsJob(t *testing.T) {
 	token := b.runAsOperator("token", "create", "--tenant", "acme", "--uses", "1000000", "--valid-for", "8760h")
 	require.NoError(t, os.WriteFile(filepath.Join(b.opts.Dir, "pods.token"), []byte(token), 0o600))
 	t.Run("as a native sidecar", func(t *testing.T) { nativeSidecar(b.newPod(t, "job.yaml", "native", putPlan)) })
+	for name, file := range map[string]string{"unedited": "job.yaml", "unedited-plain": "job-plain.yaml"} {
+		t.Run(name, func(t *testing.T) { uneditedScript(b.newPod(t, file, name, "")) })
+	}
 	t.Run("after several runs", func(t *testing.T) { severalRuns(b.newPod(t, "job-plain.yaml", "several", putPlan)) })
 	t.Run("that was over before it started", func(t *testing.T) {
 		p := b.newPod(t, "job-plain.yaml", "short", "")
@@ -43,6 +48,20 @@ func nativeSidecar(p *pod) {
 	require.Contains(p.t, p.runAsOperator("concurrency", "leases"), p.name)
 	require.Contains(p.t, p.runAsOperator("concurrency", "nodes"), p.name)
 	require.NoError(p.t, sidecar.Signal(syscall.SIGTERM))
+	p.leavesNothing(sidecar)
+}
+
+// The write of the script does not name the sidecar, and its server is no provider of its own.
+func uneditedScript(p *pod) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	p.writeFile("deploy.sh", "curl -fsS -X PUT -d done "+server.URL+"/plans/prod && forgeyard sidecar status -o json | grep -i fenced")
+	sidecar := p.startContainer("forgeyard-sidecar")
+	p.waitUntilReady()
+	job := p.startContainer("job")
+	p.requireSuccess(job)
+	require.Regexp(p.t, `(?i)"fenced_?requests":\s*"?1\b`, job.Tail())
+	_ = sidecar.Signal(syscall.SIGTERM) // with job.pid_file it may have ended
 	p.leavesNothing(sidecar)
 }
 
