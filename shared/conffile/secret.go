@@ -18,16 +18,21 @@ func ReadSecret(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := strings.TrimFunc(string(raw), typed.IsBlank)
+	return ParseSecret(path, string(raw))
+}
+
+// ParseSecret is ReadSecret for a text. Its errors begin with source.
+func ParseSecret(source, text string) (string, error) {
+	text = strings.TrimFunc(text, typed.IsBlank)
 	if text == "" {
-		return "", fmt.Errorf("%s: is empty: it must hold one secret", path)
+		return "", fmt.Errorf("%s: is empty: it must hold one secret", source)
 	}
 	for i, c := range text {
 		switch {
 		case c == '\n':
-			return "", fmt.Errorf("%s: has several lines: it must hold one secret and nothing else", path)
+			return "", fmt.Errorf("%s: has several lines: it must hold one secret and nothing else", source)
 		case c < ' ' || c > '~':
-			return "", fmt.Errorf("%s: character %d is %U: a secret has only printable ASCII characters; save it again as plain text", path, i+1, c)
+			return "", fmt.Errorf("%s: character %d is %U: a secret has only printable ASCII characters; save it again as plain text", source, i+1, c)
 		}
 	}
 	return text, nil

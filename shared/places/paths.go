@@ -1,6 +1,7 @@
 package places
 
 import (
+	"cmp"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -18,6 +19,9 @@ const (
 	StatusSocket = "/run/forgeyard/sidecar.sock"       // where `forgeyard-sidecar status` has always looked
 	SystemConfig = "/etc/forgeyard/operator.yaml"      // address, ca and token_file of the authority
 )
+
+// UserConfig is the name of an operator's own file in their home directory.
+const UserConfig = ".forgeyard.yaml"
 
 // ErrNoHome says that the environment names no directory for the user's files.
 var ErrNoHome = errors.New("neither XDG_STATE_HOME nor HOME is set to an absolute path")
@@ -63,12 +67,16 @@ func (p Places) userSocketPaths() []string {
 
 // OperatorConfig returns the file that says how operators reach the authority: what
 // FORGEYARD_CONFIG names, or else the first that is there and readable, of
-// SystemConfig and the dev authority's. It is empty when there is none.
+// UserConfig, SystemConfig and the dev authority's. It is empty when there is none.
 func (p Places) OperatorConfig() string {
 	if named := p.getenv(ConfigVariable); named != "" {
 		return named
 	}
-	candidates := []string{SystemConfig}
+	var candidates []string
+	if home := cmp.Or(p.absDirFromEnv("HOME"), p.absDirFromEnv("USERPROFILE")); home != "" { // Windows has the latter
+		candidates = append(candidates, filepath.Join(home, UserConfig))
+	}
+	candidates = append(candidates, SystemConfig)
 	if dir, err := p.Dev(); err == nil {
 		candidates = append(candidates, filepath.Join(dir, OperatorFile))
 	}

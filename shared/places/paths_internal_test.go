@@ -41,7 +41,10 @@ func TestOperatorConfigIsTheFirstPlaceThatIsThere(t *testing.T) {
 	t.Parallel()
 	const dev = "/home/ann/.local/state/forgeyard/dev/operator.yaml"
 	ann := []string{"HOME=/home/ann"}
-	require.Equal(t, "/c", on(append(ann, "FORGEYARD_CONFIG=/c"), SystemConfig, dev).OperatorConfig())
+	const own = "/home/ann/.forgeyard.yaml"
+	require.Equal(t, "/c", on(append(ann, "FORGEYARD_CONFIG=/c"), own, SystemConfig, dev).OperatorConfig())
+	require.Equal(t, own, on(ann, dev, SystemConfig, own).OperatorConfig())
+	require.Equal(t, own, on([]string{"USERPROFILE=/home/ann"}, own).OperatorConfig())
 	require.Equal(t, SystemConfig, on(ann, dev, SystemConfig).OperatorConfig())
 	require.Equal(t, dev, on(ann, dev).OperatorConfig())
 	require.Empty(t, on(ann).OperatorConfig())

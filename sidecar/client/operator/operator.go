@@ -12,21 +12,10 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
-
-// config is the file that says how to reach the authority.
-type config struct {
-	Address   string `config:"address"`    // host:port of the operator API; required
-	CA        string `config:"ca"`         // PEM file that verifies the authority; required
-	TokenFile string `config:"token_file"` // file with the bearer token; required
-
-	Socket string            `config:"socket"` // socket of this site's sidecar on this machine, used with `--site` or after a redirect
-	Sites  map[string]string `config:"sites"`  // paths of such files for other sites, by site name
-}
 
 // Authority is an authority as the owner of a token sees it.
 type Authority struct {
@@ -37,7 +26,7 @@ type Authority struct {
 
 // Connect prepares a client for the authority that a file names. It connects
 // with the first call. An empty name means the file that the forgeyard command uses:
-// that of FORGEYARD_CONFIG, of this machine, or of the user's dev authority.
+// that of FORGEYARD_CONFIG, ~/.forgeyard.yaml, that of this machine, or that of the user's dev authority.
 func Connect(file string) (*Authority, error) {
 	if file == "" {
 		file = places.Of(os.Environ()).OperatorConfig()
@@ -46,18 +35,19 @@ func Connect(file string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.CA, c.TokenFile = findRelativeTo(file, c.CA), findRelativeTo(file, c.TokenFile)
 	return c.connect(file)
 }
 
 func (c config) connect(file string) (*Authority, error) {
-	if err := c.checkRequiredFields(file); err != nil {
+	if err := c.checkFields(file); err != nil {
 		return nil, err
 	}
-	pool, err := identity.LoadPool(c.CA)
+	pool, err := c.loadRoots(file)
 	if err != nil {
 		return nil, err
 	}
-	token, err := conffile.ReadSecret(c.TokenFile)
+	token, err := c.readToken(file)
 	if err != nil {
 		return nil, fmt.Errorf("read token: %w", err)
 	}
@@ -91,16 +81,6 @@ func (a *Authority) Close() error { return a.conn.Close() }
 func (a *Authority) NodeAlive(ctx context.Context, name string) (bool, error) {
 	list, err := a.ListNodes(ctx, &pb.ListNodesRequest{})
 	return slices.ContainsFunc(list.GetNodes(), func(n *pb.Node) bool { return n.GetName() == name && n.GetAlive() }), err
-}
-
-func (c config) checkRequiredFields(file string) error {
-	var p conffile.Problems
-	for path, value := range map[string]string{"address": c.Address, "ca": c.CA, "token_file": c.TokenFile} {
-		if value == "" {
-			p.Addf(path, "\"\": must not be empty in %s", file)
-		}
-	}
-	return p.Err()
 }
 
 // bearer adds the token to each call; only over TLS.

@@ -4,11 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/forgeyard/concurrency/shared/conffile"
 )
 
 // ErrUnknownSite says that a file does not name a site under `sites`.
@@ -55,17 +52,3 @@ func SiteNames(file string) []string {
 
 // Connect prepares a client for the authority of the site, with the token of its own file.
 func (s Site) Connect() (*Authority, error) { return s.config.connect(s.File) }
-
-func loadConfig(file string) (config, error) {
-	var c config
-	err := conffile.Load(&c, conffile.Sources{Path: file})
-	return c, err
-}
-
-// resolveRelativeTo resolves a relative path against the directory of file.
-func resolveRelativeTo(file, path string) string {
-	if path == "" || filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(filepath.Dir(file), path)
-}
