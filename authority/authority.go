@@ -129,7 +129,7 @@ func (a *Authority) Run(ctx context.Context) error {
 		return err
 	}
 	defer a.traces.Stop()
-	p, err := a.assembleComponents(ctx, s, name)
+	p, err := a.assembleComponents(ctx, s, name, listeners)
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ type components struct {
 	servers  servers
 }
 
-func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name string) (components, error) {
+func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name string, l listeners) (components, error) {
 	sealer, err := a.loadSealer(ctx, s)
 	if err != nil {
 		return components{}, err
@@ -221,7 +221,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name
 	if err != nil {
 		return components{}, err
 	}
-	apiServers, err := a.newServers(c, site, checks, nodes, sealer.Authority)
+	apiServers, err := a.newServers(c, site, checks, nodes, sealer.Authority, l)
 	if err != nil {
 		return components{}, err
 	}

@@ -1,6 +1,8 @@
 package authority
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -36,7 +38,7 @@ type servers struct {
 	doctor    *doctor.Doctor       // its reports are served by the operator API and on the ops port
 }
 
-func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Registry, authorityID string) (servers, error) {
+func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Registry, authorityID string, l listeners) (servers, error) {
 	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
 	if err != nil {
 		return servers{}, err
@@ -58,9 +60,10 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	if err != nil {
 		return servers{}, err
 	}
+	endpoint, withRoot := describeJoinEndpoint(cert, pool, l)
 	operatorServer, err := operatorapi.NewServer(operatorapi.Config{
-		Certificate: cert, Users: a.users, Operator: operatorCoordinator, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
-		SiteName: a.cfg.Site.Name, Sites: site.service, SiteLink: site.link,
+		Certificate: withRoot, Users: a.users, Operator: operatorCoordinator, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
+		SiteName: a.cfg.Site.Name, Sites: site.service, SiteLink: site.link, JoinEndpoint: endpoint,
 	})
 	if err != nil {
 		return servers{}, err
@@ -71,6 +74,22 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	}
 	return servers{doctor: checks, health: health, operators: operatorServer, nodes: nodeapi.NewServer(
 		identity.ServerTLS(cert, pool, true), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
+}
+
+// describeJoinEndpoint returns what a new node must know, and the certificate with which the operator API
+// shows it the CA.
+func describeJoinEndpoint(cert tls.Certificate, nodeCAs *x509.CertPool, l listeners) (operatorapi.JoinEndpoint, tls.Certificate) {
+	endpoint := operatorapi.JoinEndpoint{
+		Hosts:        certs.ListRemoteHosts(cert.Leaf),
+		NodePort:     l.nodes.Addr().(*net.TCPAddr).Port,
+		OperatorPort: l.operators.Addr().(*net.TCPAddr).Port,
+	}
+	root := certs.FindServerRoot(cert, nodeCAs)
+	if root == nil {
+		return endpoint, cert
+	}
+	endpoint.CAFingerprint = identity.Fingerprint(root)
+	return endpoint, certs.AppendRoot(cert, root)
 }
 
 // serveOps serves health and metrics from the first moment on.

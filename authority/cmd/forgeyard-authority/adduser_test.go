@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -86,4 +87,44 @@ func TestAddUserChangesNothingAfterAMistake(t *testing.T) {
 		require.Equal(t, before, readText(t, config)+readText(t, flow)+readText(t, dir+"/admin.token"))
 		require.NoFileExists(t, tokenFile)
 	}
+}
+
+func TestAddUser_WritesTheWholeFileOfAnOperator(t *testing.T) {
+	dir, _ := initialised(t, "--host", "*.example.com,2001:db8::7")
+	config := dir + "/authority.yaml"
+	require.NoError(t, os.WriteFile(config, []byte(strings.Replace(readText(t, config), ":7401", ":8401", 1)), 0o600))
+	_, err := ca(t, "rotate", "-c", config)
+	require.NoError(t, err)
+	t.Chdir(t.TempDir())
+	addUser := func(name string) (string, error) {
+		var out bytes.Buffer
+		err := run(t.Context(), []string{"add-user", name, "-c", config, "--role", "read", "--tenant", "acme"}, nil, &out)
+		return out.String(), err
+	}
+
+	out, err := addUser("kim")
+	require.NoError(t, err)
+	var file struct {
+		Address string `config:"address"`
+		Token   string `config:"token"`
+		CA      string `config:"ca_pem"`
+	}
+	require.NoError(t, conffile.Load(&file, conffile.Sources{Path: "kim.yaml"}))
+	require.Equal(t, "[2001:db8::7]:8401", file.Address)
+	require.Equal(t, readText(t, dir+"/ca.pem"), file.CA, "both CAs of the rotation")
+	require.Contains(t, readText(t, config), fmt.Sprintf("%x", access.Hash(file.Token)))
+	require.Contains(t, out, "dashboard, open https://[2001:db8::7]:8401 ")
+	require.NotContains(t, out, file.Token)
+	info, err := os.Stat("kim.yaml")
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o600), info.Mode())
+
+	require.NoError(t, os.Rename("kim.yaml", "ada.yaml"))
+	before := readText(t, config)
+	for name, want := range map[string]string{"ada": "ada.yaml exists, and is not overwritten", "../bob": "cannot name a file", "kim": "has a token already"} {
+		_, err = addUser(name)
+		require.ErrorContains(t, err, want)
+		require.Equal(t, before, readText(t, config))
+	}
+	require.NoFileExists(t, "kim.yaml")
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -35,10 +36,11 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. If Postgres responds, check that the authority can work with it. Run it as the\n" +
 			"user of the service. It changes nothing.\n\n" +
+			"Without -c and without variables, it checks " + packagedConfig + ".\n" +
 			"A setting without effect fails the check, unless systemd runs it as a part of a unit.",
 		Example: "  forgeyard-authority check-config -c authority.yaml --scope acme/environment:prod --operation rollback",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := l.load(cmd)
+			cfg, err := l.loadToCheck(cmd, packagedConfig, query)
 			if err != nil {
 				return err
 			}
@@ -66,6 +68,22 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 	f.StringVar(&query.mode, "mode", "", "with --scope: mode of the request")
 	f.IntVar(&query.priority, "priority", 0, "with --scope: priority of the request")
 	return cmd
+}
+
+// loadToCheck falls back to the installed file if no configuration is given.
+func (l *configLoader) loadToCheck(cmd *cobra.Command, installed string, query policyQuery) (authority.Config, error) {
+	if l.isConfigured() {
+		return l.load(cmd)
+	}
+	if len(query.scopes) > 0 { // the default policies need no file, and any user can ask about them
+		fmt.Fprintln(cmd.ErrOrStderr(), "These are the default policies. To see yours, name the configuration with -c.")
+		return l.load(cmd)
+	}
+	if _, err := os.Stat(installed); err == nil {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Checking", installed)
+		l.path = installed
+	}
+	return l.loadRequired(cmd)
 }
 
 // checkConfig rejects a configuration that is not valid, and then one with settings that have no effect.

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority"
 )
 
 const grouped = `policy:
@@ -95,4 +97,18 @@ func TestCheckConfigRejectsAnUnlistedScope(t *testing.T) {
 	require.NoError(t, err)
 	_, err = check(t, nil, "-c", path, "--scope", "acme/environment:prdo")
 	require.ErrorContains(t, err, "did you mean acme/environment:prod?")
+}
+
+func TestCheckConfig_FallsBackToTheInstalledFile(t *testing.T) {
+	t.Parallel()
+	dir, _ := initialised(t)
+	load := func(installed string) (authority.Config, error) {
+		l := &configLoader{}
+		return l.loadToCheck(newCheckConfigCommand(l), installed, policyQuery{})
+	}
+	cfg, err := load(dir + "/authority.yaml")
+	require.NoError(t, err)
+	require.Equal(t, dir+"/ca.pem", cfg.TLS.CA)
+	_, err = load(dir + "/none.yaml")
+	require.ErrorContains(t, err, "no configuration: name a file with -c")
 }

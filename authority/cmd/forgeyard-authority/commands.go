@@ -66,10 +66,15 @@ func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
 // loadRequired is load for commands that the defaults cannot satisfy. One hint is clearer than an
 // error for each required key.
 func (l *configLoader) loadRequired(cmd *cobra.Command) (authority.Config, error) {
-	if l.path == "" && !slices.ContainsFunc(l.environ, func(v string) bool { return strings.HasPrefix(v, authority.EnvPrefix+"_") }) {
+	if !l.isConfigured() {
 		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard-authority dev`")
 	}
 	return l.load(cmd)
+}
+
+// isConfigured reports whether -c or a variable gives a configuration.
+func (l *configLoader) isConfigured() bool {
+	return l.path != "" || slices.ContainsFunc(l.environ, func(v string) bool { return strings.HasPrefix(v, authority.EnvPrefix+"_") })
 }
 
 func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command) (authority.Config, error) {

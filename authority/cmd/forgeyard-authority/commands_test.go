@@ -101,7 +101,7 @@ func TestCheckConfigSaysOKOrEveryProblem(t *testing.T) {
 		_, err := check(t, nil, "-c", with(tc.old, tc.text))
 		require.ErrorContains(t, err, tc.want, name)
 	}
-	_, err = check(t, nil)
+	_, err = check(t, []string{"FORGEYARD_AUTHORITY_LOG_LEVEL=info"})
 	for _, want := range []string{"store.path", "tls.certificate", "tls.ca", "receipt_key_file"} {
 		require.ErrorContains(t, err, want, "all of them at once")
 	}

@@ -23,9 +23,10 @@ import (
 
 // The default paths and the user of the packages and units.
 const (
-	packagedDir  = "/etc/forgeyard"
-	packagedData = "/var/lib/forgeyard-authority"
-	packagedUser = "forgeyard-authority"
+	packagedDir    = "/etc/forgeyard"
+	packagedConfig = packagedDir + "/" + setup.ConfigFile
+	packagedData   = "/var/lib/forgeyard-authority"
+	packagedUser   = "forgeyard-authority"
 )
 
 // initOptions are init's flags.

@@ -75,7 +75,9 @@ func TestInitMakesAnAuthorityThatServes(t *testing.T) {
 func TestInitPassesItsDirectoryToTheSidecar(t *testing.T) {
 	t.Parallel()
 	dir, printed := initialised(t)
-	require.Contains(t, printed, "| forgeyard-sidecar init --dir "+dir+" --provider NAME=URL")
+	require.Contains(t, printed, "| forgeyard-sidecar init --dir "+dir+" --provider all='connect://*'")
+	require.Contains(t, printed, "--join-line")
+	require.Contains(t, printed, "forgeyard run --confine ")
 	require.FileExists(t, dir+"/ca.pem")
 }
 

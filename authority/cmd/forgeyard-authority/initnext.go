@@ -80,6 +80,11 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 		fmt.Fprintf(out, "  %s%s\n", places.CommandLine(append(slices.Clone(as), "forgeyard-authority", name, "-c", made.In(setup.ConfigFile))...), note)
 	}
 	fmt.Fprint(out, "\nNext:\n")
+	addUser := []string{"forgeyard-authority", "add-user", "NAME", "--role", "read,force_release", "--tenant", "acme"}
+	if made.Dir != packagedDir {
+		addUser = append(addUser, "-c", made.In(setup.ConfigFile))
+	}
+	fmt.Fprintf(out, "  %s   # for each operator\n", places.CommandLine(addUser...))
 	if made.StoreURL != "" {
 		command("migrate")
 	}
@@ -91,9 +96,14 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	if operator := made.In("operator.yaml"); operator != places.SystemConfig {
 		fmt.Fprintf(out, "  export %s\n", places.CommandLine(places.ConfigVariable+"="+operator))
 	}
-	initSidecar := []string{"forgeyard-sidecar", "init"}
-	if made.Dir != packagedDir {
-		initSidecar = append(initSidecar, "--dir", made.Dir) // it finds ca.pem there
+	printSidecarSteps(out, made.Dir)
+}
+
+func printSidecarSteps(out io.Writer, dir string) {
+	fmt.Fprint(out, "  forgeyard token create --tenant acme --join-line   # prints the line that joins a runner\n")
+	if dir != packagedDir { // the join line needs the package; this way finds ca.pem in dir
+		fmt.Fprintf(out, "  forgeyard token create --tenant acme | %s --provider all='connect://*'   # or a sidecar here, without systemd\n",
+			places.CommandLine("forgeyard-sidecar", "init", "--dir", dir))
 	}
-	fmt.Fprintf(out, "  forgeyard status\n  forgeyard token create --tenant acme | %s --provider NAME=URL   # a sidecar for the tenant acme\n", places.CommandLine(initSidecar...))
+	fmt.Fprint(out, "\nThen fence a script on the runner:\n  forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh\n")
 }

@@ -30,9 +30,42 @@ type tokenEntry struct {
 	Tenants []string      `yaml:"tenants,flow"`
 }
 
-// AddUser writes a new bearer token to tokenFile, which must not exist, and adds its hash to the
-// configuration. After an error neither has changed.
-func AddUser(config, tokenFile, name string, roles []access.Role, tenants []string) error {
+// User is an operator or a script that gets a bearer token.
+type User struct {
+	Name     string
+	Roles    []access.Role
+	Tenants  []string
+	File     string    // for the token; must not exist
+	Endpoint *Endpoint // makes File the whole file of an operator; nil: it has only the token
+}
+
+// Endpoint says how an operator reaches the authority.
+type Endpoint struct {
+	Address   string // host:port of the operator API
+	CA        []byte // as PEM; empty: the CAs of the operator's system
+	Dashboard string // its URL; empty: it is off
+}
+
+// renderFile returns the text of u.File.
+func (u User) renderFile(token string) ([]byte, error) {
+	if u.Endpoint == nil {
+		return []byte(token + "\n"), nil
+	}
+	header := "# Save this file as ~/.forgeyard.yaml, and keep it secret.\n"
+	if u.Endpoint.Dashboard != "" {
+		header += fmt.Sprintf("# The token also signs you in to the dashboard at %q.\n", u.Endpoint.Dashboard)
+	}
+	text, err := yaml.Marshal(struct {
+		Address string `yaml:"address"`
+		Token   string `yaml:"token"`
+		CA      string `yaml:"ca_pem,omitempty"`
+	}{u.Endpoint.Address, token, string(u.Endpoint.CA)})
+	return append([]byte(header), text...), err
+}
+
+// AddUser writes a new bearer token to u.File, and adds its hash to the configuration. After an error
+// neither has changed.
+func AddUser(config string, u User) error {
 	config, err := filepath.EvalSymlinks(config) // the rename must not replace a link
 	if err != nil {
 		return err
@@ -51,20 +84,31 @@ func AddUser(config, tokenFile, name string, roles []access.Role, tenants []stri
 		return err
 	}
 	token := access.NewSecret()
-	text, err = insertToken(text, tokenEntry{Name: name, SHA256: TokenEntry(name, token).SHA256, Roles: roles, Tenants: tenants})
+	text, err = insertToken(text, tokenEntry{Name: u.Name, SHA256: TokenEntry(u.Name, token).SHA256, Roles: u.Roles, Tenants: u.Tenants})
 	if err != nil {
 		return fmt.Errorf("%s: %w", config, err)
 	}
-	f, err := os.OpenFile(tokenFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err := u.createFile(token); err != nil {
+		return err
+	}
+	if err := atomicfile.Write(config, text, info.Mode().Perm()); err != nil {
+		return errors.Join(err, os.Remove(u.File))
+	}
+	return nil
+}
+
+func (u User) createFile(token string) error {
+	text, err := u.renderFile(token)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(f, token)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = atomicfile.Write(config, text, info.Mode().Perm())
-	}
+	f, err := os.OpenFile(u.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return errors.Join(err, os.Remove(tokenFile))
+		return err
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(u.File))
 	}
 	return nil
 }

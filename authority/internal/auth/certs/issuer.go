@@ -2,8 +2,6 @@ package certs
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
@@ -47,20 +45,6 @@ func NewIssuer(t Config) (coordinator.Issuer, error) {
 		i.roots = ca.Roots()
 	}
 	return i, nil
-}
-
-// IsServerTrustedBy reports whether a server with this certificate is trusted by nodes
-// that trust the pool. One of another PKI is not: its nodes go by their own
-// ca_file, and must not be told otherwise.
-func IsServerTrustedBy(server tls.Certificate, pool *x509.CertPool) bool {
-	between := x509.NewCertPool()
-	for _, der := range server.Certificate[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(c)
-		}
-	}
-	_, err := server.Leaf.Verify(x509.VerifyOptions{Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
-	return err == nil
 }
 
 // Check implements coordinator.Issuer by a trial that nobody gets to see.

@@ -110,7 +110,8 @@ func (c *Coordinator) spendJoinToken(ctx context.Context, token, node string) (a
 }
 
 func refuseJoinToken() error {
-	return join.Refusef("join token unknown, spent or expired; write a new one into join_token_file. An administrator creates it with: forgeyard token create --tenant TENANT")
+	return join.Refusef("join token unknown, spent or expired; give a new one to `forgeyard-sidecar init`, or write it into join_token_file. " +
+		"An administrator creates it with: forgeyard token create --tenant TENANT")
 }
 
 // reportRefusedToken logs only what a trusted issuer has signed, so that strangers cannot fill the log.

@@ -24,7 +24,8 @@ import (
 type ConcurrencyService struct {
 	pb.UnsafeConcurrencyServiceServer
 
-	Coordinator *operator.Coordinator
+	Coordinator  *operator.Coordinator
+	JoinEndpoint JoinEndpoint
 }
 
 var _ pb.ConcurrencyServiceServer = (*ConcurrencyService)(nil)

@@ -92,6 +92,17 @@ func (s *ConcurrencyService) RemoveNode(ctx context.Context, r *pb.RemoveNodeReq
 	return &pb.RemoveNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn)}, nil
 }
 
+// JoinEndpoint says how a new node reaches this authority, and how it verifies the server.
+type JoinEndpoint struct {
+	Hosts                  []string
+	NodePort, OperatorPort int
+	CAFingerprint          string // empty: the authority does not have the CA of its server certificate
+}
+
+func (e JoinEndpoint) toProto() *pb.JoinEndpoint {
+	return &pb.JoinEndpoint{Hosts: e.Hosts, NodePort: int32(e.NodePort), OperatorPort: int32(e.OperatorPort), CaFingerprint: e.CAFingerprint}
+}
+
 // CreateJoinToken implements the service.
 func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
 	p, err := access.PersonOf(ctx)
@@ -102,7 +113,7 @@ func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJo
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	return &pb.CreateJoinTokenResponse{Token: token, Fingerprint: fingerprint}, nil
+	return &pb.CreateJoinTokenResponse{Token: token, Fingerprint: fingerprint, Endpoint: s.JoinEndpoint.toProto()}, nil
 }
 
 // ListJoinTokens implements the service.

@@ -169,6 +169,8 @@ type Config struct {
 	Tracer      *tracing.Tracer // nil: off
 	Log         *zap.Logger
 
+	JoinEndpoint JoinEndpoint // is sent with each new join token
+
 	// Dashboard gets every path outside /v1/ and /openapi.json; without it they get 404. It
 	// authenticates its callers itself, and should do so before it reads a body. A body is limited
 	// to 1 MiB and 30 seconds. The context of a GET request ends when the server begins to stop.
@@ -178,7 +180,7 @@ type Config struct {
 // serviceRegistrations lists the gRPC services of the operator API. A new service needs one line here, and
 // its routes below /v1/concurrency/ in proto/http.yaml.
 func (c Config) serviceRegistrations() []registration {
-	concurrency := replayingConcurrencyService{tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}}
+	concurrency := replayingConcurrencyService{tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator, JoinEndpoint: c.JoinEndpoint}, c.Tracer}}
 	return []registration{
 		newRegistration[pb.ConcurrencyServiceServer](concurrency, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
 		newRegistration[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),

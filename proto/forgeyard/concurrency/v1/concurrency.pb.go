@@ -2260,6 +2260,7 @@ type CreateJoinTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`             // The secret.
 	Fingerprint   string                 `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // The name of the token in lists and in the audit log.
+	Endpoint      *JoinEndpoint          `protobuf:"bytes,3,opt,name=endpoint,proto3" json:"endpoint,omitempty"`       // An older authority sends none.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2308,6 +2309,85 @@ func (x *CreateJoinTokenResponse) GetFingerprint() string {
 	return ""
 }
 
+func (x *CreateJoinTokenResponse) GetEndpoint() *JoinEndpoint {
+	if x != nil {
+		return x.Endpoint
+	}
+	return nil
+}
+
+// JoinEndpoint says how a new node reaches the authority, and how it verifies the server.
+type JoinEndpoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names and addresses in the server certificate, without wildcards and loopback. It can be empty.
+	Hosts        []string `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	NodePort     int32    `protobuf:"varint,2,opt,name=node_port,json=nodePort,proto3" json:"node_port,omitempty"`             // The port on which this replica listens for sidecars.
+	OperatorPort int32    `protobuf:"varint,3,opt,name=operator_port,json=operatorPort,proto3" json:"operator_port,omitempty"` // The port of its operator API, at which nodes enrol.
+	// "sha256:" and the hash of the CA certificate that verifies the server. The operator API sends that
+	// certificate in its TLS handshake. Empty if the authority does not have it.
+	CaFingerprint string `protobuf:"bytes,4,opt,name=ca_fingerprint,json=caFingerprint,proto3" json:"ca_fingerprint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinEndpoint) Reset() {
+	*x = JoinEndpoint{}
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinEndpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinEndpoint) ProtoMessage() {}
+
+func (x *JoinEndpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinEndpoint.ProtoReflect.Descriptor instead.
+func (*JoinEndpoint) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *JoinEndpoint) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *JoinEndpoint) GetNodePort() int32 {
+	if x != nil {
+		return x.NodePort
+	}
+	return 0
+}
+
+func (x *JoinEndpoint) GetOperatorPort() int32 {
+	if x != nil {
+		return x.OperatorPort
+	}
+	return 0
+}
+
+func (x *JoinEndpoint) GetCaFingerprint() string {
+	if x != nil {
+		return x.CaFingerprint
+	}
+	return ""
+}
+
 type ListJoinTokensRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	PageToken     string                 `protobuf:"bytes,1,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filters must be the same.
@@ -2318,7 +2398,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2410,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2423,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListJoinTokensRequest) GetPageToken() string {
@@ -2371,7 +2451,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2463,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2476,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListJoinTokensResponse) GetTokens() []*JoinToken {
@@ -2436,7 +2516,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2528,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2541,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JoinToken) GetFingerprint() string {
@@ -2522,7 +2602,7 @@ type RevokeJoinTokenRequest struct {
 
 func (x *RevokeJoinTokenRequest) Reset() {
 	*x = RevokeJoinTokenRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2614,7 @@ func (x *RevokeJoinTokenRequest) String() string {
 func (*RevokeJoinTokenRequest) ProtoMessage() {}
 
 func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2627,7 @@ func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RevokeJoinTokenRequest) GetFingerprint() string {
@@ -2565,7 +2645,7 @@ type RevokeJoinTokenResponse struct {
 
 func (x *RevokeJoinTokenResponse) Reset() {
 	*x = RevokeJoinTokenResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2657,7 @@ func (x *RevokeJoinTokenResponse) String() string {
 func (*RevokeJoinTokenResponse) ProtoMessage() {}
 
 func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2670,7 @@ func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{31}
 }
 
 type RevokeNodeRequest struct {
@@ -2606,7 +2686,7 @@ type RevokeNodeRequest struct {
 
 func (x *RevokeNodeRequest) Reset() {
 	*x = RevokeNodeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2698,7 @@ func (x *RevokeNodeRequest) String() string {
 func (*RevokeNodeRequest) ProtoMessage() {}
 
 func (x *RevokeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2711,7 @@ func (x *RevokeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeNodeRequest.ProtoReflect.Descriptor instead.
 func (*RevokeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RevokeNodeRequest) GetNode() string {
@@ -2674,7 +2754,7 @@ type RevokeNodeResponse struct {
 
 func (x *RevokeNodeResponse) Reset() {
 	*x = RevokeNodeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2686,7 +2766,7 @@ func (x *RevokeNodeResponse) String() string {
 func (*RevokeNodeResponse) ProtoMessage() {}
 
 func (x *RevokeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2699,7 +2779,7 @@ func (x *RevokeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeNodeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RevokeNodeResponse) GetLeases() int32 {
@@ -2736,7 +2816,7 @@ type RestoreNodeRequest struct {
 
 func (x *RestoreNodeRequest) Reset() {
 	*x = RestoreNodeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2828,7 @@ func (x *RestoreNodeRequest) String() string {
 func (*RestoreNodeRequest) ProtoMessage() {}
 
 func (x *RestoreNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2841,7 @@ func (x *RestoreNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNodeRequest.ProtoReflect.Descriptor instead.
 func (*RestoreNodeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RestoreNodeRequest) GetNode() string {
@@ -2800,7 +2880,7 @@ type RestoreNodeResponse struct {
 
 func (x *RestoreNodeResponse) Reset() {
 	*x = RestoreNodeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2892,7 @@ func (x *RestoreNodeResponse) String() string {
 func (*RestoreNodeResponse) ProtoMessage() {}
 
 func (x *RestoreNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2905,7 @@ func (x *RestoreNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNodeResponse.ProtoReflect.Descriptor instead.
 func (*RestoreNodeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{35}
 }
 
 type ListAuditRequest struct {
@@ -2849,7 +2929,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2941,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +2954,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListAuditRequest) GetScope() string {
@@ -2959,7 +3039,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2971,7 +3051,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2984,7 +3064,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -3028,7 +3108,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3120,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3133,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -3094,7 +3174,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3186,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3199,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{38}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveNodeResponse) GetLeases() int32 {
@@ -3149,7 +3229,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3241,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3254,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{39}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *EnrollRequest) GetToken() string {
@@ -3223,7 +3303,7 @@ type EnrollResponse struct {
 
 func (x *EnrollResponse) Reset() {
 	*x = EnrollResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3235,7 +3315,7 @@ func (x *EnrollResponse) String() string {
 func (*EnrollResponse) ProtoMessage() {}
 
 func (x *EnrollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3248,7 +3328,7 @@ func (x *EnrollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollResponse.ProtoReflect.Descriptor instead.
 func (*EnrollResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{40}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *EnrollResponse) GetCertificateChainDer() [][]byte {
@@ -3283,7 +3363,7 @@ type ListBlockedRequest struct {
 
 func (x *ListBlockedRequest) Reset() {
 	*x = ListBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3375,7 @@ func (x *ListBlockedRequest) String() string {
 func (*ListBlockedRequest) ProtoMessage() {}
 
 func (x *ListBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3388,7 @@ func (x *ListBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ListBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{41}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListBlockedRequest) GetScope() string {
@@ -3343,7 +3423,7 @@ type ListBlockedResponse struct {
 
 func (x *ListBlockedResponse) Reset() {
 	*x = ListBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3355,7 +3435,7 @@ func (x *ListBlockedResponse) String() string {
 func (*ListBlockedResponse) ProtoMessage() {}
 
 func (x *ListBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3368,7 +3448,7 @@ func (x *ListBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlockedResponse.ProtoReflect.Descriptor instead.
 func (*ListBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{42}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListBlockedResponse) GetScopes() []*ClosedState {
@@ -3401,7 +3481,7 @@ type GetEvidenceRequest struct {
 
 func (x *GetEvidenceRequest) Reset() {
 	*x = GetEvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3493,7 @@ func (x *GetEvidenceRequest) String() string {
 func (*GetEvidenceRequest) ProtoMessage() {}
 
 func (x *GetEvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3506,7 @@ func (x *GetEvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEvidenceRequest.ProtoReflect.Descriptor instead.
 func (*GetEvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{43}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetEvidenceRequest) GetScope() string {
@@ -3445,7 +3525,7 @@ type GetEvidenceResponse struct {
 
 func (x *GetEvidenceResponse) Reset() {
 	*x = GetEvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3537,7 @@ func (x *GetEvidenceResponse) String() string {
 func (*GetEvidenceResponse) ProtoMessage() {}
 
 func (x *GetEvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3550,7 @@ func (x *GetEvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEvidenceResponse.ProtoReflect.Descriptor instead.
 func (*GetEvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{44}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetEvidenceResponse) GetEvidence() *Evidence {
@@ -3493,7 +3573,7 @@ type ReconcileScopeRequest struct {
 
 func (x *ReconcileScopeRequest) Reset() {
 	*x = ReconcileScopeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3585,7 @@ func (x *ReconcileScopeRequest) String() string {
 func (*ReconcileScopeRequest) ProtoMessage() {}
 
 func (x *ReconcileScopeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3598,7 @@ func (x *ReconcileScopeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcileScopeRequest.ProtoReflect.Descriptor instead.
 func (*ReconcileScopeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{45}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReconcileScopeRequest) GetCommandId() string {
@@ -3559,7 +3639,7 @@ type ReconcileScopeResponse struct {
 
 func (x *ReconcileScopeResponse) Reset() {
 	*x = ReconcileScopeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3651,7 @@ func (x *ReconcileScopeResponse) String() string {
 func (*ReconcileScopeResponse) ProtoMessage() {}
 
 func (x *ReconcileScopeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3664,7 @@ func (x *ReconcileScopeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcileScopeResponse.ProtoReflect.Descriptor instead.
 func (*ReconcileScopeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{46}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReconcileScopeResponse) GetAnswer() *Answer {
@@ -3617,7 +3697,7 @@ type ResolveScopeRequest struct {
 
 func (x *ResolveScopeRequest) Reset() {
 	*x = ResolveScopeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +3709,7 @@ func (x *ResolveScopeRequest) String() string {
 func (*ResolveScopeRequest) ProtoMessage() {}
 
 func (x *ResolveScopeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +3722,7 @@ func (x *ResolveScopeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveScopeRequest.ProtoReflect.Descriptor instead.
 func (*ResolveScopeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{47}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ResolveScopeRequest) GetCommandId() string {
@@ -3703,7 +3783,7 @@ type ResolveScopeResponse struct {
 
 func (x *ResolveScopeResponse) Reset() {
 	*x = ResolveScopeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3795,7 @@ func (x *ResolveScopeResponse) String() string {
 func (*ResolveScopeResponse) ProtoMessage() {}
 
 func (x *ResolveScopeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3808,7 @@ func (x *ResolveScopeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveScopeResponse.ProtoReflect.Descriptor instead.
 func (*ResolveScopeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{48}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ResolveScopeResponse) GetAnswer() *Answer {
@@ -3753,7 +3833,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3845,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +3858,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{49}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListReservationsRequest) GetScope() string {
@@ -3834,7 +3914,7 @@ type ListReservationsResponse struct {
 
 func (x *ListReservationsResponse) Reset() {
 	*x = ListReservationsResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +3926,7 @@ func (x *ListReservationsResponse) String() string {
 func (*ListReservationsResponse) ProtoMessage() {}
 
 func (x *ListReservationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +3939,7 @@ func (x *ListReservationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsResponse.ProtoReflect.Descriptor instead.
 func (*ListReservationsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{50}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListReservationsResponse) GetReservations() []*Reservation {
@@ -3901,7 +3981,7 @@ type CreateReservationRequest struct {
 
 func (x *CreateReservationRequest) Reset() {
 	*x = CreateReservationRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +3993,7 @@ func (x *CreateReservationRequest) String() string {
 func (*CreateReservationRequest) ProtoMessage() {}
 
 func (x *CreateReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4006,7 @@ func (x *CreateReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReservationRequest.ProtoReflect.Descriptor instead.
 func (*CreateReservationRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{51}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CreateReservationRequest) GetCommandId() string {
@@ -4008,7 +4088,7 @@ type CreateReservationResponse struct {
 
 func (x *CreateReservationResponse) Reset() {
 	*x = CreateReservationResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4100,7 @@ func (x *CreateReservationResponse) String() string {
 func (*CreateReservationResponse) ProtoMessage() {}
 
 func (x *CreateReservationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4113,7 @@ func (x *CreateReservationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReservationResponse.ProtoReflect.Descriptor instead.
 func (*CreateReservationResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{52}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CreateReservationResponse) GetReservation() *Reservation {
@@ -4055,7 +4135,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4067,7 +4147,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4080,7 +4160,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{53}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RenewReservationRequest) GetCommandId() string {
@@ -4120,7 +4200,7 @@ type RenewReservationResponse struct {
 
 func (x *RenewReservationResponse) Reset() {
 	*x = RenewReservationResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4212,7 @@ func (x *RenewReservationResponse) String() string {
 func (*RenewReservationResponse) ProtoMessage() {}
 
 func (x *RenewReservationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4225,7 @@ func (x *RenewReservationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationResponse.ProtoReflect.Descriptor instead.
 func (*RenewReservationResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{54}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RenewReservationResponse) GetReservation() *Reservation {
@@ -4166,7 +4246,7 @@ type ReleaseReservationRequest struct {
 
 func (x *ReleaseReservationRequest) Reset() {
 	*x = ReleaseReservationRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4178,7 +4258,7 @@ func (x *ReleaseReservationRequest) String() string {
 func (*ReleaseReservationRequest) ProtoMessage() {}
 
 func (x *ReleaseReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4191,7 +4271,7 @@ func (x *ReleaseReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseReservationRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseReservationRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{55}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReleaseReservationRequest) GetCommandId() string {
@@ -4224,7 +4304,7 @@ type ReleaseReservationResponse struct {
 
 func (x *ReleaseReservationResponse) Reset() {
 	*x = ReleaseReservationResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4316,7 @@ func (x *ReleaseReservationResponse) String() string {
 func (*ReleaseReservationResponse) ProtoMessage() {}
 
 func (x *ReleaseReservationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4249,7 +4329,7 @@ func (x *ReleaseReservationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseReservationResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseReservationResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{56}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReleaseReservationResponse) GetReservation() *Reservation {
@@ -4272,7 +4352,7 @@ type ListIdempotencyRequest struct {
 
 func (x *ListIdempotencyRequest) Reset() {
 	*x = ListIdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4284,7 +4364,7 @@ func (x *ListIdempotencyRequest) String() string {
 func (*ListIdempotencyRequest) ProtoMessage() {}
 
 func (x *ListIdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4297,7 +4377,7 @@ func (x *ListIdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*ListIdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{57}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListIdempotencyRequest) GetState() string {
@@ -4346,7 +4426,7 @@ type ListIdempotencyResponse struct {
 
 func (x *ListIdempotencyResponse) Reset() {
 	*x = ListIdempotencyResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4438,7 @@ func (x *ListIdempotencyResponse) String() string {
 func (*ListIdempotencyResponse) ProtoMessage() {}
 
 func (x *ListIdempotencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4451,7 @@ func (x *ListIdempotencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIdempotencyResponse.ProtoReflect.Descriptor instead.
 func (*ListIdempotencyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{58}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListIdempotencyResponse) GetRecords() []*IdempotencyRecord {
@@ -4408,7 +4488,7 @@ type ResolveIdempotencyRequest struct {
 
 func (x *ResolveIdempotencyRequest) Reset() {
 	*x = ResolveIdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4420,7 +4500,7 @@ func (x *ResolveIdempotencyRequest) String() string {
 func (*ResolveIdempotencyRequest) ProtoMessage() {}
 
 func (x *ResolveIdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4433,7 +4513,7 @@ func (x *ResolveIdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveIdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*ResolveIdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{59}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ResolveIdempotencyRequest) GetAttempt() string {
@@ -4480,7 +4560,7 @@ type ResolveIdempotencyResponse struct {
 
 func (x *ResolveIdempotencyResponse) Reset() {
 	*x = ResolveIdempotencyResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4492,7 +4572,7 @@ func (x *ResolveIdempotencyResponse) String() string {
 func (*ResolveIdempotencyResponse) ProtoMessage() {}
 
 func (x *ResolveIdempotencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4505,7 +4585,7 @@ func (x *ResolveIdempotencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveIdempotencyResponse.ProtoReflect.Descriptor instead.
 func (*ResolveIdempotencyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{60}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ResolveIdempotencyResponse) GetRecord() *IdempotencyRecord {
@@ -4735,10 +4815,16 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12#\n" +
 	"\n" +
 	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
-	"\v_command_id\"Q\n" +
+	"\v_command_id\"\x95\x01\n" +
 	"\x17CreateJoinTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12 \n" +
-	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"M\n" +
+	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\x12B\n" +
+	"\bendpoint\x18\x03 \x01(\v2&.forgeyard.concurrency.v1.JoinEndpointR\bendpoint\"\x8d\x01\n" +
+	"\fJoinEndpoint\x12\x14\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x1b\n" +
+	"\tnode_port\x18\x02 \x01(\x05R\bnodePort\x12#\n" +
+	"\roperator_port\x18\x03 \x01(\x05R\foperatorPort\x12%\n" +
+	"\x0eca_fingerprint\x18\x04 \x01(\tR\rcaFingerprint\"M\n" +
 	"\x15ListJoinTokensRequest\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x01 \x01(\tR\tpageToken\x12\x15\n" +
@@ -4957,7 +5043,7 @@ func file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_concurrency_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_forgeyard_concurrency_v1_concurrency_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 	(*GetStatusRequest)(nil),           // 0: forgeyard.concurrency.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),          // 1: forgeyard.concurrency.v1.GetStatusResponse
@@ -4985,187 +5071,189 @@ var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 	(*LowerOrdinalResponse)(nil),       // 23: forgeyard.concurrency.v1.LowerOrdinalResponse
 	(*CreateJoinTokenRequest)(nil),     // 24: forgeyard.concurrency.v1.CreateJoinTokenRequest
 	(*CreateJoinTokenResponse)(nil),    // 25: forgeyard.concurrency.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),      // 26: forgeyard.concurrency.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),     // 27: forgeyard.concurrency.v1.ListJoinTokensResponse
-	(*JoinToken)(nil),                  // 28: forgeyard.concurrency.v1.JoinToken
-	(*RevokeJoinTokenRequest)(nil),     // 29: forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	(*RevokeJoinTokenResponse)(nil),    // 30: forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	(*RevokeNodeRequest)(nil),          // 31: forgeyard.concurrency.v1.RevokeNodeRequest
-	(*RevokeNodeResponse)(nil),         // 32: forgeyard.concurrency.v1.RevokeNodeResponse
-	(*RestoreNodeRequest)(nil),         // 33: forgeyard.concurrency.v1.RestoreNodeRequest
-	(*RestoreNodeResponse)(nil),        // 34: forgeyard.concurrency.v1.RestoreNodeResponse
-	(*ListAuditRequest)(nil),           // 35: forgeyard.concurrency.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),          // 36: forgeyard.concurrency.v1.ListAuditResponse
-	(*RemoveNodeRequest)(nil),          // 37: forgeyard.concurrency.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 38: forgeyard.concurrency.v1.RemoveNodeResponse
-	(*EnrollRequest)(nil),              // 39: forgeyard.concurrency.v1.EnrollRequest
-	(*EnrollResponse)(nil),             // 40: forgeyard.concurrency.v1.EnrollResponse
-	(*ListBlockedRequest)(nil),         // 41: forgeyard.concurrency.v1.ListBlockedRequest
-	(*ListBlockedResponse)(nil),        // 42: forgeyard.concurrency.v1.ListBlockedResponse
-	(*GetEvidenceRequest)(nil),         // 43: forgeyard.concurrency.v1.GetEvidenceRequest
-	(*GetEvidenceResponse)(nil),        // 44: forgeyard.concurrency.v1.GetEvidenceResponse
-	(*ReconcileScopeRequest)(nil),      // 45: forgeyard.concurrency.v1.ReconcileScopeRequest
-	(*ReconcileScopeResponse)(nil),     // 46: forgeyard.concurrency.v1.ReconcileScopeResponse
-	(*ResolveScopeRequest)(nil),        // 47: forgeyard.concurrency.v1.ResolveScopeRequest
-	(*ResolveScopeResponse)(nil),       // 48: forgeyard.concurrency.v1.ResolveScopeResponse
-	(*ListReservationsRequest)(nil),    // 49: forgeyard.concurrency.v1.ListReservationsRequest
-	(*ListReservationsResponse)(nil),   // 50: forgeyard.concurrency.v1.ListReservationsResponse
-	(*CreateReservationRequest)(nil),   // 51: forgeyard.concurrency.v1.CreateReservationRequest
-	(*CreateReservationResponse)(nil),  // 52: forgeyard.concurrency.v1.CreateReservationResponse
-	(*RenewReservationRequest)(nil),    // 53: forgeyard.concurrency.v1.RenewReservationRequest
-	(*RenewReservationResponse)(nil),   // 54: forgeyard.concurrency.v1.RenewReservationResponse
-	(*ReleaseReservationRequest)(nil),  // 55: forgeyard.concurrency.v1.ReleaseReservationRequest
-	(*ReleaseReservationResponse)(nil), // 56: forgeyard.concurrency.v1.ReleaseReservationResponse
-	(*ListIdempotencyRequest)(nil),     // 57: forgeyard.concurrency.v1.ListIdempotencyRequest
-	(*ListIdempotencyResponse)(nil),    // 58: forgeyard.concurrency.v1.ListIdempotencyResponse
-	(*ResolveIdempotencyRequest)(nil),  // 59: forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	(*ResolveIdempotencyResponse)(nil), // 60: forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	nil,                                // 61: forgeyard.concurrency.v1.Decision.WhyEntry
-	(*durationpb.Duration)(nil),        // 62: google.protobuf.Duration
-	(*Lease)(nil),                      // 63: forgeyard.concurrency.v1.Lease
-	(*SetVersion)(nil),                 // 64: forgeyard.concurrency.v1.SetVersion
-	(*timestamppb.Timestamp)(nil),      // 65: google.protobuf.Timestamp
-	(*NodeHealth)(nil),                 // 66: forgeyard.concurrency.v1.NodeHealth
-	(*Effect)(nil),                     // 67: forgeyard.concurrency.v1.Effect
-	(*Summary)(nil),                    // 68: forgeyard.concurrency.v1.Summary
-	(*Hold)(nil),                       // 69: forgeyard.concurrency.v1.Hold
-	(*Waiting)(nil),                    // 70: forgeyard.concurrency.v1.Waiting
-	(*Reservation)(nil),                // 71: forgeyard.concurrency.v1.Reservation
-	(*Answer)(nil),                     // 72: forgeyard.concurrency.v1.Answer
-	(*ClosedState)(nil),                // 73: forgeyard.concurrency.v1.ClosedState
-	(*Evidence)(nil),                   // 74: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),                 // 75: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyRecord)(nil),          // 76: forgeyard.concurrency.v1.IdempotencyRecord
+	(*JoinEndpoint)(nil),               // 26: forgeyard.concurrency.v1.JoinEndpoint
+	(*ListJoinTokensRequest)(nil),      // 27: forgeyard.concurrency.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),     // 28: forgeyard.concurrency.v1.ListJoinTokensResponse
+	(*JoinToken)(nil),                  // 29: forgeyard.concurrency.v1.JoinToken
+	(*RevokeJoinTokenRequest)(nil),     // 30: forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	(*RevokeJoinTokenResponse)(nil),    // 31: forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	(*RevokeNodeRequest)(nil),          // 32: forgeyard.concurrency.v1.RevokeNodeRequest
+	(*RevokeNodeResponse)(nil),         // 33: forgeyard.concurrency.v1.RevokeNodeResponse
+	(*RestoreNodeRequest)(nil),         // 34: forgeyard.concurrency.v1.RestoreNodeRequest
+	(*RestoreNodeResponse)(nil),        // 35: forgeyard.concurrency.v1.RestoreNodeResponse
+	(*ListAuditRequest)(nil),           // 36: forgeyard.concurrency.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),          // 37: forgeyard.concurrency.v1.ListAuditResponse
+	(*RemoveNodeRequest)(nil),          // 38: forgeyard.concurrency.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 39: forgeyard.concurrency.v1.RemoveNodeResponse
+	(*EnrollRequest)(nil),              // 40: forgeyard.concurrency.v1.EnrollRequest
+	(*EnrollResponse)(nil),             // 41: forgeyard.concurrency.v1.EnrollResponse
+	(*ListBlockedRequest)(nil),         // 42: forgeyard.concurrency.v1.ListBlockedRequest
+	(*ListBlockedResponse)(nil),        // 43: forgeyard.concurrency.v1.ListBlockedResponse
+	(*GetEvidenceRequest)(nil),         // 44: forgeyard.concurrency.v1.GetEvidenceRequest
+	(*GetEvidenceResponse)(nil),        // 45: forgeyard.concurrency.v1.GetEvidenceResponse
+	(*ReconcileScopeRequest)(nil),      // 46: forgeyard.concurrency.v1.ReconcileScopeRequest
+	(*ReconcileScopeResponse)(nil),     // 47: forgeyard.concurrency.v1.ReconcileScopeResponse
+	(*ResolveScopeRequest)(nil),        // 48: forgeyard.concurrency.v1.ResolveScopeRequest
+	(*ResolveScopeResponse)(nil),       // 49: forgeyard.concurrency.v1.ResolveScopeResponse
+	(*ListReservationsRequest)(nil),    // 50: forgeyard.concurrency.v1.ListReservationsRequest
+	(*ListReservationsResponse)(nil),   // 51: forgeyard.concurrency.v1.ListReservationsResponse
+	(*CreateReservationRequest)(nil),   // 52: forgeyard.concurrency.v1.CreateReservationRequest
+	(*CreateReservationResponse)(nil),  // 53: forgeyard.concurrency.v1.CreateReservationResponse
+	(*RenewReservationRequest)(nil),    // 54: forgeyard.concurrency.v1.RenewReservationRequest
+	(*RenewReservationResponse)(nil),   // 55: forgeyard.concurrency.v1.RenewReservationResponse
+	(*ReleaseReservationRequest)(nil),  // 56: forgeyard.concurrency.v1.ReleaseReservationRequest
+	(*ReleaseReservationResponse)(nil), // 57: forgeyard.concurrency.v1.ReleaseReservationResponse
+	(*ListIdempotencyRequest)(nil),     // 58: forgeyard.concurrency.v1.ListIdempotencyRequest
+	(*ListIdempotencyResponse)(nil),    // 59: forgeyard.concurrency.v1.ListIdempotencyResponse
+	(*ResolveIdempotencyRequest)(nil),  // 60: forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	(*ResolveIdempotencyResponse)(nil), // 61: forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	nil,                                // 62: forgeyard.concurrency.v1.Decision.WhyEntry
+	(*durationpb.Duration)(nil),        // 63: google.protobuf.Duration
+	(*Lease)(nil),                      // 64: forgeyard.concurrency.v1.Lease
+	(*SetVersion)(nil),                 // 65: forgeyard.concurrency.v1.SetVersion
+	(*timestamppb.Timestamp)(nil),      // 66: google.protobuf.Timestamp
+	(*NodeHealth)(nil),                 // 67: forgeyard.concurrency.v1.NodeHealth
+	(*Effect)(nil),                     // 68: forgeyard.concurrency.v1.Effect
+	(*Summary)(nil),                    // 69: forgeyard.concurrency.v1.Summary
+	(*Hold)(nil),                       // 70: forgeyard.concurrency.v1.Hold
+	(*Waiting)(nil),                    // 71: forgeyard.concurrency.v1.Waiting
+	(*Reservation)(nil),                // 72: forgeyard.concurrency.v1.Reservation
+	(*Answer)(nil),                     // 73: forgeyard.concurrency.v1.Answer
+	(*ClosedState)(nil),                // 74: forgeyard.concurrency.v1.ClosedState
+	(*Evidence)(nil),                   // 75: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),                 // 76: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyRecord)(nil),          // 77: forgeyard.concurrency.v1.IdempotencyRecord
 }
 var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
-	62, // 0: forgeyard.concurrency.v1.GetStatusResponse.time_pause_remaining:type_name -> google.protobuf.Duration
+	63, // 0: forgeyard.concurrency.v1.GetStatusResponse.time_pause_remaining:type_name -> google.protobuf.Duration
 	4,  // 1: forgeyard.concurrency.v1.ListLeasesResponse.leases:type_name -> forgeyard.concurrency.v1.LeaseRow
-	63, // 2: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
-	62, // 3: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
-	62, // 4: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
+	64, // 2: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
+	63, // 3: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
+	63, // 4: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
 	7,  // 5: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
-	62, // 6: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
-	64, // 7: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	64, // 8: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	65, // 9: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	62, // 10: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
-	65, // 11: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
-	65, // 12: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	66, // 13: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
-	62, // 14: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
-	67, // 15: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	68, // 16: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
-	69, // 17: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
-	63, // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
+	63, // 6: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
+	65, // 7: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	65, // 8: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	66, // 9: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	63, // 10: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
+	66, // 11: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
+	66, // 12: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	67, // 13: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
+	63, // 14: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
+	68, // 15: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	69, // 16: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
+	70, // 17: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
+	64, // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
 	19, // 19: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
 	15, // 20: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
-	70, // 21: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
-	71, // 22: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	71, // 21: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
+	72, // 22: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
 	12, // 23: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
-	62, // 24: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
-	70, // 25: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
-	65, // 26: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	65, // 27: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	70, // 28: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	62, // 29: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	62, // 30: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	62, // 31: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	62, // 32: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	62, // 33: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	62, // 34: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	63, // 24: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
+	71, // 25: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
+	66, // 26: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	66, // 27: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	71, // 28: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	63, // 29: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	63, // 30: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	63, // 31: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	63, // 32: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	63, // 33: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	63, // 34: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
 	18, // 35: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	62, // 36: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	61, // 37: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	62, // 38: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	65, // 39: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	72, // 40: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	72, // 41: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	62, // 42: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	28, // 43: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	65, // 44: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	65, // 45: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	62, // 46: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	65, // 47: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	65, // 48: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	19, // 49: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	62, // 50: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	73, // 51: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	74, // 52: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	62, // 53: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	72, // 54: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74, // 55: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	75, // 56: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	72, // 57: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	71, // 58: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 59: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	65, // 60: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 61: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	71, // 62: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 63: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 64: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	71, // 65: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	71, // 66: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	76, // 67: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	76, // 68: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,  // 69: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,  // 70: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,  // 71: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,  // 72: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10, // 73: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	16, // 74: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	13, // 75: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	20, // 76: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	22, // 77: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	41, // 78: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	43, // 79: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	45, // 80: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	47, // 81: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	24, // 82: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	26, // 83: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	29, // 84: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	31, // 85: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	33, // 86: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	37, // 87: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	35, // 88: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	49, // 89: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	51, // 90: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	53, // 91: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	55, // 92: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	57, // 93: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	59, // 94: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	39, // 95: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,  // 96: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,  // 97: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11, // 100: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	17, // 101: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	14, // 102: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	21, // 103: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	23, // 104: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	42, // 105: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	44, // 106: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	46, // 107: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	48, // 108: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	25, // 109: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	27, // 110: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	30, // 111: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	32, // 112: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	34, // 113: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	38, // 114: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	36, // 115: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	50, // 116: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	52, // 117: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	54, // 118: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	56, // 119: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	58, // 120: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	60, // 121: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	40, // 122: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	96, // [96:123] is the sub-list for method output_type
-	69, // [69:96] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	63, // 36: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	62, // 37: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	63, // 38: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	66, // 39: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	73, // 40: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	73, // 41: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	63, // 42: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	26, // 43: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
+	29, // 44: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	66, // 45: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	66, // 46: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	63, // 47: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	66, // 48: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	66, // 49: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	19, // 50: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	63, // 51: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	74, // 52: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	75, // 53: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	63, // 54: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	73, // 55: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	75, // 56: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	76, // 57: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	73, // 58: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	72, // 59: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	66, // 60: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	66, // 61: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	63, // 62: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	72, // 63: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	66, // 64: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	63, // 65: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	72, // 66: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	72, // 67: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	77, // 68: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	77, // 69: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,  // 70: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,  // 71: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,  // 72: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,  // 73: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10, // 74: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	16, // 75: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	13, // 76: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	20, // 77: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	22, // 78: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	42, // 79: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	44, // 80: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	46, // 81: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	48, // 82: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	24, // 83: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	27, // 84: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	30, // 85: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	32, // 86: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	34, // 87: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	38, // 88: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	36, // 89: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	50, // 90: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	52, // 91: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	54, // 92: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	56, // 93: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	58, // 94: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	60, // 95: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	40, // 96: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,  // 97: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,  // 100: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11, // 101: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	17, // 102: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	14, // 103: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	21, // 104: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	23, // 105: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	43, // 106: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	45, // 107: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	47, // 108: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	49, // 109: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	25, // 110: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	28, // 111: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	31, // 112: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	33, // 113: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	35, // 114: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	39, // 115: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	37, // 116: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	51, // 117: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	53, // 118: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	55, // 119: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	57, // 120: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	59, // 121: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	61, // 122: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	41, // 123: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	97, // [97:124] is the sub-list for method output_type
+	70, // [70:97] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }
@@ -5180,16 +5268,16 @@ func file_forgeyard_concurrency_v1_concurrency_proto_init() {
 	file_forgeyard_concurrency_v1_reservation_proto_init()
 	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_concurrency_proto_rawDesc), len(file_forgeyard_concurrency_v1_concurrency_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
