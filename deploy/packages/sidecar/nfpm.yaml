@@ -60,8 +60,11 @@ contents:
     dst: /etc/forgeyard/sidecar.yaml
     type: config|noreplace
     file_info: {mode: 0640, owner: root, group: forgeyard}
+  # systemd gives this directory to the unit's user. dpkg keeps that owner in an upgrade, but rpm
+  # would take it away from a running sidecar. There the unit alone makes it.
   - dst: /var/lib/forgeyard-sidecar
     type: dir
+    packager: deb
     file_info: {mode: 0700, owner: forgeyard, group: forgeyard}
 
 scripts:

@@ -68,6 +68,27 @@ func loadConfigOver(defaults sidecar.Config, cmd *cobra.Command, environ []strin
 	return cfg, err
 }
 
+var errNoConfig = errors.New("no configuration: name a file with -c, create one with `forgeyard-sidecar init`, or try `forgeyard-sidecar dev`")
+
+// isConfigured reports whether -c or a variable gives a configuration.
+func isConfigured(cmd *cobra.Command, environ []string) bool {
+	return cmd.Flags().Changed("config") || slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, sidecar.EnvPrefix+"_") })
+}
+
+// loadConfigToCheck falls back to the installed file if no configuration is given.
+func loadConfigToCheck(cmd *cobra.Command, environ []string, installed string) (loadedConfig, error) {
+	if !isConfigured(cmd, environ) {
+		if _, err := os.Stat(installed); err != nil {
+			return loadedConfig{}, errNoConfig
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "Checking", installed)
+		if err := cmd.Flags().Set("config", installed); err != nil {
+			return loadedConfig{}, err
+		}
+	}
+	return loadConfig(cmd, environ)
+}
+
 func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringP("config", "c", "", "configuration file in YAML")
 	cmd.Flags().String("log.level", "info", "log level: debug, info, warn or error")
@@ -86,8 +107,8 @@ func newRunCommand(environ []string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
-			if !cmd.Flags().Changed("config") && !slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, sidecar.EnvPrefix+"_") }) {
-				return errors.New("no configuration: name a file with -c, create one with `forgeyard-sidecar init`, or try `forgeyard-sidecar dev`")
+			if !isConfigured(cmd, environ) {
+				return errNoConfig
 			}
 			cfg, err := loadConfig(cmd, environ)
 			if err != nil {
@@ -200,10 +221,11 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 	cmd := addConfigFlags(&cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cmdline.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. Run it as the user of the service. It changes nothing.\n\n" +
+			"Without -c and without variables, it checks " + packagedConfig + ".\n" +
 			"A setting without effect fails the check, unless systemd runs it as a part of a unit.",
 		Example: `  forgeyard-sidecar check-config -c sidecar.yaml --explain "PUT kubernetes /api/v1/namespaces/x/configmaps/y"`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := loadConfig(cmd, environ)
+			cfg, err := loadConfigToCheck(cmd, environ, packagedConfig)
 			if err != nil {
 				return err
 			}
@@ -236,24 +258,9 @@ func newStatusCommand(environ []string) *cobra.Command {
 			if !cmd.Flags().Changed("socket") {
 				socket = places.Of(environ).Socket(places.UnitSocket)
 			}
-			client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-			}}}
-			req, err := http.NewRequestWithContext(cmd.Context(), http.MethodGet, "http://sidecar/v1/status", nil)
+			text, err := fetchStatus(cmd.Context(), socket)
 			if err != nil {
 				return err
-			}
-			resp, err := client.Do(req)
-			if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
-				return errors.New(places.NoSidecar(socket, dial))
-			}
-			if err != nil {
-				return fmt.Errorf("ask sidecar: %w", err)
-			}
-			defer resp.Body.Close()
-			text, err := io.ReadAll(resp.Body)
-			if err != nil {
-				return fmt.Errorf("ask sidecar: %w", err)
 			}
 			return redact.Process{Environ: environ, Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}.PrintStatus(cmd.Flags(), text)
 		}}
@@ -261,6 +268,30 @@ func newStatusCommand(environ []string) *cobra.Command {
 	cmd.Flags().StringVar(&socket, "socket", places.StatusSocket,
 		"the sidecar's socket. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then the default, then your own sidecar")
 	return cmd
+}
+
+// fetchStatus returns the status of the sidecar at a socket as JSON.
+func fetchStatus(ctx context.Context, socket string) ([]byte, error) {
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
+	}}}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://sidecar/v1/status", nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := client.Do(req)
+	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+		return nil, errors.New(places.NoSidecar(socket, dial))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ask sidecar: %w", err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return nil, fmt.Errorf("ask sidecar: %w", err)
+	}
+	return text, nil
 }
 
 // exitCode is an error that sets the exit code and prints nothing.

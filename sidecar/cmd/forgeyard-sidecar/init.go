@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -29,99 +31,209 @@ import (
 
 // The paths and the group of the packaged unit.
 const (
-	packagedDir   = "/etc/forgeyard"
-	packagedData  = "/var/lib/forgeyard-sidecar"
-	packagedGroup = "forgeyard"
+	packagedDir    = "/etc/forgeyard"
+	packagedConfig = packagedDir + "/" + setup.ConfigFile
+	packagedData   = "/var/lib/forgeyard-sidecar"
+	packagedGroup  = "forgeyard"
 )
 
 type initOptions struct {
-	dir, node, caFile string
-	hosts, providers  []string
-	devices           bool
+	dir, node, user     string
+	caFile, fingerprint string
+	hosts, providers    []string
+	ports               string
+	devices, start      bool
 }
+
+const initLong = `Read a join token from standard input, and write it with sidecar.yaml and the CA certificate.
+` + "`forgeyard token create --join-line`" + ` prints the whole command.
+
+With --start, init enrols the node first, so a rejected token changes nothing. It then starts
+the systemd unit, and waits until the sidecar has connected. Without --start, the sidecar
+enrols when it first starts.
+
+init overwrites no configuration, except the unchanged one of the package. With --start, it also
+replaces one in its own layout, unless that sidecar is connected.`
 
 func newInitCommand() *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Args: rejectTokenArgument,
-		Long: "Read a join token from standard input, and write it with sidecar.yaml and the CA certificate.\n" +
-			"The sidecar enrols with the token when it first starts. init overwrites no configuration,\n" +
-			"except the unchanged one of the package.",
-		Example: "  forgeyard token create --tenant acme | forgeyard-sidecar init --provider plans=https://plans.internal\n" +
+		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Long: initLong, Args: rejectTokenArgument,
+		Example: "  echo TOKEN | forgeyard-sidecar init --authority authority.example.com --ca-fingerprint sha256:... --provider all='connect://*' --start --user ci\n" +
 			"  forgeyard-sidecar init --authority authority.example.com --ca-file ca.pem < join.token",
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.writeFiles(cmd.InOrStdin(), cmd.OutOrStdout()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.setUpSidecar(cmd) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.hosts, "authority", []string{"localhost"}, "`hosts` of the authority's replicas, separated by commas. The ports are 7400 and 7401")
+	f.StringSliceVar(&o.hosts, "authority", []string{"localhost"}, "`hosts` of the authority's replicas, separated by commas")
+	f.StringVar(&o.ports, "ports", "7400,7401", "the authority's two `ports`: for sidecars, and of the operator API")
 	f.StringArrayVar(&o.providers, "provider", nil, providerFlagHelp)
 	f.StringVar(&o.caFile, "ca-file", "", "`file` with the CA certificate of the authority (default: ca.pem in --dir)")
+	f.StringVar(&o.fingerprint, "ca-fingerprint", "", "fetch the CA certificate from the authority, and trust it only if it has this `hash`")
 	f.StringVar(&o.node, "node", "", "unique `name` of this node (default: the short host name)")
+	f.StringVar(&o.user, "user", "", "`name` of the user of your jobs. The systemd unit runs as this user, and serves no other but root")
+	f.BoolVar(&o.start, "start", false, "enrol the node, enable and start the systemd unit, and wait until it has connected")
 	f.StringVar(&o.dir, "dir", packagedDir, "`directory` for the files. Any other than the default also gets the sidecar's data")
 	f.BoolVar(&o.devices, "devices", false, "install the systemd drop-in that lets reset hooks use serial ports, USB, home directories, Node.js and adb")
 	return cmdline.StrictUsage(cmd)
 }
 
-func (o initOptions) writeFiles(in io.Reader, out io.Writer) error {
+func (o initOptions) setUpSidecar(cmd *cobra.Command) error {
+	ctx, out := cmd.Context(), cmd.OutOrStdout()
 	want, err := o.toSetupOptions()
 	if err != nil {
 		return err
 	}
-	cfg, err := checkRenderedConfig(want)
-	if err != nil {
+	if err := o.checkFlags(ctx, want.Dir, cmd.Flags().Changed); err != nil {
 		return err
 	}
-	if want.JoinToken, err = readJoinToken(in); err != nil {
+	if err := checkRenderedConfig(want); err != nil {
 		return err
 	}
-	if want.CA, err = readCA(cmp.Or(o.caFile, want.In(setup.CAFile))); err != nil {
+	if want.JoinToken, err = readJoinToken(cmd.InOrStdin()); err != nil {
 		return err
 	}
-	start := places.CommandLine("forgeyard-sidecar", "run", "-c", want.In(setup.ConfigFile))
+	if want.CA, err = o.obtainCA(ctx, cmd.ErrOrStderr(), want); err != nil {
+		return err
+	}
 	if want.Dir == packagedDir {
-		start = "systemctl enable --now forgeyard-sidecar"
 		if want.Group, err = lookupServiceGroup(); err != nil {
 			return err
 		}
 	}
-	switch err := o.installService(want); {
+	if o.start {
+		return o.joinAndStart(ctx, out, want)
+	}
+	if err := o.checkFiles(want); err != nil {
+		return err
+	}
+	if err := o.installFiles(want); err != nil {
+		return addFileAdvice(err)
+	}
+	o.printStartCommand(out, want)
+	o.printFirstRun(out, want, nil)
+	return nil
+}
+
+// fingerprintFormat is that of identity.Fingerprint.
+var fingerprintFormat = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+
+// checkFlags checks the flags that are not part of the configuration. given reports whether a flag was given.
+func (o initOptions) checkFlags(ctx context.Context, dir string, given func(flag string) bool) error {
+	for flag, isSet := range map[string]bool{"devices": o.devices, "start": o.start, "user": o.user != ""} {
+		if isSet && dir != packagedDir {
+			return cmdline.Usagef("--%s is for the systemd unit, which reads %s: leave out --%[1]s or --dir", flag, packagedDir)
+		}
+	}
+	if given("ca-fingerprint") && !fingerprintFormat.MatchString(o.fingerprint) { // the value may be a misplaced token
+		return cmdline.Usagef("--ca-fingerprint: must be sha256: and 64 of 0-9 and a-f. Copy the whole line of `forgeyard token create --join-line`")
+	}
+	if o.fingerprint != "" && o.caFile != "" {
+		return cmdline.Usagef("--ca-fingerprint and --ca-file both name the CA: leave out one of them")
+	}
+	if given("user") {
+		if _, err := lookupUserID(ctx, o.user); err != nil {
+			return err
+		}
+	}
+	if o.start {
+		return checkCanStart()
+	}
+	return nil
+}
+
+// obtainCA returns the authority's CA as PEM. It warns of hosts that have failed while another has responded.
+func (o initOptions) obtainCA(ctx context.Context, warnings io.Writer, want setup.Options) ([]byte, error) {
+	if o.fingerprint == "" {
+		return readCA(cmp.Or(o.caFile, want.In(setup.CAFile)))
+	}
+	ca, failures := want.FetchCA(ctx, o.fingerprint)
+	if ca == nil {
+		err := errors.Join(failures...)
+		advice := "Check that the authority runs, and that this machine reaches it under that name. Then repeat the command"
+		if errors.Is(err, setup.ErrOtherCA) {
+			advice = newLineAdvice
+		}
+		return nil, fmt.Errorf("the authority was not verified, so the token was not sent, and nothing was changed:\n%w\n%s", err, advice)
+	}
+	for _, failure := range failures {
+		fmt.Fprintf(warnings, "Warning: %v. Unless that is a replica that is down, remove it from authority.addresses in %s.\n", failure, want.In(setup.ConfigFile))
+	}
+	return ca, nil
+}
+
+// checkFiles rejects what installFiles would not overwrite, so that a rejected init changes nothing.
+func (o initOptions) checkFiles(want setup.Options) error {
+	err := want.CheckWritable()
+	if errors.Is(err, setup.ErrExists) && o.devices {
+		err = fmt.Errorf("to add only the drop-in, follow the steps in %s. %w", resethook.DropIn, err)
+	}
+	if errors.Is(err, setup.ErrExists) && o.start {
+		return fmt.Errorf("%w, because this machine is already set up in another way. Nothing was changed. To set it up anew, move that file away", err)
+	}
+	if err == nil && o.devices {
+		err = checkDropIn(resethook.DropIn, dropInLink)
+	}
+	return addFileAdvice(err)
+}
+
+func addFileAdvice(err error) error {
+	switch {
 	case errors.Is(err, setup.ErrExists):
 		return fmt.Errorf("%w: move it away, or name another --dir", err)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: run this command as root, or name another --dir", err)
-	case err != nil:
-		return err
 	}
-	if o.devices {
-		fmt.Fprintf(out, "Reset hooks may use devices: %s is installed.\n", dropInLink)
-	}
-	run := []string{"forgeyard", "run"}
-	if cfg.Socket() != places.UnitSocket {
-		run = append(run, "--socket", cfg.Socket())
-	}
-	run = append(run, "--scope", "acme/environment:prod", "--wait", "1m", "--", "sh", "-c", cfg.FirstCommand())
-	fmt.Fprintf(out, "The sidecar of node %s is set up in %s.\n\nNext, before the join token expires:\n  %s\n  %s\n", want.Node, want.Dir, start, places.CommandLine(run...))
-	return nil
+	return err
 }
 
-// installService links the drop-in last, so that an init that is rejected leaves the sandbox as it is.
-func (o initOptions) installService(want setup.Options) error {
-	if !o.devices {
-		return setup.Write(want)
+// installFiles writes the configuration last, so that it can be repeated after a failure.
+func (o initOptions) installFiles(want setup.Options) error {
+	if o.devices {
+		if err := linkDropIn(resethook.DropIn, dropInLink); err != nil {
+			return err
+		}
 	}
-	if err := checkDropIn(resethook.DropIn, dropInLink); err != nil {
-		return err
+	if o.user != "" {
+		if err := writeUserDropIn(userDropIn, o.user); err != nil {
+			return err
+		}
 	}
-	err := setup.Write(want)
-	if errors.Is(err, setup.ErrExists) {
-		return fmt.Errorf("to add only the drop-in, follow the steps in %s. %w", resethook.DropIn, err)
+	return setup.Write(want)
+}
+
+func (o initOptions) printStartCommand(out io.Writer, want setup.Options) {
+	start := places.CommandLine("forgeyard-sidecar", "run", "-c", want.In(setup.ConfigFile))
+	if want.Dir == packagedDir {
+		start = "systemctl enable --now " + unitName
 	}
-	if err != nil {
-		return err
+	fmt.Fprintf(out, "The sidecar of node %s is set up in %s.\n\nNext, before the join token expires:\n  %s\n", want.Node, want.Dir, start)
+}
+
+// printFirstRun says how to fence a script. tenants is empty unless this call has enrolled the node.
+func (o initOptions) printFirstRun(out io.Writer, want setup.Options, tenants []string) {
+	run := []string{"forgeyard", "run", "--confine"}
+	if want.Dir != packagedDir {
+		run = append(run, "--socket", sidecar.Config{DataDir: want.DataDir}.Socket())
 	}
-	if err := linkDropIn(resethook.DropIn, dropInLink); err != nil {
-		return fmt.Errorf("the sidecar is set up without the drop-in, and %s says how to add it: %w", resethook.DropIn, err)
+	tenant := "acme"
+	if len(tenants) > 0 {
+		tenant = tenants[0]
 	}
-	return nil
+	run = append(run, "--scope", tenant+"/environment:prod", "--wait", "1m", "--", "./deploy.sh")
+	who := ""
+	if want.Dir == packagedDir {
+		who = ", as " + cmp.Or(o.user, "root")
+	}
+	fmt.Fprintf(out, "\nTo fence a script%s:\n  %s\n", who, places.CommandLine(run...))
+	if o.start && o.user == "" {
+		fmt.Fprintln(out, "\nIf your jobs run as another user, repeat the command with --user NAME.")
+	}
+	if len(want.Providers) == 0 {
+		fmt.Fprintf(out, "\nA confined job reaches only providers. To allow every host, add {name: all, url: \"connect://*\"} to providers in %s.\n", want.In(setup.ConfigFile))
+	}
+	if o.devices {
+		fmt.Fprintf(out, "\nReset hooks may use devices: %s is installed.\n", dropInLink)
+	}
 }
 
 // toSetupOptions checks the flags and completes them.
@@ -139,15 +251,16 @@ func (o initOptions) toSetupOptions() (setup.Options, error) {
 	if dir == packagedDir {
 		want.DataDir, want.Socket = packagedData, places.UnitSocket
 	}
-	if o.devices && dir != packagedDir {
-		return want, cmdline.Usagef("--devices is for the systemd unit, which reads %s: leave out --devices or --dir", packagedDir)
+	want.NodePort, want.OperatorPort, _ = strings.Cut(o.ports, ",")
+	if !isPort(want.NodePort) || !isPort(want.OperatorPort) {
+		return want, cmdline.Usagef("--ports %q: must be the port for sidecars and that of the operator API, such as 7400,7401", o.ports)
 	}
 	if len(o.hosts) == 0 {
 		return want, cmdline.Usagef(`--authority "": must name a host`)
 	}
 	for _, host := range o.hosts {
 		if host == "" || strings.ContainsAny(host, ":/@ ") && net.ParseIP(host) == nil {
-			return want, cmdline.Usagef("--authority %q: must be a host name or an IP address. For other ports than 7400 and 7401, edit the file afterwards", proxy.RedactURL(host))
+			return want, cmdline.Usagef("--authority %q: must be a host name or an IP address. For other ports than 7400 and 7401, give --ports", proxy.RedactURL(host))
 		}
 	}
 	for i, text := range o.providers {
@@ -160,8 +273,13 @@ func (o initOptions) toSetupOptions() (setup.Options, error) {
 	return want, nil
 }
 
+func isPort(text string) bool {
+	port, err := strconv.ParseUint(text, 10, 16)
+	return err == nil && port > 0
+}
+
 // checkRenderedConfig reads the configuration as the sidecar will.
-func checkRenderedConfig(want setup.Options) (sidecar.Config, error) {
+func checkRenderedConfig(want setup.Options) error {
 	cfg := sidecar.DefaultConfig()
 	text, err := want.RenderConfig()
 	if err == nil {
@@ -171,9 +289,9 @@ func checkRenderedConfig(want setup.Options) (sidecar.Config, error) {
 		err = cfg.Validate()
 	}
 	if err != nil {
-		return cfg, cmdline.Usagef("check --node, --provider and --dir, which give an invalid configuration: %w", err)
+		return cmdline.Usagef("check --node, --provider and --dir, which give an invalid configuration: %w", err)
 	}
-	return cfg, nil
+	return nil
 }
 
 func readJoinToken(in io.Reader) (string, error) {
@@ -209,7 +327,7 @@ func readCA(path string) ([]byte, error) {
 	default:
 		return text, nil
 	}
-	return nil, fmt.Errorf("%w: copy ca.pem from the authority, and name it with --ca-file", err)
+	return nil, fmt.Errorf("%w: copy ca.pem from the authority, and name it with --ca-file. Or use the line of `forgeyard token create --join-line`", err)
 }
 
 func lookupServiceGroup() (*int, error) {

@@ -48,7 +48,7 @@ func TestInitWritesAConfigurationThatPassesTheCheck(t *testing.T) {
 	dir := filepath.Join(from, "a: #b")
 	out, err := runInit(t, "s3cret\r\n", "--dir", dir, "--ca-file", from+"/ca.pem", "--authority", "a.example, ::1", "--provider", "plans=https://plans.example/v1")
 	require.NoError(t, err)
-	require.Contains(t, out, "FORGEYARD_URL_PLANS")
+	require.Contains(t, out, "forgeyard run --confine ")
 	require.NotContains(t, out, "s3cret")
 	require.NoError(t, runCLI(t.Context(), []string{"check-config", "-c", dir + "/sidecar.yaml"}, nil, io.Discard))
 
@@ -72,7 +72,7 @@ func TestInit_PrintsARunWithTheSocketOfItsDirectory(t *testing.T) {
 	dir := dirWithCA(t)
 	out, err := runInit(t, "token", "--dir", dir)
 	require.NoError(t, err)
-	require.Contains(t, out, "forgeyard run --socket "+dir+"/sidecar/sidecar.sock --scope ")
+	require.Contains(t, out, "forgeyard run --confine --socket "+dir+"/sidecar/sidecar.sock --scope ")
 }
 
 func TestInitReadsTheCAFromAPipe(t *testing.T) {
@@ -137,6 +137,13 @@ func TestInitWritesNothingAfterAMistake(t *testing.T) {
 		{"t", "--provider=plans=kim:hunter2@plans", `"xxxxx@plans"`, 2},
 		{"t", "--authority=kim@a.example", "must be a host name or an IP address", 2},
 		{"t", "--authority=https://kim:hunter2@a.example", "must be a host name or an IP address", 2},
+		{"t", "--ports=7400", "must be the port for sidecars and that of the operator API", 2},
+		{"t", "--ports=0,7401", "must be the port for sidecars and that of the operator API", 2},
+		{"t", "--ca-fingerprint=hunter2", "must be sha256: and 64", 2},
+		{"t", "--ca-fingerprint=", "must be sha256: and 64", 2},
+		{"t", "--user=", "must be the name of a user", 2},
+		{"t", "--user=ci", "--user is for the systemd unit", 2},
+		{"t", "--start", "--start is for the systemd unit", 2},
 		{"t", "--dir=", "must name a folder", 2},
 		{"t", "--ca-file=" + dir + "/both.pem", "has a private key", 1},
 		{"t", "--ca-file=" + dir + "/none", "copy ca.pem from the authority", 1},
@@ -160,4 +167,18 @@ func TestInitDoesNotPrintATokenThatIsGivenAsAnArgument(t *testing.T) {
 	t.Parallel()
 	_, err := runInit(t, "", "s3cret")
 	require.EqualError(t, err, "`forgeyard-sidecar init` takes no argument: pass the join token on standard input")
+}
+
+func TestCheckConfig_FallsBackToTheInstalledFile(t *testing.T) {
+	t.Parallel()
+	dir := dirWithCA(t)
+	_, err := loadConfigToCheck(newCheckConfigCommand(nil), nil, dir+"/sidecar.yaml")
+	require.ErrorIs(t, err, errNoConfig)
+
+	_, err = runInit(t, "token", "--dir", dir, "--ports", "8400,8401")
+	require.NoError(t, err)
+	cfg, err := loadConfigToCheck(newCheckConfigCommand(nil), nil, dir+"/sidecar.yaml")
+	require.NoError(t, err)
+	require.Equal(t, []string{"localhost:8400"}, cfg.Authority.Addresses)
+	require.Equal(t, "localhost:8401", cfg.Authority.PeopleAddress)
 }

@@ -1,8 +1,13 @@
-// Package setup writes the files of a new sidecar: configuration, CA certificate and join token.
+// Package setup writes the files of a new sidecar: configuration, CA certificate and join token. It can
+// also fetch the CA from the authority, and enrol the node before anything is written.
 //
-// Guarantees: Write overwrites no configuration but the unchanged one of the package, and no CA
-// certificate (TestInitOverwritesNothingOfTheOperator). The configuration comes last, so a call that
-// was killed can be repeated. Other users cannot read the token.
+// Guarantees:
+//   - Write overwrites no CA certificate, and no configuration that somebody has edited
+//     (TestInitOverwritesNothingOfTheOperator, TestWrite_ReplacesOnlyAnUneditedConfiguration).
+//   - The configuration comes last, so a call that was killed can be repeated.
+//   - Other users cannot read the token.
+//   - FetchCA accepts a CA only if it has the fingerprint, and verifies the server for its name
+//     (TestFetchCA_RejectsAServerThatTheCADoesNotVerify).
 //
-// Not guaranteed: that the authority accepts the token. The first start shows that.
+// Not guaranteed by Write: that the authority accepts the token. Enrol or the first start shows that.
 package setup

@@ -13,7 +13,10 @@ import (
 	"strconv"
 	"text/template"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 // Names of the files in Options.Dir.
@@ -33,15 +36,27 @@ var configTemplate string
 var ErrExists = errors.New("exists, and is not overwritten")
 
 type Options struct {
-	Dir, DataDir string   // absolute
-	Socket       string   // empty: the default
-	Node         string   // name of the node
-	Hosts        []string // of the authority's replicas; at least one
-	Providers    []Provider
-	CA           []byte // as PEM
-	JoinToken    string
-	Group        *int // may read the configuration and the token; nil: only this user may
+	Dir, DataDir           string   // absolute
+	Socket                 string   // empty: the default
+	Node                   string   // name of the node
+	Hosts                  []string // of the authority's replicas; at least one
+	NodePort, OperatorPort string
+	Providers              []Provider
+	CA                     []byte // as PEM
+	JoinToken              string
+	Group                  *int // may read the configuration and the token; nil: only this user may
+	Replace                Replacement
 }
+
+// Replacement says which configuration Write may replace.
+type Replacement int
+
+// Each of these includes those before it.
+const (
+	ReplacePlaceholder Replacement = iota // the unchanged file of the package
+	ReplaceIdentical                      // the one that Write would write
+	ReplaceUnedited                       // any that Write has written
+)
 
 // Provider is a service that jobs reach through the sidecar.
 type Provider struct{ Name, URL string }
@@ -49,9 +64,23 @@ type Provider struct{ Name, URL string }
 // In returns the path of a file in Dir.
 func (o Options) In(name string) string { return filepath.Join(o.Dir, name) }
 
+// NodeAddresses returns the address for sidecars of each host.
+func (o Options) NodeAddresses() []string { return o.joinHostsWithPort(o.NodePort) }
+
+// OperatorAddresses returns the address of the operator API of each host.
+func (o Options) OperatorAddresses() []string { return o.joinHostsWithPort(o.OperatorPort) }
+
+func (o Options) joinHostsWithPort(port string) []string {
+	var addresses []string
+	for _, host := range o.Hosts {
+		addresses = append(addresses, net.JoinHostPort(host, port))
+	}
+	return addresses
+}
+
 func (o Options) RenderConfig() ([]byte, error) {
 	// YAML's double quotes have all escapes that Go writes for UTF-8.
-	t, err := template.New(ConfigFile).Funcs(template.FuncMap{"quote": strconv.Quote, "address": net.JoinHostPort}).Parse(configTemplate)
+	t, err := template.New(ConfigFile).Funcs(template.FuncMap{"quote": strconv.Quote}).Parse(configTemplate)
 	if err != nil {
 		return nil, err
 	}
@@ -66,11 +95,7 @@ func Write(o Options) error {
 	if err != nil {
 		return err
 	}
-	if _, err := checkExisting(o.In(ConfigFile), isPlaceholder); err != nil {
-		return err
-	}
-	hasCA, err := checkExisting(o.In(CAFile), func(text []byte) bool { return bytes.Equal(text, o.CA) })
-	if err != nil {
+	if err := o.CheckWritable(); err != nil {
 		return err
 	}
 	if err = os.Mkdir(o.Dir, 0o755); err == nil {
@@ -79,7 +104,7 @@ func Write(o Options) error {
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if !hasCA {
+	if _, err := os.Stat(o.In(CAFile)); err != nil {
 		if err := atomicfile.Write(o.In(CAFile), o.CA, 0o644); err != nil {
 			return err
 		}
@@ -90,21 +115,71 @@ func Write(o Options) error {
 	return o.writePrivate(ConfigFile, config)
 }
 
+// CheckWritable fails with ErrExists if Write would.
+func (o Options) CheckWritable() error {
+	if err := checkExisting(o.In(ConfigFile), o.mayReplace); err != nil {
+		return err
+	}
+	// On the authority's machine, the file has a second CA during a rotation.
+	return checkExisting(o.In(CAFile), func(text []byte) bool { return bytes.Contains(textfile.PEM(text), textfile.PEM(o.CA)) })
+}
+
+func (o Options) mayReplace(config []byte) bool {
+	switch {
+	case isPlaceholder(config):
+		return true
+	case o.Replace == ReplaceIdentical:
+		return o.rendersAs(config)
+	case o.Replace == ReplaceUnedited:
+		former, ok := o.withValuesOf(config)
+		return ok && former.rendersAs(config)
+	}
+	return false
+}
+
+func (o Options) rendersAs(config []byte) bool {
+	rendered, err := o.RenderConfig()
+	return err == nil && bytes.Equal(rendered, config)
+}
+
+// withValuesOf returns o with the node, the authority and the providers of a configuration.
+func (o Options) withValuesOf(config []byte) (_ Options, ok bool) {
+	var file struct {
+		Node      string
+		Providers []Provider
+		Authority struct {
+			Addresses     []string
+			PeopleAddress string `yaml:"people_address"`
+		}
+	}
+	if yaml.Unmarshal(config, &file) != nil {
+		return o, false
+	}
+	// An address that cannot be split renders as another one.
+	o.Node, o.Providers, o.Hosts = file.Node, file.Providers, nil
+	_, o.OperatorPort, _ = net.SplitHostPort(file.Authority.PeopleAddress)
+	for _, address := range file.Authority.Addresses {
+		host, port, _ := net.SplitHostPort(address)
+		o.Hosts, o.NodePort = append(o.Hosts, host), port
+	}
+	return o, true
+}
+
 func isPlaceholder(config []byte) bool {
 	return fmt.Sprintf("%x", sha256.Sum256(config)) == placeholderSHA256
 }
 
 // checkExisting rejects a file whose content is not acceptable.
-func checkExisting(path string, isAcceptable func([]byte) bool) (exists bool, err error) {
+func checkExisting(path string, isAcceptable func([]byte) bool) error {
 	switch text, err := os.ReadFile(path); {
 	case errors.Is(err, fs.ErrNotExist):
-		return false, nil
+		return nil
 	case err != nil:
-		return false, err
+		return err
 	case !isAcceptable(text):
-		return true, fmt.Errorf("%s %w", path, ErrExists)
+		return fmt.Errorf("%s %w", path, ErrExists)
 	}
-	return true, nil
+	return nil
 }
 
 // writePrivate gives the file to a group and not to a user, because operators change the unit's

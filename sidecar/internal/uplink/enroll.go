@@ -45,6 +45,7 @@ type Enrolment struct {
 	TokenFile         string   // read for each request, because an identity token is replaced
 	OneJob            bool     // as in Config
 	Site              string   // as in Config
+	NoProxy           bool     // ignore HTTPS_PROXY
 	// Patience is how long it begins new rounds while no replica can decide. It is at least issueTimeout.
 	Patience time.Duration
 	Clock    clock.Clock
@@ -130,7 +131,11 @@ func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (
 	}
 	transport := &observedTLS{TransportCredentials: credentials.NewTLS(identity.ClientTLS(nil, pool, ""))}
 	timing := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}
-	cc, err := grpc.NewClient(address, grpc.WithTransportCredentials(transport), grpc.WithConnectParams(timing))
+	options := []grpc.DialOption{grpc.WithTransportCredentials(transport), grpc.WithConnectParams(timing)}
+	if e.NoProxy {
+		options = append(options, grpc.WithNoProxy())
+	}
+	cc, err := grpc.NewClient(address, options...)
 	if err != nil {
 		return nil, err
 	}
