@@ -96,6 +96,7 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	if operator := made.In("operator.yaml"); operator != places.SystemConfig {
 		fmt.Fprintf(out, "  export %s\n", places.CommandLine(places.ConfigVariable+"="+operator))
 	}
+	fmt.Fprint(out, "  forgeyard status\n")
 	printSidecarSteps(out, made.Dir)
 }
 

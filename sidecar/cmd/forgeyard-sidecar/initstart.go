@@ -31,7 +31,7 @@ const (
 	statusInterval   = 200 * time.Millisecond
 )
 
-const newLineAdvice = "An administrator prints a new line with:\n  forgeyard token create --tenant TENANT --join-line"
+const newLineAdvice = "To get a new join line, an administrator runs:\n  forgeyard token create --tenant TENANT --join-line"
 
 // checkCanStart rejects a machine on which --start would spend the token in vain.
 func checkCanStart() error {
