@@ -37,7 +37,7 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()
 	f.StringVarP(&a.Config, "config", "c", a.Env(places.ConfigVariable, ""),
-		"YAML file with address, ca and token_file of the authority. Without the flag: FORGEYARD_CONFIG, then "+places.SystemConfig+", then your dev authority")
+		"operator's file, as forgeyard-authority add-user writes it. Without the flag: FORGEYARD_CONFIG, then ~/"+places.UserConfig+", then "+places.SystemConfig+", then your dev authority")
 	f.StringVar(&a.Socket, "socket", a.Env(cli.SocketVariable, places.UnitSocket),
 		"socket of this machine's sidecar. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then your own sidecar")
 	f.StringVar(&a.Site, "site", "", "`name` of an entry under sites in the --config file; only that site is contacted")
