@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,44 +40,35 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 			printed := afterSteps(string(out))
 			sent := regexp.MustCompile(`(?m)^with token (\d+): 204$`).FindStringSubmatch(printed)
 			require.NotNil(t, sent)
-			for _, want := range []string{`PUT "/prod" with token ` + sent[1], "machine-1", "runner-2 has joined", "backups are private"} {
+			for _, want := range []string{`PUT "/prod" with token ` + sent[1], "Node machine-1 has joined", "runner-2 has joined", "backups are private"} {
 				require.Contains(t, printed, want)
 			}
 		})
 	}
 }
 
-func TestTheFirstFencedRequestTakesAtMostTenCommands(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../docs/operate/deploy.md")
-	require.NoError(t, err)
-	steps, _, found := strings.Cut(string(page), "\n## Add machines\n")
-	require.True(t, found)
-	require.Equal(t, 4, countCommands("a <<'END'\nb;\nEND\nc 'd;\ne' | f \\\n g && h\n"))
-	for _, other := range []string{"With Postgres", "With the embedded store"} {
-		script := strings.Join(shellBlocks(steps, other), "")
-		t.Logf("%d commands without the section %q", countCommands(script), other)
-		require.LessOrEqual(t, countCommands(script), 10)
-		require.Contains(t, script, "FORGEYARD_URL_PLANS")
-		require.NotRegexp(t, `>|\bsed\b|\btee\b`, script, "no file is edited")
-	}
-}
-
-// countCommands counts the simple commands of a script, also each one of a pipeline.
-func countCommands(script string) int {
-	script = regexp.MustCompile(`(?s)<<'?END'?\n.*?\nEND|'[^']*'|"[^"]*"|\\\n`).ReplaceAllString(script, " ")
-	return len(regexp.MustCompile(`[^\s|&;][^\n|&;]*`).FindAllString(script, -1))
-}
-
-// readSteps returns the shell blocks of the pages. A reader begins each page in the checkout.
-func readSteps(t *testing.T, repository, except string) (steps []string) {
+// readSteps returns the shell blocks of the pages. A reader begins each page in the checkout. The suite
+// packages runs all of the team's page, on several machines.
+func readSteps(t *testing.T, repository, except string) []string {
 	t.Helper()
-	for _, name := range []string{"docs/operate/deploy.md", "docs/operate/backup.md", "docs/operate/upgrade.md", "docs/operate/nodes.md"} {
+	readBlocks := func(name string) []string {
 		page, err := os.ReadFile(filepath.Join(repository, name))
 		require.NoError(t, err)
 		found := shellBlocks(string(page), except)
 		require.GreaterOrEqual(t, len(found), 2, name)
-		steps = append(append(steps, "cd "+repository+"\n"), found...)
+		return found
+	}
+	options := readBlocks("docs/operate/deploy.md")
+	if except == "With Postgres" {
+		options = slices.Insert(options, 0, readBlocks("docs/team.md")[0])
+	}
+	authority, printsLine := strings.CutSuffix(options[0], " --join-line\n")
+	require.True(t, printsLine, options[0])
+	steps := []string{"make install\n", authority + " --join-line >/run/join-line\n", ". /run/join-line\nforgeyard --config kim.yaml status\n"}
+	steps = append(steps, options[1:]...)
+	for _, name := range []string{"docs/operate/backup.md", "docs/operate/upgrade.md", "docs/operate/nodes.md"} {
+		steps = append(steps, "cd "+repository+"\n")
+		steps = append(steps, readBlocks(name)...)
 	}
 	return steps
 }

@@ -26,7 +26,7 @@ var ourCommands = regexp.MustCompile("(?m)(?:`|^ *)(forgeyard [^`\n]+)")
 func TestDeploymentCommandsOfTheManualAreComplete(t *testing.T) {
 	t.Parallel()
 	for file, least := range map[string]int{
-		"docs/operate/deploy.md": 3, "docs/operate/upgrade.md": 2, "docs/operate/nodes.md": 2, "docs/operate/sites.md": 5,
+		"docs/team.md": 5, "docs/operate/deploy.md": 3, "docs/operate/upgrade.md": 2, "docs/operate/nodes.md": 2, "docs/operate/sites.md": 5,
 		"docs/operate/troubleshooting.md": 3, "docs/install.md": 1, "deploy/runbook/README.md": 20,
 	} {
 		text, err := os.ReadFile("../../../" + file)
