@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,27 +21,32 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
-// container is a copy of this machine with real systemd as process 1, and only a loopback network.
+// container is a copy of this machine with real systemd as process 1, and only a loopback network unless it is in a network.
 type container struct {
 	*testing.T
 	leader string // the pid of its systemd
+	user   string // who runs the scripts; empty: root
 }
 
+// mountPrivateRun hides the files that systemd-nspawn keeps in /run from this machine.
+var mountPrivateRun = sync.OnceValue(func() error { return syscall.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755") })
+
 // bootContainer returns when systemd has started. The test must be alone.
-func bootContainer(t *testing.T, root string) container {
+func bootContainer(t *testing.T, root, name string) container {
 	t.Helper()
 	for _, dir := range []string{"proc", "dev"} { // systemd-nspawn mounts its own
 		require.NoError(t, syscall.Unmount(filepath.Join(root, dir), syscall.MNT_DETACH))
 	}
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "etc/systemd/system"))) // the services of this machine
 	require.NoError(t, os.Mkdir(filepath.Join(root, "etc/systemd/system"), 0o755))
-	require.NoError(t, syscall.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755")) // systemd-nspawn keeps files there
+	require.NoError(t, os.WriteFile(filepath.Join(root, "etc/hostname"), []byte(name+"\n"), 0o644))
+	require.NoError(t, mountPrivateRun())
 
 	socket := filepath.Join(shortdir.New(t), "notify")
 	notices, err := net.ListenPacket("unixgram", socket)
 	require.NoError(t, err)
 	// With bpf, systemd enforces the device lists of units as it does on a real machine.
-	cmd := exec.CommandContext(t.Context(), "systemd-nspawn", "--directory", root, "--machine", "lab-1", "--private-network",
+	cmd := exec.CommandContext(t.Context(), "systemd-nspawn", "--directory", root, "--machine", name, "--private-network",
 		"--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off", "--timezone=off", "--console=pipe",
 		"--system-call-filter=bpf", "--notify-ready=yes", "--boot", "systemd.unit=basic.target")
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+socket)
@@ -129,22 +135,50 @@ func removeCgroup(t *testing.T, dir string) {
 	}
 }
 
-// tryScript runs a script as root of the container.
-func (c container) tryScript(script string) (output string, err error) {
+// asUser returns the container with scripts that run as that user, in their home directory.
+func (c container) asUser(name string) container {
+	c.user = name
+	return c
+}
+
+// prepareScript returns the command that runs a script in the container.
+func (c container) prepareScript(script string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "nsenter", "--all", "--target", c.leader, "bash", "-euo", "pipefail", "-c", script)
+	c.Cleanup(cancel)
+	args := []string{"--all", "--target", c.leader}
+	if c.user != "" {
+		args = append(args, "runuser", "-u", c.user, "--")
+	}
+	cmd := exec.CommandContext(ctx, "nsenter", append(args, "bash", "-euo", "pipefail", "-c", "cd\n"+script)...)
 	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"}
-	out, err := cmd.CombinedOutput()
+	cmd.WaitDelay = time.Minute // for a process that outlives the script, and keeps its output open
+	return cmd
+}
+
+// tryScript runs a script to its end.
+func (c container) tryScript(script string) (output string, err error) {
+	out, err := c.prepareScript(script).CombinedOutput()
 	return string(out), err
 }
 
 // runScript is tryScript for a script that must succeed.
-func (c container) runScript(script string) {
+func (c container) runScript(script string) (output string) {
 	c.Helper()
 	out, err := c.tryScript(script)
 	if err != nil {
-		journal, _ := c.tryScript("journalctl --no-pager --lines 40")
+		journal, _ := c.asUser("").tryScript("journalctl --no-pager --lines 40")
 		c.Fatalf("%s\n%v:\n%s\n%s", script, err, out, journal)
 	}
+	return out
+}
+
+// failScript is tryScript for a script that must exit with code.
+func (c container) failScript(code int, script string) (output string) {
+	c.Helper()
+	out, err := c.tryScript(script)
+	c.Logf("%s\n%s", script, out)
+	var exit *exec.ExitError
+	require.ErrorAs(c, err, &exit)
+	require.Equal(c, code, exit.ExitCode())
+	return out
 }

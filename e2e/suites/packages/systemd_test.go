@@ -16,7 +16,7 @@ const dropIn = "/usr/share/forgeyard-sidecar/devices.conf"
 var devicesThatNeedTheDropIn = []string{"serial", "usb", "home", "var", "node", "adb"}
 
 func TestResetHooks_FailUntilTheDropInIsAdded(t *testing.T) {
-	requireSystemd(t)
+	requireSystemd(t, "node", "adb")
 	if !rerunInNamespaces(t) {
 		return
 	}
@@ -37,7 +37,7 @@ func TestResetHooks_FailUntilTheDropInIsAdded(t *testing.T) {
 }
 
 func TestResetHooks_WorkAfterInitWithDevices(t *testing.T) {
-	requireSystemd(t)
+	requireSystemd(t, "node", "adb")
 	if !rerunInNamespaces(t) {
 		return
 	}
@@ -55,10 +55,11 @@ func TestResetHooks_WorkAfterInitWithDevices(t *testing.T) {
 	lab.runScript(`warnings=$(systemd-analyze verify --man=no forgeyard-sidecar.service 2>&1); ! grep forgeyard <<<"$warnings"`)
 }
 
-func requireSystemd(t *testing.T) {
+// requireSystemd also needs the programs that the test runs in its containers.
+func requireSystemd(t *testing.T, programs ...string) {
 	t.Helper()
 	distDir(t)
-	for _, program := range []string{"systemd-nspawn", "node", "adb"} {
+	for _, program := range append(programs, "systemd-nspawn") {
 		_, err := exec.LookPath(program)
 		if err != nil && os.Getenv("CI") == "" {
 			t.Skipf("needs %s, which `deploy/deps install packages` installs", program)
@@ -74,9 +75,9 @@ func startLab(t *testing.T, initFlags string) container {
 	files := filepath.Join(root, "opt/lab")
 	require.NoError(t, os.CopyFS(files, os.DirFS("testdata/lab")))
 	runProgram(t, "cp", append(findDebianPackages(t), files)...)
-	lab := bootContainer(t, root)
+	lab := bootContainer(t, root, "lab-1")
 	lab.runScript("/opt/lab/prepare.sh")
-	lab.runScript("forgeyard token create --tenant acme | forgeyard-sidecar init " + initFlags)
+	lab.runScript("forgeyard token create --tenant acme | forgeyard-sidecar init --user ci " + initFlags)
 	lab.runScript(`echo 'cleaning: [{match: "acme/device:*", command: [/opt/lab/reset.sh], timeout: 2m}]' >>/etc/forgeyard/sidecar.yaml`)
 	lab.runScript("systemctl enable --now forgeyard-sidecar")
 	return lab
@@ -96,16 +97,11 @@ func (c container) passReset(device string) {
 // failReset returns what a job is told about the quarantined device.
 func (c container) failReset(device string) string {
 	c.Helper()
-	out, err := c.tryScript(twoJobs(device))
-	c.Logf("%s: %s", device, out)
-	var exit *exec.ExitError
-	require.ErrorAs(c, err, &exit)
-	require.Equal(c, 118, exit.ExitCode())
-	return out
+	return c.failScript(118, twoJobs(device))
 }
 
 func TestSidecarUnit_ReloadsAndWaitsBeforeItStops(t *testing.T) {
-	requireSystemd(t)
+	requireSystemd(t, "node", "adb")
 	if !rerunInNamespaces(t) {
 		return
 	}

@@ -5,13 +5,11 @@ set -euo pipefail
 echo "127.0.0.1 localhost $HOSTNAME" >/etc/hosts
 dpkg --install /opt/lab/*.deb
 
-# Jobs and hooks run as ci. override.conf is what `systemctl edit` writes.
+# Jobs and hooks run as ci.
 id ci || useradd ci
 usermod --home /home/ci -aG dialout,plugdev ci
 install -d -o ci -m 0700 /home/ci /var/lib/ci
 echo firmware >/home/ci/firmware.bin
-mkdir -p /etc/systemd/system/forgeyard-sidecar.service.d
-printf '[Service]\nUser=ci\n' >/etc/systemd/system/forgeyard-sidecar.service.d/override.conf
 
 # The serial port has the number of /dev/ptmx, so it is a terminal. The USB device has that of
 # /dev/net/tun: opening it does nothing, and a unit with a list of devices is denied it.
