@@ -82,17 +82,11 @@ func resolveRelativeTo(file, path string) string {
 	return filepath.Join(filepath.Dir(file), path)
 }
 
-// findRelativeTo is resolveRelativeTo, but keeps a path that exists only in the working directory, because
+// findRelativeTo is resolveRelativeTo, but keeps a path that exists in the working directory, because
 // files in use rely on that.
 func findRelativeTo(file, path string) string {
-	resolved := resolveRelativeTo(file, path)
-	if isMissing(resolved) && !isMissing(path) {
-		return path
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return resolveRelativeTo(file, path)
 	}
-	return resolved
-}
-
-func isMissing(path string) bool {
-	_, err := os.Stat(path)
-	return errors.Is(err, fs.ErrNotExist)
+	return path
 }

@@ -51,13 +51,13 @@ func TestConnect_FindsPathsFromAnyDirectory(t *testing.T) {
 	home, beside, working := t.TempDir(), t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
 	t.Chdir(working)
-	for _, path := range []string{home + "/both", beside + "/both", working + "/both", working + "/only"} {
+	for _, path := range []string{home + "/both", beside + "/both", working + "/both", beside + "/only"} {
 		writeFile(t, path, "")
 	}
 	for path, want := range map[string]string{
-		"both":    beside + "/both: is empty",
+		"both":    "token: both: is empty",
 		"~/both":  home + "/both: is empty",
-		"only":    "token: only: is empty",
+		"only":    beside + "/only: is empty",
 		"nowhere": beside + "/nowhere: no such file",
 	} {
 		_, err := operator.Connect(writeFile(t, beside+"/operator.yaml", "address: localhost:7001\ntoken_file: "+path))

@@ -46,7 +46,7 @@ func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 	return a.callAtOwningSite(at, f)
 }
 
-// connectTo prepares a client. Only the paths in the first file fall back to the working directory.
+// connectTo prepares a client. Only the paths in the first file can count from the working directory.
 func connectTo(p Place) (*operator.Authority, error) {
 	connect := p.Connect
 	if p.Name == "" {
