@@ -47,7 +47,7 @@ func describeNoSidecar(socket string, err error, isOfUnit bool) string {
 	if owner := foreignOwnerOfPath(socket); owner != "" && errors.Is(err, fs.ErrPermission) {
 		text = fmt.Sprintf("%s. It belongs to user %s, and serves no other: run this as %[2]s, or ", text, owner)
 		if isOfUnit {
-			return text + "set User= of the service forgeyard-sidecar to this user"
+			return text + "repeat its join line with --user, which sets User= of the service forgeyard-sidecar"
 		}
 		return text + "start a sidecar of your own with " + startSidecar
 	}

@@ -67,7 +67,7 @@ func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
 // error for each required key.
 func (l *configLoader) loadRequired(cmd *cobra.Command) (authority.Config, error) {
 	if !l.isConfigured() {
-		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard-authority dev`")
+		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard dev`")
 	}
 	return l.load(cmd)
 }

@@ -87,8 +87,8 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 	if err := o.applyToConfig(&cfg, l); err != nil {
 		return err
 	}
-	usual, err := places.Of(l.environ).Dev()
 	if o.dir == "" {
+		usual, err := places.Of(l.environ).Dev()
 		if err != nil {
 			return fmt.Errorf("--data-dir: must name a directory: %w", err)
 		}
@@ -119,19 +119,21 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 		if err := d.Announce(at); err != nil {
 			return err
 		}
-		printDevNextSteps(cmd.OutOrStdout(), d, usual, at.People)
+		printDevNextSteps(cmd.OutOrStdout(), d, places.Of(l.environ), at.People)
 		return nil
 	}})
 	return errors.Join(err, d.Withdraw())
 }
 
-// printDevNextSteps prints what to do once the authority serves. Other programs find it by
-// themselves in the usual directory. This is the only output on standard output: `forgeyard dev`
-// takes it for the signal that the authority serves.
-func printDevNextSteps(out io.Writer, d *authority.Dev, usual, address string) {
+// printDevNextSteps prints what to do once the authority serves. found has the paths at which other
+// programs look. This is the only output on standard output: `forgeyard dev` takes it for the signal
+// that the authority serves.
+func printDevNextSteps(out io.Writer, d *authority.Dev, found places.Places, address string) {
 	sidecar, operatorHint := []string{"forgeyard-sidecar", "dev"}, ""
-	if d.Dir() != usual {
+	if usual, _ := found.Dev(); d.Dir() != usual { // it is empty without a home
 		sidecar = append(sidecar, "--authority", d.Dir())
+	}
+	if !places.IsSameFile(found.OperatorConfig(), d.OperatorConfig()) {
 		operatorHint = "\nTo use `forgeyard` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
 	}
 	fmt.Fprintf(out, `

@@ -103,8 +103,8 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 func printSidecarSteps(out io.Writer, dir string) {
 	fmt.Fprint(out, "  forgeyard token create --tenant acme --join-line   # prints the line that joins a runner\n")
 	if dir != packagedDir { // the join line needs the package; this way finds ca.pem in dir
-		fmt.Fprintf(out, "  forgeyard token create --tenant acme | %s --provider all='connect://*'   # or a sidecar here, without systemd\n",
-			places.CommandLine("forgeyard-sidecar", "init", "--dir", dir))
+		fmt.Fprintf(out, "  forgeyard token create --tenant acme | %s %s   # or a sidecar here, without systemd\n",
+			places.CommandLine("forgeyard-sidecar", "init", "--dir", dir), places.CatchAllFlag)
 	}
-	fmt.Fprint(out, "\nThen fence a script on the runner:\n  forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh\n")
+	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", places.CommandLine(places.FirstRunArguments("acme")...))
 }

@@ -69,6 +69,13 @@ cp "$(command -v forgeyard-authority)" "$(command -v forgeyard-sidecar)" /usr/bi
 install -D -t /usr/lib/systemd/system "$REPOSITORY"/deploy/systemd/*.service
 install -D -t /usr/local/bin "$REPOSITORY/e2e/suites/deploy/testdata/systemctl" "$REPOSITORY/e2e/suites/deploy/testdata/await-ready"`
 
+// setUpRunner has the commands of docs/team.md, for an authority and a runner on one machine.
+const setUpRunner = `PATH=/usr/local/bin:$PATH
+mkdir -p /run/systemd/system
+forgeyard-authority init --host localhost
+systemctl enable --now forgeyard-authority
+forgeyard token create --tenant acme --join-line | sh`
+
 func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 	t.Parallel()
 	m := enterMachine(t)
@@ -83,6 +90,7 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 		out, err := exec.Command("sh", "-c", "/usr/local/bin/systemctl stop forgeyard-sidecar; /usr/local/bin/systemctl stop forgeyard-authority").CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	})
+	m.runShell(setUpRunner)
 	for _, block := range readGuide(t) {
 		switch {
 		case block.isConfiguration():

@@ -1,5 +1,5 @@
-// Package firststeps types what a new user types: the README, the tutorial, and the commands that
-// the three programs print in an empty directory, without a configuration file.
+// Package firststeps types what a new user types: the README, the core pages that need one
+// machine, and the commands that the three programs print without a configuration file.
 //
 // The package has no code outside tests.
 package firststeps

@@ -68,7 +68,7 @@ func loadConfigOver(defaults sidecar.Config, cmd *cobra.Command, environ []strin
 	return cfg, err
 }
 
-var errNoConfig = errors.New("no configuration: name a file with -c, create one with `forgeyard-sidecar init`, or try `forgeyard-sidecar dev`")
+var errNoConfig = errors.New("no configuration: name a file with -c, create one with `forgeyard-sidecar init`, or try `forgeyard dev`")
 
 // isConfigured reports whether -c or a variable gives a configuration.
 func isConfigured(cmd *cobra.Command, environ []string) bool {

@@ -27,7 +27,7 @@ func TestDeploymentCommandsOfTheManualAreComplete(t *testing.T) {
 	t.Parallel()
 	for file, least := range map[string]int{
 		"docs/team.md": 5, "docs/operate/deploy.md": 3, "docs/operate/upgrade.md": 2, "docs/operate/nodes.md": 2, "docs/operate/sites.md": 5,
-		"docs/operate/troubleshooting.md": 3, "docs/install.md": 1, "deploy/runbook/README.md": 20,
+		"docs/troubleshooting.md": 3, "docs/install.md": 1, "deploy/runbook/README.md": 20,
 	} {
 		text, err := os.ReadFile("../../../" + file)
 		require.NoError(t, err)

@@ -228,7 +228,7 @@ func adviseFree(x Explanation) []string {
 	if x.First != nil {
 		out = append(out, adviseFirstWaiter(x, *x.First))
 	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
-		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --scope %s -- <command>", x.Scope)
+		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --confine --scope %s -- <command>", x.Scope)
 	}
 	if len(x.Recent) > 0 {
 		l := x.Recent[0]

@@ -9,7 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
-var errNoConfig = errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file")
+var errNoConfig = errors.New("no authority is named: save the file of `forgeyard-authority add-user` as ~/" + places.UserConfig +
+	", or name it with --config or FORGEYARD_CONFIG")
 
 // newNoConfigError says why no operator's file was found. The search skips a file that this user cannot read.
 func newNoConfigError(systemConfig string) error {

@@ -99,7 +99,7 @@ func formatJoinLine(created *pb.CreateJoinTokenResponse) string {
 		words = append(words, "--ports", ports)
 	}
 	words = append(words, "--ca-fingerprint", e.GetCaFingerprint())
-	return places.CommandLine("echo", created.GetToken()) + " | " + places.CommandLine(words...) + " --provider all='connect://*' --start"
+	return places.CommandLine("echo", created.GetToken()) + " | " + places.CommandLine(words...) + " " + places.CatchAllFlag + " --start"
 }
 
 func newListTokensCommand(a *cli.App) *cobra.Command {
