@@ -21,7 +21,7 @@
 //     no edit under --confine. No success or ordinary failure blocks their scope. A cancel does, unless the
 //     sidecar sees the response. After a freeze of their node none lands a write, and without --confine
 //     all do (TestUneditedScriptsAreFenced). The files script_* have these tests, which need root.
-//   - docs/guides/scripts.md works as printed, from the set-up of the machine on (TestTheScriptGuideWorksAsPrinted).
+//   - docs/guides/scripts.md works as printed, on a runner that has joined (TestTheScriptGuideWorksAsPrinted).
 //   - A kube-controller-manager that wakes after a takeover creates no pod, and does without a sidecar
 //     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
 //   - A controller with client-go's election deploys with git and kubectl in child processes. After a takeover they

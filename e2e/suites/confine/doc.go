@@ -1,5 +1,5 @@
 // Package confine runs scripts with and without `forgeyard run --confine`, and compares their output, their
-// exit code, and what the servers have received. The machine is set up as docs/guides/scripts.md says.
+// exit code, and what the servers have received. The machine is set up as docs/team.md says.
 //
 // Each test has a network and a file system of its own, with one other machine. They need root.
 //
