@@ -12,8 +12,8 @@ import (
 // no call of the lease is in flight. Unknown counts the effects without a known outcome.
 type Quiescence struct {
 	Unknown int
-	// Left has those effects, as far as they fit into a message. Settled ones follow that the authority may
-	// still believe open. Read listUnknown for the former alone.
+	// Left has those effects, as far as they fit into a message. Settled ones follow: those that the authority
+	// may still believe open, and the last ones of the job. Read listUnknown for the former alone.
 	Left    []effect.Effect
 	Partial bool // the holder's journal does not reach back to the grant: there may be more
 }

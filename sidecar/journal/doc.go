@@ -34,7 +34,8 @@
 //     (TestRetractStreams_OutlastsPruningAndARestart).
 //   - Changes returns every state that the authority may need, until it is acknowledged
 //     (TestI6_ChangesComeAgainUntilTheyAreAcknowledged). It omits effects that began and
-//     settled between two reports.
+//     settled between two reports. AppendRecent lists the last of those for a release
+//     (TestAppendRecent_ListsTheLastOutcomesOnce).
 //   - ID distinguishes this file from every other one, also from a restored copy
 //     (TestI6_AnotherFileIsAnotherJournal).
 //   - Settled effects are kept up to a number and an age

@@ -15,6 +15,7 @@ type index struct {
 	waiters   map[string][]chan struct{}
 	unacked   map[string]struct{} // effects whose state the authority has not acknowledged
 	reported  map[string]struct{} // effects that were reported to it while they were not settled
+	recent    recentEffects
 }
 
 // record is a live effect.
@@ -88,6 +89,7 @@ func (x *index) put(e effect.Effect) *record {
 	u.adjustCount(e.State, 1)
 	if isSettled(e.State) {
 		delete(u.ids, e.ID)
+		x.recent.addEffect(e)
 	} else {
 		u.ids[e.ID] = struct{}{}
 	}

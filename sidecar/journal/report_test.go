@@ -138,3 +138,47 @@ func TestI6_AnotherFileIsAnotherJournal(t *testing.T) {
 	require.NotEmpty(t, j.Damage().SetAside)
 	require.NotEqual(t, id, j.ID())
 }
+
+func TestAppendRecent_ListsTheLastOutcomesOnce(t *testing.T) {
+	t.Parallel()
+	j := open(t, config(t))
+	for i := range 30 {
+		do(t, j, intent(fmt.Sprintf("%02d", i)))
+	}
+	require.NoError(t, j.Begin(t.Context(), intent("reported")))
+	j.Changes(10)
+	j.Settle("reported", effect.Succeeded, "", 201)
+	require.NoError(t, j.Empty(t.Context()))
+
+	listed := j.AppendRecent(j.Left("L", 10), "L")
+	require.Len(t, listed, 20)
+	require.Len(t, states(listed), 20)
+	require.Contains(t, states(listed), "11")
+	require.NotContains(t, states(listed), "10")
+	require.Len(t, j.Changes(100), 1, "heartbeats carry no more than before")
+	require.Empty(t, j.AppendRecent(nil, "another lease"))
+}
+
+func TestAppendRecent_OmitsARetractedOutcome(t *testing.T) {
+	t.Parallel()
+	cfg := config(t)
+	j := open(t, cfg)
+	stream := intent("01")
+	stream.Key, stream.Stream, stream.StartedAt = "", true, cfg.Clock.Now()
+	do(t, j, stream)
+	require.Len(t, j.AppendRecent(nil, "L"), 1)
+	j.RetractStreams("L", stream.StartedAt, stream.StartedAt, "cancelled")
+	require.Empty(t, j.AppendRecent(nil, "L"))
+}
+
+func TestAppendRecent_ForgetsTheOldestLeases(t *testing.T) {
+	t.Parallel()
+	j := open(t, config(t))
+	for i := range 513 {
+		e := intent(fmt.Sprint(i))
+		e.Lease = e.ID
+		j.Refuse(e, "lost")
+	}
+	require.Empty(t, j.AppendRecent(nil, "0"))
+	require.Len(t, j.AppendRecent(nil, "1"), 1)
+}

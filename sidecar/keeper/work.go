@@ -56,7 +56,7 @@ func (k *Keeper) drainHold(key ownership.Key) {
 	}()
 }
 
-// maxLeftEffects bounds the effects in one account or release. Their number is always reported.
+// maxLeftEffects bounds the unreported effects in one account or release. Their number is always reported.
 const maxLeftEffects = 200
 
 func (k *Keeper) applyJournalWork(w *node.Work) {
@@ -120,6 +120,9 @@ func (k *Keeper) flushKilledWork() error {
 func (k *Keeper) countEffects(c node.Count) node.Counted {
 	open, unknown := k.cfg.Effects.Counts(c.Lease)
 	counted := node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, maxLeftEffects)}
+	if journal, ok := k.cfg.Effects.(recentLister); ok {
+		counted.Left = journal.AppendRecent(counted.Left, c.Lease)
+	}
 	if gate, ok := k.cfg.Gate.(admissionCounter); ok {
 		n, known := gate.CountAdmitted(c.Lease)
 		counted.Unfenced = known && n == 0
@@ -128,6 +131,12 @@ func (k *Keeper) countEffects(c node.Count) node.Counted {
 		counted.SentWrites.N, counted.SentWrites.Known = gate.CountSentWrites(c.Lease)
 	}
 	return counted
+}
+
+// recentLister is an Effects that remembers the last settled effects of a lease. The authority stores them
+// in the transaction of the release, and shows them to users.
+type recentLister interface {
+	AppendRecent(left []effect.Effect, lease string) []effect.Effect
 }
 
 // writeCounter is a Gate that counts the writes which were sent under a lease.
