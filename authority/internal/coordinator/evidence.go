@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -70,11 +71,27 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	if l.Effects, err = c.cfg.Store.Effects(ctx, view.Record.Scope, input.MaxEffects); err != nil {
 		return Left{}, fmt.Errorf("read effects: %w", err)
 	}
+	if l.Record.State != lease.Open {
+		l.Effects = dropFinishedWrites(l.Effects, slices.Concat(view.Leases, l.Unsettled))
+	}
 	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
 	}
 	l.MayCheck = c.Facts(c.cfg.Engine.StoreNow()).MayCheck(c.cfg.Policies.Find(l.Record.Scope).Policy, l.Record, l.Unsettled, len(l.Silent) > 0)
 	return l, nil
+}
+
+// dropFinishedWrites removes the writes that have succeeded or failed under other leases than the relevant ones.
+// Every job reports its last writes, and those of earlier jobs would bury what has closed the scope.
+func dropFinishedWrites(evidence []lease.Evidence, relevant []lease.Lease) []lease.Evidence {
+	isRelevant := make(map[string]bool, len(relevant))
+	for _, l := range relevant {
+		isRelevant[l.ID] = true
+	}
+	return slices.DeleteFunc(evidence, func(e lease.Evidence) bool {
+		isFinished := e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
+		return isFinished && !isRelevant[e.Effect.Lease]
+	})
 }
 
 // CheckFinding refuses a finding that is empty or malformed.
