@@ -20,6 +20,8 @@ const (
 	markRejectedWrites Mark = "rejected-writes"
 	// markInterruption is the Interruption that the sidecar has reported.
 	markInterruption Mark = "interruption"
+	// markBlockedScope says that the end of the lease has blocked its scope, or has added to a block.
+	markBlockedScope Mark = "blocked-scope"
 )
 
 // JobStatus says whether the work under a lease has succeeded. It is empty if the holder did not say.
@@ -115,6 +117,10 @@ func (l Lease) ShownEndReason() EndReason {
 
 func (l Lease) wasEndedByNode() bool { return l.EndReason == Released || l.EndReason == CallerGone }
 
+// HasBlockedScope reports whether the job of l has ended so that its scope was blocked. Unlike Unsettled, it
+// stays true when the scope is reopened.
+func (l Lease) HasBlockedScope() bool { return l.Marks.hasMark(markBlockedScope) }
+
 // SentWrites returns the number of writes that the sidecar has reported with the release.
 func (l Lease) SentWrites() WriteCount {
 	n, err := strconv.ParseUint(l.Marks[markSentWrites], 10, 64)
@@ -162,7 +168,7 @@ func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
 
 // SplitHistory separates the marks that only tell users what happened from the others.
 func (m Marks) SplitHistory() (history, others Marks) {
-	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites, markInterruption, markPlannedEnd}
+	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites, markInterruption, markPlannedEnd, markBlockedScope}
 	for _, mark := range historyMarks {
 		if value, found := m[mark]; found {
 			history = history.with(mark, value)

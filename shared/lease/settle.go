@@ -155,6 +155,10 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	if l.hasSurvivors() && !how.clean { // whatever the policy says
 		l.Unsettled = true
 	}
+	leftWork := l.Purpose == Work && l.Unsettled && !isResetDue
+	if leftWork {
+		l.Marks = l.Marks.with(markBlockedScope, "")
+	}
 	ch.Leases = []Lease{l}
 	if s.ID != "" {
 		s.SetVersion++
@@ -163,7 +167,6 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(l.ShownEndReason()), l, how.detail)}
 	wasOpen := c.Scope.State == Open
 	awaitsOperator := c.Scope.State == Blocked && !c.Scope.Forgotten && p.OnUncleanEnd != CleanAfter
-	leftWork := l.Purpose == Work && l.Unsettled && !isResetDue
 	switch {
 	case wasOpen && isResetDue:
 		ch = ch.merge(f.closeUntilReset(c.Scope, l))
