@@ -108,7 +108,7 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 		g.Line("\nformer leases:")
 		g.Row(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
-			why := formatEndReason(l)
+			why := formatEndAndBlock(l)
 			if l.GetEndDetail() != "" {
 				why += ": " + l.GetEndDetail()
 			}

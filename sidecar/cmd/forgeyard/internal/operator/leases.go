@@ -70,7 +70,7 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 			cells = append(cells, show.When(l.GetPlannedEnd()))
 		}
 		if showsHistory {
-			cells = append(cells, show.When(l.GetEndedAt()), formatEndReason(l))
+			cells = append(cells, show.When(l.GetEndedAt()), formatEndAndBlock(l))
 			cells = withHistoryCells(l, cells...)
 		}
 		origins.writeRow(g, l.GetOrigin(), cells...)
@@ -84,6 +84,15 @@ func formatEndReason(m *pb.Lease) string {
 		return m.GetEndReason()
 	}
 	return string(l.ShownEndReason())
+}
+
+// formatEndAndBlock is formatEndReason for a history, in which a lease that has blocked its scope must stand out.
+func formatEndAndBlock(m *pb.Lease) string {
+	l, err := wire.FromLease(m)
+	if err == nil && l.HasBlockedScope() {
+		return formatEndReason(m) + ", blocked the scope"
+	}
+	return formatEndReason(m)
 }
 
 // isOperatorHolder reports whether the holder is an operator who reconciles the scope. Such a
