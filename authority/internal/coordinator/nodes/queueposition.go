@@ -1,7 +1,6 @@
 package nodes
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -157,10 +156,7 @@ func explainServedFirst(first, w waitqueue.Waiter) string {
 		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.RoundForDisplay(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
 	}
 	if first.EnqueuedAt.After(w.EnqueuedAt) && !first.PlacedAt.IsZero() {
-		if first.Placed().Before(cmp.Or(first.AskedAt, first.EnqueuedAt)) && first.Replaceable {
-			return "has the place of an earlier request that it replaced"
-		}
-		return "asked earlier, and was sent again"
+		return "has the position of an earlier request" // no record says whether it was its own, or one that it replaced
 	}
 	return fmt.Sprintf("came %s earlier", coordinator.RoundForDisplay(w.EnqueuedAt.Sub(first.EnqueuedAt)))
 }
