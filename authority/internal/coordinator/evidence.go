@@ -72,7 +72,7 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 		return Left{}, fmt.Errorf("read effects: %w", err)
 	}
 	if l.Record.State != lease.Open {
-		l.Effects = dropFinishedWrites(l.Effects, slices.Concat(view.Leases, l.Unsettled))
+		l.Effects = slices.DeleteFunc(l.Effects, isFinishedWrite)
 	}
 	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
@@ -81,17 +81,10 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	return l, nil
 }
 
-// dropFinishedWrites removes the writes that have succeeded or failed under other leases than the relevant ones.
-// Every job reports its last writes, and those of earlier jobs would bury what has closed the scope.
-func dropFinishedWrites(evidence []lease.Evidence, relevant []lease.Lease) []lease.Evidence {
-	isRelevant := make(map[string]bool, len(relevant))
-	for _, l := range relevant {
-		isRelevant[l.ID] = true
-	}
-	return slices.DeleteFunc(evidence, func(e lease.Evidence) bool {
-		isFinished := e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
-		return isFinished && !isRelevant[e.Effect.Lease]
-	})
+// isFinishedWrite reports whether the sidecar has seen the outcome of e itself. Every job reports its last such
+// writes. At a closed scope they would bury the cause, and a reconciler cannot resolve them.
+func isFinishedWrite(e lease.Evidence) bool {
+	return e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
 }
 
 // CheckFinding refuses a finding that is empty or malformed.
