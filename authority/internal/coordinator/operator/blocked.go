@@ -23,7 +23,7 @@ type Cause string
 const (
 	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
 	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not reported what it left
-	CauseUnknown    Cause = "unknown-outcome" // it has, and a write has an unknown outcome
+	CauseUnknown    Cause = "unknown-outcome" // it has, and a write or a killed command had an unknown outcome
 	CauseReset      Cause = "awaits-reset"    // a reset must run, and no hook is expected to do it
 	CauseResetting  Cause = "resetting"       // a reset hook takes it, so it needs no operator
 	CauseQuarantine Cause = "quarantined"     // a reset failed, or the records contradict each other

@@ -297,11 +297,8 @@ type Calls struct {
 
 // CallsOf asks the holder's sidecar for the calls under a lease of a Situation.
 func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error) {
-	asking, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
-	defer cancel()
-	who := []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}
-	if reports, _ := c.cfg.Connections.Inspect(asking, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()}); len(reports) > 0 {
-		calls := groupCallsByState(l, reports[0].Effects)
+	if latest, ok := c.fetchLatestEffects(ctx, l); ok {
+		calls := groupCallsByState(l, latest)
 		calls.Asked = true
 		return calls, nil
 	}
@@ -311,6 +308,19 @@ func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error)
 		effects[i] = e.Effect
 	}
 	return groupCallsByState(l, effects), err
+}
+
+// fetchLatestEffects asks the sidecar of l for the latest effects on its scope, also those of other leases.
+// ok is false if the sidecar has not responded to this replica in time.
+func (c *Coordinator) fetchLatestEffects(ctx context.Context, l lease.Lease) (_ []effect.Effect, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
+	defer cancel()
+	who := []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}
+	reports, _ := c.cfg.Connections.Inspect(ctx, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()})
+	if len(reports) == 0 {
+		return nil, false
+	}
+	return reports[0].Effects, true
 }
 
 func groupCallsByState(l lease.Lease, effects []effect.Effect) (calls Calls) {

@@ -173,6 +173,9 @@ func (c *Coordinator) isQuarantinedByReset(p lease.Policy, rec lease.Record, lat
 	return p.IsQuarantinedByReset(rec) && (isGrantedHere || c.Facts().Domains == nil)
 }
 
+// IsQuarantinedByReset reports whether a failed reset is the only known cause of a quarantine.
+func (c Closure) IsQuarantinedByReset() bool { return c.isQuarantinedByReset }
+
 // HasOnlyFailedResets reports whether a pattern may reopen the scope although it is not Clean: its hook has failed,
 // and runs again before the next job. The hook also undoes its Calls.
 func (c Closure) HasOnlyFailedResets() bool {
