@@ -72,22 +72,30 @@ type trendsData struct {
 	Period trendPeriod
 	Unit   string // of a bucket
 	Total  trendFigures
-	Rows   []trendRow // the newest first
+	Rows   []trendRow // those with any figure, the newest first
 	Charts []barChart
 }
 
 type trendRow struct {
 	Label string
+	Tick  string // the short label for the time axis
 	trendFigures
 }
+
+// hasFigures reports whether the row of the table would show anything.
+func (r trendRow) hasFigures() bool { return r.Grants > 0 || r.Waited+r.Held+r.Blocked > 0 }
 
 // barChart has one bar for each bucket. Its lengths are in percent, so it needs no script and no style.
 type barChart struct {
 	Title, Class string
 	Total, Peak  totalTime
-	First, Last  string // the labels of the axis
+	Top, Middle  totalTime // the labels of the value axis
+	Ticks        []chartTick
 	Bars         []chartBar
 }
+
+// chartTick is a label of the time axis.
+type chartTick struct{ X, Label string }
 
 type chartBar struct {
 	X, Y, Width, Height string
@@ -104,14 +112,17 @@ func (d *Dashboard) showTrendsPage(r *request) (view, error) {
 	if r.wantsExport() {
 		return newTrendsExport(data.Period).toView(r), nil
 	}
-	layout := "Mon 2 Jan"
+	layout, tickLayout := "Mon 2 Jan", "2 Jan"
+	if r.readPeriod() == trends.Week {
+		tickLayout = "Mon"
+	}
 	if r.readPeriod() == trends.Day {
-		data.Unit, layout = "hour", "Mon 15:04"
+		data.Unit, layout, tickLayout = "hour", "Mon 15:04", "15:04"
 	}
 	var total store.TrendFigures
 	for _, b := range report.Buckets {
 		total = total.Plus(b.TrendFigures)
-		data.Rows = append(data.Rows, trendRow{Label: b.Start.Format(layout), trendFigures: newTrendFigures(b.TrendFigures)})
+		data.Rows = append(data.Rows, trendRow{Label: b.Start.Format(layout), Tick: b.Start.Format(tickLayout), trendFigures: newTrendFigures(b.TrendFigures)})
 	}
 	data.Total = newTrendFigures(total)
 	data.Charts = []barChart{
@@ -119,6 +130,7 @@ func (d *Dashboard) showTrendsPage(r *request) (view, error) {
 		newBarChart("Holding time", "held", data.Rows, func(r trendRow) totalTime { return r.Held }),
 		newBarChart("Blocked time", "bad", data.Rows, func(r trendRow) totalTime { return r.Blocked }),
 	}
+	data.Rows = filterRows(data.Rows, trendRow.hasFigures)
 	slices.Reverse(data.Rows)
 	return view{Template: "trends", Nav: "scopes", Data: data}, nil
 }
@@ -128,18 +140,20 @@ func newBarChart(title, class string, rows []trendRow, valueOf func(trendRow) to
 		gap       = 0.2 // of the room of a bar
 		minHeight = 0.015
 	)
-	chart := barChart{Title: title, Class: class, First: rows[0].Label, Last: rows[len(rows)-1].Label}
+	chart := barChart{Title: title, Class: class, Ticks: buildChartTicks(rows)}
 	for _, row := range rows {
 		chart.Total += valueOf(row)
 		chart.Peak = max(chart.Peak, valueOf(row))
 	}
+	chart.Middle = roundUpForScale((chart.Peak + 1) / 2)
+	chart.Top = 2 * chart.Middle
 	room := 1 / float64(len(rows))
 	for i, row := range rows {
 		value := valueOf(row)
 		if value == 0 {
 			continue
 		}
-		height := max(float64(value)/float64(chart.Peak), minHeight)
+		height := max(float64(value)/float64(chart.Top), minHeight)
 		chart.Bars = append(chart.Bars, chartBar{
 			X: formatSVGLength((float64(i) + gap/2) * room), Width: formatSVGLength((1 - gap) * room),
 			Y: formatSVGLength(1 - height), Height: formatSVGLength(height),
@@ -147,6 +161,36 @@ func newBarChart(title, class string, rows []trendRow, valueOf func(trendRow) to
 		})
 	}
 	return chart
+}
+
+// buildChartTicks labels the last bar, and as many before it as fit on a phone.
+func buildChartTicks(rows []trendRow) (ticks []chartTick) {
+	const minTicks = 4
+	step := max(len(rows)/minTicks, 1)
+	for i := (len(rows) - 1) % step; i < len(rows); i += step {
+		middle := (float64(i) + 0.5) / float64(len(rows))
+		ticks = append(ticks, chartTick{X: formatSVGLength(middle), Label: rows[i].Tick})
+	}
+	return ticks
+}
+
+// roundUpForScale returns the shortest round time that is at least t. Its double is round too.
+func roundUpForScale(t totalTime) totalTime {
+	const second, minute, hour totalTime = 1000, 60 * 1000, 3600 * 1000
+	for _, unit := range []totalTime{second, minute} {
+		for _, n := range []totalTime{1, 2, 5, 10, 15, 30} {
+			if n*unit >= t {
+				return n * unit
+			}
+		}
+	}
+	for unit := hour; ; unit *= 10 {
+		for _, n := range []totalTime{1, 2, 3, 5} {
+			if n*unit >= t {
+				return n * unit
+			}
+		}
+	}
 }
 
 func formatSVGLength(share float64) string { return fmt.Sprintf("%.2f%%", 100*share) }

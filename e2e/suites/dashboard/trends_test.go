@@ -165,6 +165,7 @@ func checkKnownTrends(t *testing.T, v visitor) {
 	assert.Equal(t, one, v.sumColumns("/trends?period=month&q=acme/environment:service-0007", "trends"))
 	assert.Contains(t, v.open("/trends?period=month&q=rack").Text(), "had 300 grants. 75 followed a wait, of 1 min on average.")
 	assert.Equal(t, http.StatusBadRequest, v.open("/trends?period=year").Status)
+	checkChartsOfOneScope(t, v)
 
 	pixel8 := v.sumColumns("/device-trends?period=month&q=model=pixel8", "labels")
 	assert.InDelta(t, 100*600/(29.5*86400), pixel8["utilisation"], 0.001)
@@ -174,6 +175,13 @@ func checkKnownTrends(t *testing.T, v visitor) {
 	}, pixel8)
 	assert.Contains(t, v.open("/device-trends?period=month&as=csv").HTML, "model=pixel7,1,0.02")
 	assert.NotContains(t, v.open("/device-trends").HTML, "<b>cracked")
+}
+
+func checkChartsOfOneScope(t *testing.T, v visitor) {
+	p := v.open("/trends?period=month&q=acme/environment:service-0007")
+	assert.Regexp(t, `Holding time .*? \d+ (h|min) \d+ (h|min) 0 .*? (\d+ [A-Z][a-z]{2}){5} Blocked time none By day`, p.Text())
+	assert.NotContains(t, p.HTML, `data-l="Grants" class="n">0</td><td data-l="After a wait" class="n"></td><td data-l="Waiting" class="n"></td><td data-l="Holding" class="n"></td>`)
+	assert.NotContains(t, v.open("/trends?period=month&q=acme/environment:unused").HTML, "<tr>")
 }
 
 func checkListOfScopes(t *testing.T, s *stack, v visitor) {
