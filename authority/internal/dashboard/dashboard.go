@@ -78,7 +78,7 @@ func (d *Dashboard) buildRouter() http.Handler {
 		"{$}": d.showHomePage, "find": d.showFindPage, "scope": d.showScopePage, "leases": d.showLeasesPage, "waiting": d.showWaitingPage, "blocked": d.showBlockedPage,
 		"reservations": d.showReservationsPage, "calls": d.showCallsPage, "devices": d.showDevicesPage, "nodes": d.showNodesPage, "node": d.showNodePage, "audit": d.showAuditPage,
 		"authority": d.showHealthPage, "job": d.showJobPage, "legend": d.showLegendPage, "sites": d.showSitesPage, "domain": d.showDomainPage, "overlap": d.showOverlapPage,
-		"scopes": d.showScopesPage, "trends": d.showTrendsPage, "device-trends": d.showDeviceTrendsPage,
+		"lease": d.showLeasePage, "scopes": d.showScopesPage, "trends": d.showTrendsPage, "device-trends": d.showDeviceTrendsPage,
 	} {
 		mux.Handle("GET /"+path, d.signedInHandler(path, show))
 	}

@@ -204,6 +204,32 @@ func formatJobCells(l lease.Lease) []string {
 	return []string{status, exitCode, waited, sent, strconv.FormatUint(l.RejectedWrites(), 10)}
 }
 
+// leaseData is one lease, with a page of its writes.
+type leaseData struct {
+	operator.LeaseHistory
+	Rows  []lease.Evidence
+	Pager pager
+}
+
+func (d *Dashboard) showLeasePage(r *request) (view, error) {
+	history, err := d.Operator.LeaseHistory(r.Context(), r.Person, r.Value("id"))
+	if err != nil {
+		return view{}, err
+	}
+	data := leaseData{LeaseHistory: history}
+	data.Rows, data.Pager = paginateRows(r, history.Effects)
+	return view{Template: "lease", Nav: "leases", Shape: fixedShape, Data: data}, nil
+}
+
+// Rejected returns the number of stale writes.
+func (d leaseData) Rejected() int { return int(d.Lease.RejectedWrites()) }
+
+// SentNothing reports whether the node has counted the writes of the job, and found none.
+func (d leaseData) SentNothing() bool { return d.Lease.SentWrites() == lease.WriteCount{Known: true} }
+
+// Unlisted returns how many sent writes are missing at least. The list can also have writes that were never sent.
+func (d leaseData) Unlisted() int { return max(int(d.Lease.SentWrites().N)-len(d.Effects), 0) }
+
 const shownChains = 8
 
 type waitingData struct {

@@ -92,7 +92,7 @@ type filterSelect struct {
 
 // formatLabel returns the word for an option or a state. Values with older words stay, because links have them.
 func formatLabel(value string) string {
-	return cmp.Or(map[string]string{"people": "operators", "somebody": "with waiters", "shaky": "unstable", "well": "healthy"}[value], value)
+	return cmp.Or(map[string]string{"people": "operators", "somebody": "with waiters", "shaky": "unstable", "well": "healthy", "owned": "held"}[value], value)
 }
 
 func newFilterSelect[T ~string](r *request, label, name string, options ...T) filterSelect {

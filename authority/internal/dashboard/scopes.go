@@ -113,8 +113,8 @@ type liveLease struct {
 	lease.Lease
 	Word overview.State
 	Host *overview.Node // nil: a user holds it, or the session has ended
-	// FreeBy is when the scope is granted again at the latest, if the lease is ended now or drains.
-	FreeBy time.Time
+	// EndsBy is when the lease ends if it is not renewed again.
+	EndsBy time.Time
 }
 
 func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
@@ -125,11 +125,8 @@ func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
 	now := d.Operator.StoreNow()
 	data := &scopeData{Situation: s, Scope: s.Record.Scope, r: r}
 	for _, l := range s.Held {
-		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), FreeBy: s.Sessions[l.Session].ExpiresAt.Add(s.Policy.LockDelay)}
+		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), EndsBy: d.Operator.ForecastEnd(s.Policy, l, s.Sessions[l.Session])}
 		h.Word = overview.StateOf(l, h.Host, s.Usual, now)
-		if l.State == lease.Draining {
-			h.FreeBy = d.Operator.ForecastEnd(s.Policy, l, s.Sessions[l.Session])
-		}
 		data.Holders = append(data.Holders, h)
 	}
 	if at := slices.IndexFunc(s.Promises, func(p reservation.Reservation) bool { return p.State == reservation.Active }); at >= 0 {
@@ -210,6 +207,14 @@ func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error
 // LastCalls returns the latest calls of Calls that got a response.
 func (s *scopeData) LastCalls() []effect.Effect { return firstN(s.Calls.Answered, shownCalls) }
 
+// HasOnlyProxiedWrites reports whether each unknown write is known to have gone through the HTTP proxy, which
+// adds the fencing token. Only the proxy records a status, or a missing response.
+func (s *scopeData) HasOnlyProxiedWrites() bool {
+	return !slices.ContainsFunc(s.Closure.ProviderCalls(), func(e lease.Evidence) bool {
+		return e.Effect.Status == 0 && e.Effect.UnknownCause != effect.CauseNoResponse
+	})
+}
+
 // submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.
 func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
 	e, err := r.parseEpochField()
@@ -272,7 +277,7 @@ func (s *scopeData) Next() *waitqueue.Waiter {
 type queueRow struct {
 	waitqueue.Waiter
 	Position  int
-	Passed    []string          // holders that came earlier and are now behind it
+	Passed    []string          // holders that came earlier, have a lower priority, and are now behind it
 	PassUntil time.Time         // zero unless it is a set that others may pass now
 	Others    []*overview.Scope // that it needs too, and that the user may read
 	Hidden    int               // that the user may not
@@ -293,7 +298,7 @@ func (s *scopeData) buildQueueRow(at int) queueRow {
 		q.PassUntil = q.Waiter.PassUntil(s.Scope)
 	}
 	for _, behind := range s.Queue[at+1:] {
-		if behind.Placed().Before(q.Placed()) {
+		if behind.Placed().Before(q.Placed()) && behind.Priority < q.Priority {
 			q.Passed = append(q.Passed, behind.Holder.ID)
 		}
 	}
@@ -308,6 +313,10 @@ func (s *scopeData) buildQueueRow(at int) queueRow {
 	}
 	return q
 }
+
+// HasEarlierPosition reports whether the position of the request counts from well before its arrival. No record
+// says whether that is from an earlier wait of its job, or from a request that it replaced.
+func (q queueRow) HasEarlierPosition() bool { return q.EnqueuedAt.Sub(q.Placed()) >= time.Second }
 
 // Lane draws the former holders, and h if it is not nil.
 func (s *scopeData) Lane(h *liveLease) template.HTML {

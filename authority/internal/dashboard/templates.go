@@ -111,7 +111,7 @@ func (d *Dashboard) templateFuncs() template.FuncMap {
 		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
 		"heldBy": formatLeaseHolder, "holderName": formatShortHolder, "label": formatLabel,
 		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
-		"forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
+		"linkLease": leasePageURL, "forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
 	}
 }
 
@@ -133,6 +133,8 @@ func encodeURL(path string, q url.Values) template.URL {
 }
 
 func scopePageURL(s any) template.URL { return pageURL("/scope", "s", s) }
+
+func leasePageURL(l lease.Lease) template.URL { return pageURL("/lease", "id", l.ID) }
 
 // stateCSSClass gives a state its shape. The page /legend explains the shapes.
 func stateCSSClass(state any) string {

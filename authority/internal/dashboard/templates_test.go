@@ -30,7 +30,7 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 		"reserve": typeChecked[reserveData]{}, "revoke": typeChecked[revokeData]{}, "scope": typeChecked[*scopeData]{},
 		"scope-closed": typeChecked[*scopeData]{}, "sign-in": typeChecked[struct{ OIDC bool }]{}, "waiting": typeChecked[waitingData]{},
 
-		"scopes": typeChecked[scopesData]{}, "trends": typeChecked[trendsData]{}, "device-trends": typeChecked[deviceTrendsData]{},
+		"lease": typeChecked[leaseData]{}, "scopes": typeChecked[scopesData]{}, "trends": typeChecked[trendsData]{}, "device-trends": typeChecked[deviceTrendsData]{},
 
 		"sites": typeChecked[*sitesData]{}, "domain": typeChecked[*domainData]{}, "overlap": typeChecked[overlapData]{},
 		"handover": typeChecked[handoverData]{}, "cancel-handover": typeChecked[*domainData]{}, "standby": typeChecked[*domainData]{},

@@ -16,6 +16,7 @@ const (
 	orders  = "acme/migration:orders-schema"
 	phone   = "acme/device:pixel-8-rack-3"
 	frozen  = "acme/environment:eu-storefront"
+	site    = "acme/environment:site"
 )
 
 // incidentStack is a stack in which much has gone wrong.
@@ -45,6 +46,8 @@ func (n *incidentStack) causeIncidents() {
 	log, _ := s.newCommand(n.east, "run", "--scope", prod, "--holder", "deployment:nightly-12", "--", "true").CombinedOutput()
 	n.refusal = regexp.MustCompile(`[0-9A-Z]{26}`).FindString(string(log))
 	require.NotEmpty(s.t, n.refusal, "%s", log)
+
+	require.NoError(s.t, s.runScript(s.startNodeWithRawProvider(), "deployment:site-31", site, rawWrite+" && "+proxiedWrite))
 
 	n.loseZone()
 	shaky := s.startNode("runner-eu-west-1-0412", "eu-west-1", quicklyUncertainSession())
@@ -118,6 +121,9 @@ func visitPages(b *browser, n *incidentStack) {
 	b.visitPage("/leases", "leases", "are held")
 	b.visitPage("/leases?q=serach-staging", "empty", "Did you mean")
 	b.visitPage("/leases?state=ended", "leases-ended", "have ended")
+	b.visitPage(scopePage(site), "scope-history", "CI job")
+	b.runStep("click", "deployment site-31")
+	b.checkPage("lease", "PUT /plans/web")
 	b.visitPage("/waiting", "waiting", "Chains of waiting jobs")
 	b.visitPage("/find?q=web", "find", "is in no scope")
 	b.visitPage("/find?q=web-7", "job", "web-7 waits for prod.")

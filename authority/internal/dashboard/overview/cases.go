@@ -37,7 +37,7 @@ const (
 type Case struct {
 	Kind    Kind
 	State   State
-	Cause   operator.Cause // of ClosedScopes
+	Cause   operator.Cause // of ClosedScopes: see refineCause
 	Since   time.Time
 	Scopes  []*Scope
 	Nodes   []*Node            // of ClosedScopes: those that have not reported
@@ -61,18 +61,48 @@ func (b *Board) buildCases(pending []lease.PendingForce) []Case {
 	return out
 }
 
+// The causes that the pages tell apart, beside those of package operator.
+const (
+	causeKilledCommand operator.Cause = "killed-command" // and no write has an unknown outcome
+	causeUncleanEnd    operator.Cause = "unclean-end"    // and no listed effect has an unknown outcome
+	causeUnreported    operator.Cause = "unreported"     // the report of a node is missing, but no lease has expired
+	causeFailedReset   operator.Cause = "failed-reset"
+)
+
+// refineCause returns the cause that a heading may name. Closure.Cause says which decision a scope needs, and
+// each of its values covers several events.
+func refineCause(c operator.Closure) operator.Cause {
+	hasExpired := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.EndReason == lease.Expired })
+	switch {
+	case c.IsQuarantinedByReset():
+		return causeFailedReset
+	case c.Cause == operator.CauseSilentNode && !hasExpired:
+		return causeUnreported
+	case c.Cause == operator.CauseUnknown && len(c.Calls) == 0:
+		return causeUncleanEnd
+	case c.Cause == operator.CauseUnknown && len(c.ProviderCalls()) == 0:
+		return causeKilledCommand
+	}
+	return c.Cause
+}
+
 // Events groups the closed scopes by what has closed them, the most urgent group first. Data losses
 // and silent nodes are told apart by their time.
 func (b *Board) Events() []Case {
+	causes := make(map[*Scope]operator.Cause, len(b.Closed))
+	for _, s := range b.Closed {
+		causes[s] = refineCause(*s.Closure)
+	}
 	closed := slices.SortedStableFunc(slices.Values(b.Closed), func(x, y *Scope) int {
-		return cmp.Or(cmp.Compare(x.Closure.Cause, y.Closure.Cause), x.Closure.Since.Compare(y.Closure.Since))
+		return cmp.Or(cmp.Compare(causes[x], causes[y]), x.Closure.Since.Compare(y.Closure.Since))
 	})
 	var out []Case
 	for i, s := range closed {
-		c := s.Closure
-		timed := c.Cause == operator.CauseHistoryCut || c.Cause == operator.CauseSilentNode
-		if i == 0 || c.Cause != closed[i-1].Closure.Cause || timed && c.Since.Sub(closed[i-1].Closure.Since) > maxEventGap {
-			out = append(out, Case{Kind: ClosedScopes, State: s.State, Cause: c.Cause, Since: c.Since})
+		cause, since := causes[s], s.Closure.Since
+		isTimed := cause == operator.CauseHistoryCut || cause == operator.CauseSilentNode
+		isLater := i > 0 && isTimed && since.Sub(closed[i-1].Closure.Since) > maxEventGap
+		if i == 0 || cause != causes[closed[i-1]] || isLater {
+			out = append(out, Case{Kind: ClosedScopes, State: s.State, Cause: cause, Since: since})
 		}
 		out[len(out)-1].Scopes = append(out[len(out)-1].Scopes, s)
 	}
