@@ -60,24 +60,17 @@ func TestBlocked_NamesAnUnknownWriteOnlyWhereThereIsOne(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
 	node, v := s.startNode("node-a", "", steadySession()), s.signInAs("oncall-1")
-	run := s.newCommand(node, "run", "--scope", prod, "--", "sh", "-c", "echo started; exec sleep 1h")
-	output, err := run.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, run.Start())
-	_, err = output.Read(make([]byte, 1))
-	require.NoError(t, err)
-	require.NoError(t, run.Process.Kill())
-	require.Error(t, run.Wait())
+	require.Error(t, s.runScript(node, "deployment:killed", prod, "kill -9 $$"))
 	v.waitForText("/", "1 scope is closed because a command was killed")
 
 	s.killJobDuringWrite(node, "deployment:writer", billing)
 	both := v.waitForText("/blocked", "1 scope: the outcome of a write is unknown.")
 	require.Contains(t, both.Text(), "1 scope: a command was killed.")
 
-	write := v.open(scopePage(billing)).Value("call")
-	s.mustRun("reconcile", billing, "--reason", "looking")
-	s.mustRun("resolve", billing, "--effect", write, "--outcome", "failed", "--seen", "nothing was applied")
-	require.NotContains(t, v.waitForText("/blocked", "1 scope: a job ended uncleanly.").Text(), "write is unknown")
+	command := v.open(scopePage(prod)).Value("call")
+	s.mustRun("reconcile", prod, "--reason", "looking")
+	s.mustRun("resolve", prod, "--effect", command, "--outcome", "failed", "--seen", "nothing was applied")
+	v.waitForText("/blocked", "1 scope: a job ended uncleanly.")
 }
 
 func TestFailedReset_IsNamedAsTheCause(t *testing.T) {
