@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -70,11 +71,20 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	if l.Effects, err = c.cfg.Store.Effects(ctx, view.Record.Scope, input.MaxEffects); err != nil {
 		return Left{}, fmt.Errorf("read effects: %w", err)
 	}
+	if l.Record.State != lease.Open {
+		l.Effects = slices.DeleteFunc(l.Effects, isFinishedWrite)
+	}
 	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
 	}
 	l.MayCheck = c.Facts(c.cfg.Engine.StoreNow()).MayCheck(c.cfg.Policies.Find(l.Record.Scope).Policy, l.Record, l.Unsettled, len(l.Silent) > 0)
 	return l, nil
+}
+
+// isFinishedWrite reports whether the sidecar has seen the outcome of e itself. Every job reports its last such
+// writes. At a closed scope they would bury the cause, and a reconciler cannot resolve them.
+func isFinishedWrite(e lease.Evidence) bool {
+	return e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
 }
 
 // CheckFinding refuses a finding that is empty or malformed.
