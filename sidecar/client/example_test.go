@@ -164,6 +164,9 @@ func ExampleClient_WatchBlocked() {
 			return err
 		}
 		for _, l := range left.Effects {
+			if !l.Unresolved() {
+				continue
+			}
 			found := lease.Resolution{Effect: l.Effect.ID, Outcome: effect.Failed, Seen: "the provider has no plan"}
 			if plan, ok := plans["/plans/prod"]; ok {
 				found.Outcome, found.Seen = effect.Succeeded, "the provider has "+plan

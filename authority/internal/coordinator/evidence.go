@@ -72,7 +72,7 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 		return Left{}, fmt.Errorf("read effects: %w", err)
 	}
 	if l.Record.State != lease.Open {
-		l.Effects = slices.DeleteFunc(l.Effects, isFinishedWrite)
+		l.Effects = dropFinishedWrites(l.Effects, l.Unsettled)
 	}
 	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
@@ -81,10 +81,18 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	return l, nil
 }
 
-// isFinishedWrite reports whether the sidecar has seen the outcome of e itself. Every job reports its last such
-// writes. At a closed scope they would bury the cause, and a reconciler cannot resolve them.
-func isFinishedWrite(e lease.Evidence) bool {
-	return e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
+// dropFinishedWrites removes the writes that have succeeded or failed. Every job reports its last ones, which
+// would bury the cause of a block, and a reconciler cannot resolve them. Those of an unsettled lease stay if they
+// are all that is known of its job, or if its policy has recorded each write.
+func dropFinishedWrites(evidence []lease.Evidence, unsettled []lease.Lease) []lease.Evidence {
+	keepsAll := make(map[string]bool, len(unsettled))
+	for _, l := range unsettled {
+		keepsAll[l.ID] = l.Confirm || !l.Accounted
+	}
+	return slices.DeleteFunc(evidence, func(e lease.Evidence) bool {
+		isFinished := e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
+		return isFinished && !keepsAll[e.Effect.Lease]
+	})
 }
 
 // CheckFinding refuses a finding that is empty or malformed.

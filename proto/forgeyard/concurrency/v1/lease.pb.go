@@ -265,7 +265,8 @@ type Lease struct {
 	Labels       map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
 	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
 	// The history of a job is in result (succeeded or failed), exit-code, waited (such as 1m2.5s), sent-writes,
-	// rejected-writes and interruption (cancelled, lease-lost or time-over). Without result or sent-writes, that fact is unknown.
+	// rejected-writes, blocked-scope and interruption (cancelled, lease-lost or time-over).
+	// Without result or sent-writes, that fact is unknown.
 	Marks map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The present policy of the scope: reconcile, free or clean. Only its node gets it, in grants and sets.
 	OnUncleanEnd *string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3,oneof" json:"on_unclean_end,omitempty"`
