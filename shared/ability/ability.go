@@ -87,6 +87,9 @@ const (
 	// Grace: a paused command outlasts the hard deadline of its hold. Without it in the run, the sidecar
 	// and the authority, the command is ended at that deadline.
 	Grace Name = "grace"
+	// RecentWrites: a release or an account also lists the last settled writes of the job. Without it the
+	// sidecar leaves them out, because the authority would name them as the unknown writes of a block.
+	RecentWrites Name = "recent-writes"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
@@ -95,7 +98,7 @@ func List() []string {
 	all := []Name{
 		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
 		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence,
-		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace,
+		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites,
 	}
 	for _, n := range all {
 		out = append(out, string(n))

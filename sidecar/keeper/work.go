@@ -78,13 +78,15 @@ func (k *Keeper) applyJournalWork(w *node.Work) {
 		k.settleByJob(s)
 	}
 	for _, c := range w.Count {
+		link, ok := k.link.(recentAccepter)
+		listsRecent := ok && link.AcceptsRecentWrites()
 		if open, _ := journal.Counts(c.Lease); open == 0 || c.Until == 0 {
-			k.readyEvents = append(k.readyEvents, k.countEffects(c))
+			k.readyEvents = append(k.readyEvents, k.countEffects(c, listsRecent))
 			continue
 		}
 		k.runInBackground(c.Until, func(ctx context.Context) node.Event {
 			_ = journal.WaitSettled(ctx, c.Lease) // what has not settled is counted
-			return k.countEffects(c)
+			return k.countEffects(c, listsRecent)
 		})
 	}
 }
@@ -117,10 +119,10 @@ func (k *Keeper) flushKilledWork() error {
 	return err
 }
 
-func (k *Keeper) countEffects(c node.Count) node.Counted {
+func (k *Keeper) countEffects(c node.Count, listsRecent bool) node.Counted {
 	open, unknown := k.cfg.Effects.Counts(c.Lease)
 	counted := node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, maxLeftEffects)}
-	if journal, ok := k.cfg.Effects.(recentLister); ok {
+	if journal, ok := k.cfg.Effects.(recentLister); ok && listsRecent {
 		counted.Left = journal.AppendRecent(counted.Left, c.Lease)
 	}
 	if gate, ok := k.cfg.Gate.(admissionCounter); ok {
@@ -138,6 +140,9 @@ func (k *Keeper) countEffects(c node.Count) node.Counted {
 type recentLister interface {
 	AppendRecent(left []effect.Effect, lease string) []effect.Effect
 }
+
+// recentAccepter is a Link that knows whether its authority can be sent the last settled effects.
+type recentAccepter interface{ AcceptsRecentWrites() bool }
 
 // writeCounter is a Gate that counts the writes which were sent under a lease.
 type writeCounter interface {

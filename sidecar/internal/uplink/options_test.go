@@ -43,3 +43,14 @@ func TestDo_SendsIgnorableOptionsOnlyToAnAuthorityThatAcceptsThem(t *testing.T) 
 		require.NoError(t, receive(t, done).err)
 	}
 }
+
+func TestAcceptsRecentWrites_IsFalseForAnOlderAuthority(t *testing.T) {
+	t.Parallel()
+	for want, abilities := range map[bool][]string{true: ability.List(), false: {string(ability.Grace)}} {
+		pki := tunneltest.NewPKI(t)
+		r := serveReplica(t, pki)
+		f := runNew(t, pki, newRegistrar(), uplink.New, func(c *uplink.Config) { c.Addresses = []string{r.addr} })
+		f.connected(r.register(t, "s1", abilities...))
+		require.Equal(t, want, f.AcceptsRecentWrites())
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -73,6 +74,7 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 	}
 	c.session, c.nonce, c.abilities = a.GetSession(), r.Nonce, a.GetAbilities()
 	c.needed = c.needed.Beyond(c.abilities)
+	u.acceptsRecent.Store(slices.Contains(c.abilities, string(ability.RecentWrites)))
 	u.markJoining()
 	u.recordGeneration(a.GetVersion())
 	return u.cfg.Registrar.Registered(ctx, node.Registered{

@@ -29,6 +29,10 @@ func (c *conn) checkAuthoritySupports(f *pb.UpFrame) error {
 	return toUpgradeError(ability.Send(ability.Authority, c.abilities, c.needed, f))
 }
 
+// AcceptsRecentWrites reports whether the authority of the last registration tells the settled writes of a
+// release from the unknown ones.
+func (u *Uplink) AcceptsRecentWrites() bool { return u.acceptsRecent.Load() }
+
 // toUpgradeError turns an *ability.OutdatedError into an error that is final.
 func toUpgradeError(err error) error {
 	var outdated *ability.OutdatedError
