@@ -171,6 +171,15 @@ func TestAppendRecent_OmitsARetractedOutcome(t *testing.T) {
 	require.Empty(t, j.AppendRecent(nil, "L"))
 }
 
+func TestAppendRecent_MasksASecretInThePath(t *testing.T) {
+	t.Parallel()
+	j := open(t, config(t))
+	webhook := intent("01")
+	webhook.Operation = "POST /services/T1/B1/aB3dE6gH9jK2mN5pQ8sT1vW4"
+	do(t, j, webhook)
+	require.Equal(t, "POST /services/T1/B1/...", j.AppendRecent(nil, "L")[0].Operation)
+}
+
 func TestAppendRecent_ForgetsTheOldestLeases(t *testing.T) {
 	t.Parallel()
 	j := open(t, config(t))

@@ -92,6 +92,16 @@ func TestLeasePage_FollowsAJobAndSaysWhatItLacks(t *testing.T) {
 	require.Regexp(t, `45 sent ?, 1 rejected .* PUT /plans/late.* was not sent.* At least \d+ more writes were sent`, ended.Text())
 }
 
+func TestLeasePage_MasksASecretInThePathOfARunningJob(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	h := s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
+	const secret = "aB3dE6gH9jK2mN5pQ8sT1vW4"
+	require.Less(t, s.sendWrite(h, "/plans/"+secret), http.StatusMultipleChoices)
+	p := s.signInAs("developer").waitForText(leasePage(h.GetLease()), "PUT /plans/...")
+	require.NotContains(t, p.HTML, secret)
+}
+
 func TestLeasePage_HidesTheLeaseOfAnotherTenant(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
