@@ -173,6 +173,9 @@ func TestJoinLine_WorksAfterEachFailure(t *testing.T) {
 	require.Contains(t, runner.runScript(line), "Node runner-1 has joined")
 	require.Contains(t, runner.runScript(line+" --user ci"), "the token is not used")
 	require.Contains(t, runner.failScript(1, line+" --node other"), "already set up in another way")
+	runner.runScript("mv /etc/forgeyard/sidecar.yaml .") // as that message says
+	line = printLine("") + " --node other --user ci"
+	require.Contains(t, runner.runScript(line), "Node other has joined")
 
 	const job = "forgeyard run --scope acme/environment:prod -- "
 	require.Contains(t, runner.failScript(1, job+"sh <<'END'\n"+line+"\nEND"), "jobs use the sidecar")

@@ -52,7 +52,9 @@ func (o initOptions) joinAndStart(ctx context.Context, out io.Writer, want setup
 	if len(running.Holds) > 0 {
 		return errors.New("jobs use the sidecar of this machine, and --start would restart it. Nothing was changed: repeat the command when they have ended")
 	}
-	hasJoined := running.Connected
+	// If the configuration was moved away, the running sidecar may have another name or another authority.
+	_, configErr := os.Stat(want.In(setup.ConfigFile))
+	hasJoined := running.Connected && configErr == nil
 	want.Replace = setup.ReplaceIdentical
 	changesConfig := want.CheckWritable() != nil
 	if !hasJoined { // a sidecar that works keeps its name and its providers
