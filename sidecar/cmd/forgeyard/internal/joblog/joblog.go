@@ -88,7 +88,7 @@ func escapeForGitHub(text string) string {
 func ReportMissingFence(a *cli.App, scopes []string) {
 	hasReader := cli.IsTerminal(a.Err) || cijob.IsJob(a.Process)
 	if len(scopes) > 0 && hasReader {
-		a.Say("%s had a lock but no fence, so the sidecar could not have stopped this job's writes after a lost lease. "+
-			"To fence a command, start it with `forgeyard run --confine`", strings.Join(scopes, " and "))
+		a.Say("%s had a lock but no fence, because no write of this job went through the sidecar. "+
+			"Other writes are not stopped after a lost lease. To fence a command, start it with `forgeyard run --confine`", strings.Join(scopes, " and "))
 	}
 }
