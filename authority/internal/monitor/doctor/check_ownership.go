@@ -172,7 +172,7 @@ func checkUnknownCalls(f *facts) verdict {
 	}
 	for _, c := range f.Calls {
 		e := c.Effect
-		found := v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope)
+		found := v.addFinding(Warning, "The outcome of %s is unknown. It is effect %s of %s, from node %s.", e.Name(), e.ID, e.Scope, c.Node).withScope(e.Scope)
 		f.adviseReopen(found, records[e.Scope], open[e.Scope])
 	}
 	for _, p := range f.peers {

@@ -108,6 +108,9 @@ func (c *Counter) signalQueued() {
 func describeWrite(w Write) string {
 	operation := effect.MaskSecrets(w.Operation)
 	provider := effect.MaskSecrets(w.Provider)
+	if strings.HasPrefix(operation, effect.ConnectOperation+" ") { // "at all" would not read as a provider
+		return clipText(effect.Effect{Operation: operation, Provider: provider}.Name(), maxDescription)
+	}
 	return clipText(clipText(operation, maxOperation)+" at "+provider, maxDescription)
 }
 
