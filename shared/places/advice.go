@@ -45,11 +45,11 @@ func isUnitSetUp(root string) bool {
 func describeNoSidecar(socket string, err error, isOfUnit bool) string {
 	text := "no sidecar responds (--socket or FORGEYARD_SOCKET names it): " + err.Error()
 	if owner := foreignOwnerOfPath(socket); owner != "" && errors.Is(err, fs.ErrPermission) {
-		text = fmt.Sprintf("%s. It belongs to user %s, and serves no other: run this as %[2]s, or ", text, owner)
+		text = fmt.Sprintf("%s. It belongs to user %s, and serves no other: ", text, owner)
 		if isOfUnit {
-			return text + "repeat its join line with --user, which sets User= of the service forgeyard-sidecar"
+			return text + "to let it serve this user, root repeats the join line with --user, or sets User= of the service forgeyard-sidecar"
 		}
-		return text + "start a sidecar of your own with " + startSidecar
+		return text + "run this as " + owner + ", or start a sidecar of your own with " + startSidecar
 	}
 	if isOfUnit {
 		return text + ". The service is stopped or still starting: " + inspectService

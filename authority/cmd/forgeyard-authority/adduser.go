@@ -7,7 +7,9 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -32,11 +34,12 @@ const rolePrefix = "concurrency."
 type addUserOptions struct {
 	config, tokenFile string
 	roles, tenants    []string
-	isTokenOnly       bool // --token-file was given
+	isTokenOnly       bool         // --token-file was given
+	sudoCaller        *setup.Owner // nil without sudo
 }
 
-func newAddUserCommand() *cobra.Command {
-	var o addUserOptions
+func newAddUserCommand(environ []string) *cobra.Command {
+	o := addUserOptions{sudoCaller: findSudoCaller(environ)}
 	cmd := &cobra.Command{
 		Use: "add-user NAME", Short: "Add an operator or a script, with a token of its own", Args: cobra.ExactArgs(1),
 		Long: "Create a bearer token, and add its hash to people.tokens in the configuration. Write\n" +
@@ -62,6 +65,17 @@ func newAddUserCommand() *cobra.Command {
 	return cmdline.StrictUsage(cmd)
 }
 
+// findSudoCaller returns the user who has started this command with sudo. They have to copy the operator's file.
+func findSudoCaller(environ []string) *setup.Owner {
+	for _, variable := range environ {
+		text, found := strings.CutPrefix(variable, "SUDO_UID=")
+		if uid, err := strconv.Atoi(text); found && err == nil && os.Geteuid() == 0 {
+			return &setup.Owner{UID: uid, GID: -1} // the group stays
+		}
+	}
+	return nil
+}
+
 func listRoles() string {
 	var names []string
 	for _, r := range access.Roles() {
@@ -85,6 +99,7 @@ func (o addUserOptions) addUser(out io.Writer, name string) error {
 	user := setup.User{Name: name, Roles: roles, Tenants: o.tenants, File: cmp.Or(o.tokenFile, name+".yaml")}
 	var err error
 	if !o.isTokenOnly {
+		user.FileOwner = o.sudoCaller
 		user.Endpoint, err = readEndpoint(o.config)
 	}
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func readText(t *testing.T, path string) string {
@@ -127,4 +129,16 @@ func TestAddUser_WritesTheWholeFileOfAnOperator(t *testing.T) {
 		require.Equal(t, before, readText(t, config))
 	}
 	require.NoFileExists(t, "kim.yaml")
+}
+
+func TestAddUser_GivesTheFileToTheCallerOfSudo(t *testing.T) {
+	exectest.NeedRoot(t, "to give a file to another user")
+	dir, _ := initialised(t)
+	t.Chdir(t.TempDir())
+	args := []string{"add-user", "kim", "-c", filepath.Join(dir, "authority.yaml"), "--role", "read", "--tenant", "acme"}
+	require.NoError(t, run(t.Context(), args, []string{"SUDO_UID=64321"}, io.Discard))
+	info, err := os.Stat("kim.yaml")
+	require.NoError(t, err)
+	require.EqualValues(t, 64321, info.Sys().(*syscall.Stat_t).Uid)
+	require.Equal(t, os.FileMode(0o600), info.Mode())
 }

@@ -38,7 +38,7 @@ func newRootCommand(environ []string) *cobra.Command {
 	root := cmdline.NewParentCommand("forgeyard-authority", "The server that grants leases and fencing tokens to sidecars")
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(authority.Software)
 	l := &configLoader{environ: environ}
-	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newAddUserCommand(), newCheckConfigCommand(l), newMigrateCommand(l))
+	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newAddUserCommand(environ), newCheckConfigCommand(l), newMigrateCommand(l))
 	cmdline.AddCommandGroup(root, "Run", newServeCommand(l), newDevCommand(l))
 	cmdline.AddCommandGroup(root, "Maintain", newBackupCommand(l), newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
 	root.AddCommand(cmdline.NewVersionCommand())

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"os/user"
@@ -68,6 +69,9 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 	var exists *setup.ExistsError
 	if errors.As(err, &exists) && slices.Contains(exists.Files, setup.ConfigFile) {
 		return o.reportExistingSetup(out, want, exists, given)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("init: %w: run this command as root, or name another --dir and --data-dir", err)
 	}
 	if err != nil {
 		return fmt.Errorf("init: %w", err)

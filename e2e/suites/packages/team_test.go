@@ -162,6 +162,8 @@ func TestJoinLine_WorksAfterEachFailure(t *testing.T) {
 	require.Contains(t, runner.failScript(1, printLine("--valid-for 1ms")+" --user ci"), "spent or expired")
 	require.Contains(t, runner.failScript(1, line+" --ports 8400,9"), "the token was not sent")
 	require.Contains(t, runner.failScript(1, line+" --ca-fingerprint sha256:"+strings.Repeat("0", 64)), "another fingerprint")
+	require.Contains(t, authority.failScript(1, line+" --authority 127.0.0.2"), "ca renew-server")
+	require.Contains(t, authority.asUser("kim").failScript(1, "forgeyard-authority init --dir /etc/other"), "as root")
 	require.Contains(t, runner.failScript(2, line+" --user nobody-has-this-name"), "no such user")
 	require.Contains(t, runner.asUser("ci").failScript(1, line), "needs root")
 	require.Contains(t, runner.failScript(1, "unshare --mount sh -ec 'mount -t tmpfs none /run/systemd; sh' <<'END'\n"+line+"\nEND"), "needs systemd")

@@ -153,6 +153,9 @@ func (o initOptions) obtainCA(ctx context.Context, warnings io.Writer, want setu
 		if errors.Is(err, setup.ErrOtherCA) {
 			advice = newLineAdvice
 		}
+		if _, isOtherName := errors.AsType[x509.HostnameError](err); isOtherName {
+			advice = "Give --authority a name of that certificate. To add a name, an administrator runs `forgeyard-authority ca renew-server --host NAMES`"
+		}
 		return nil, fmt.Errorf("the authority was not verified, so the token was not sent, and nothing was changed:\n%w\n%s", err, advice)
 	}
 	for _, failure := range failures {

@@ -105,7 +105,8 @@ func (o initOptions) installAndStart(ctx context.Context, want setup.Options, no
 func (o initOptions) reportJoin(ctx context.Context, out io.Writer, want setup.Options, tenants []string) error {
 	if err := awaitConnection(ctx); err != nil {
 		return fmt.Errorf("node %s has enrolled and its sidecar runs, but it has not connected within %s: %w\n"+
-			"Check that this machine reaches %s. The sidecar keeps trying, and `forgeyard sidecar status` shows when it has connected",
+			"If another machine has this name, join with a new line and --node NAME. Otherwise check that this machine reaches %s. "+
+			"The sidecar keeps trying, and `forgeyard sidecar status` shows when it has connected",
 			want.Node, connectTimeout, err, strings.Join(want.NodeAddresses(), " or "))
 	}
 	fmt.Fprintf(out, "Node %s has joined. Its sidecar runs, and starts with the machine.\n", want.Node)

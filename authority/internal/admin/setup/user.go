@@ -32,11 +32,12 @@ type tokenEntry struct {
 
 // User is an operator or a script that gets a bearer token.
 type User struct {
-	Name     string
-	Roles    []access.Role
-	Tenants  []string
-	File     string    // for the token; must not exist
-	Endpoint *Endpoint // makes File the whole file of an operator; nil: it has only the token
+	Name      string
+	Roles     []access.Role
+	Tenants   []string
+	File      string    // for the token; must not exist
+	FileOwner *Owner    // nil: this user
+	Endpoint  *Endpoint // makes File the whole file of an operator; nil: it has only the token
 }
 
 // Endpoint says how an operator reaches the authority.
@@ -107,6 +108,9 @@ func (u User) createFile(token string) error {
 		return err
 	}
 	_, err = f.Write(text)
+	if u.FileOwner != nil {
+		err = errors.Join(err, f.Chown(u.FileOwner.UID, u.FileOwner.GID))
+	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(u.File))
 	}
