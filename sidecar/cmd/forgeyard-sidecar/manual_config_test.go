@@ -28,19 +28,33 @@ func TestTheConfigurationInTheManualPassesCheckConfig(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "join.token"), []byte("secret\n"), 0o600))
 	for part, page := range parts {
 		path := filepath.Join(dir, "sidecar.yaml")
-		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(part+inEveryFile, "/etc/forgeyard", dir)), 0o600))
+		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(completePart(part), "/etc/forgeyard", dir)), 0o600))
 		var out bytes.Buffer
 		require.NoError(t, runCLI(t.Context(), []string{"check-config", "-c", path}, nil, &out), "%s:\n%s", page, part)
 		require.Equal(t, "OK\n", out.String())
 	}
 }
 
-const inEveryFile = `
+const (
+	inEveryFile = `
 node: runner-1
 data_dir: /etc/forgeyard/data
+`
+	authorityStart = `
 authority:
+  join_token_file: /etc/forgeyard/join.token
+`
+	authorityRest = `
   addresses: [authority-1.internal:7400]
   people_address: authority-1.internal:7401
   ca_file: /etc/forgeyard/ca.pem
-  join_token_file: /etc/forgeyard/join.token
 `
+)
+
+// completePart adds what every file needs. A part that names its authority is for the Action, which adds the token.
+func completePart(part string) string {
+	if !strings.Contains(part, "\nauthority:\n") {
+		return part + inEveryFile + authorityStart + authorityRest
+	}
+	return strings.NewReplacer("\nauthority:\n", authorityStart, " ca.pem", " /etc/forgeyard/ca.pem").Replace(part) + inEveryFile
+}
