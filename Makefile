@@ -263,7 +263,7 @@ $(BENCH)/etcdctl:
 bench: bench-peers bench-scale ## All figures of docs/internals/benchmarks.md, as Markdown
 
 .PHONY: bench-peers
-bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx, and the cost of --confine: 16 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
+bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx, and the cost of --confine: 30 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
 	@deploy/deps install bench
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) $(ARGS)
 
