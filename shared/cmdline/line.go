@@ -64,10 +64,10 @@ func (l Line) Args() []string {
 			args = append(args, "--"+w.Flag.Name+"="+w.Value)
 		}
 	}
-	return slices.Concat(args, []string{"--"}, l.arguments())
+	return slices.Concat(args, []string{"--"}, l.listArguments())
 }
 
-func (l Line) arguments() (values []string) {
+func (l Line) listArguments() (values []string) {
 	for _, w := range l.Words {
 		if w.Flag == nil {
 			values = append(values, w.Value)
@@ -94,7 +94,7 @@ func (l Line) CheckBooleanFlags() error {
 			flag = l.Words[i-1].Flag
 		}
 		if isWrapper(l.Command) {
-			return checkWrappedCommand(flag, l.arguments())
+			return checkWrappedCommand(flag, l.listArguments())
 		}
 		if flag != nil && l.isStrayValue(w.Value) {
 			return newStrayValueError(flag, w.Value, "an argument")
@@ -107,7 +107,7 @@ func (l Line) CheckBooleanFlags() error {
 // file can be called "no" or "1", so such a word stays if the command needs it.
 func (l Line) isStrayValue(word string) bool {
 	takesArguments := strings.Contains(l.Command.Use, " ")
-	isNeeded := takesArguments && len(l.arguments()) == 1
+	isNeeded := takesArguments && len(l.listArguments()) == 1
 	return isTrueOrFalse(word) || isBooleanWord(word) && !isNeeded
 }
 

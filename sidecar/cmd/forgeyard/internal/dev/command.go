@@ -55,7 +55,6 @@ func NewCommand(a *cli.App) *cobra.Command {
 		RunE:              func(cmd *cobra.Command, _ []string) error { return runDev(cmd.Context(), a, providers) },
 	}
 	cmd.Flags().StringArrayVar(&providers, "provider", nil, "further service whose requests are fenced, as `NAME=URL`; can be repeated")
-	cmd.Flags().Lookup("provider").DefValue = "" // the help would show []
 	return cmd
 }
 
