@@ -114,9 +114,9 @@ func writeFlagList(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
 }
 
 // ShownDefault returns the default that the help adds to the description of a flag. It is empty if the
-// default is a zero value, or if the description names it.
+// default is 0, false or an empty list, or if the description names it.
 func ShownDefault(f *pflag.Flag) string {
-	isZero := slices.Contains([]string{"0", "0s", "false", "[]"}, f.DefValue)
+	isZero := slices.Contains([]string{"0", "false", "[]"}, f.DefValue)
 	if isZero || strings.Contains(f.Usage, "(default") {
 		return ""
 	}
@@ -133,8 +133,6 @@ func (p plainFlag) Type() string {
 		return "boolfunc"
 	case "int32", "uint64":
 		return "number"
-	case "stringArray":
-		return "string"
 	case "func":
 		return "value"
 	default:

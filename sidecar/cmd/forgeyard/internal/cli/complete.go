@@ -64,7 +64,7 @@ func (a *App) flagCompletion(f *pflag.Flag) cobra.CompletionFunc {
 		return fixedWords("deploy", lease.OpRollback, lease.OpDestroy, lease.OpPublish, lease.OpMigration)
 	case "output":
 		return fixedWords(TableFormat, jsonFormat, yamlFormat)
-	case "config", "socket":
+	case "config", "socket", "marks":
 		return completeFiles
 	}
 	value, _ := pflag.UnquoteUsage(f)

@@ -54,6 +54,6 @@ func newPreReceiveCommand(a *cli.App) *cobra.Command {
 			return githook.Push{Rules: rules, Marks: marks, Updates: a.In, Environ: a.Environ}.Check(cmd.Context())
 		},
 	}
-	cmd.Flags().StringVar(&marks, "marks", "", "`file` with the highest tokens (default: forgeyard-marks.db in the repository)")
+	cmd.Flags().StringVar(&marks, "marks", "", "file with the highest tokens (default: forgeyard-marks.db in the repository)")
 	return cmd
 }
