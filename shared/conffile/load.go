@@ -3,7 +3,10 @@ package conffile
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/go-viper/mapstructure/v2"
@@ -25,6 +28,23 @@ type Sources struct {
 	// read as "not set". They are no error of Load, so that a server starts with them.
 	Ineffective *Problems
 	ZeroAdvice  map[string]string // by key: what to do instead of such a 0
+}
+
+// IsEmpty reports whether neither a file nor a variable gives a configuration. Flags are too few to give one.
+func (s Sources) IsEmpty() bool {
+	hasVariable := s.EnvPrefix != "" && slices.ContainsFunc(s.Environ, func(line string) bool {
+		return strings.HasPrefix(line, s.EnvPrefix+"_")
+	})
+	return s.Path == "" && !hasVariable
+}
+
+// OrInstalled adds the file of the package to sources that are empty, if it exists, and says so in notices.
+func (s Sources) OrInstalled(path string, notices io.Writer) Sources {
+	if _, err := os.Stat(path); err == nil && s.IsEmpty() {
+		fmt.Fprintln(notices, "Checking", path)
+		s.Path = path
+	}
+	return s
 }
 
 // Load applies the sources to target, a pointer to a struct that holds the

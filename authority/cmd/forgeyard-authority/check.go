@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -72,17 +71,12 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 
 // loadToCheck falls back to the installed file if no configuration is given.
 func (l *configLoader) loadToCheck(cmd *cobra.Command, installed string, query policyQuery) (authority.Config, error) {
-	if l.isConfigured() {
-		return l.load(cmd)
-	}
-	if len(query.scopes) > 0 { // the default policies need no file, and any user can ask about them
+	given := l.sources(cmd)
+	if given.IsEmpty() && len(query.scopes) > 0 { // the default policies need no file, and any user can ask about them
 		fmt.Fprintln(cmd.ErrOrStderr(), "These are the default policies. To see yours, name the configuration with -c.")
 		return l.load(cmd)
 	}
-	if _, err := os.Stat(installed); err == nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Checking", installed)
-		l.path = installed
-	}
+	l.path = given.OrInstalled(installed, cmd.ErrOrStderr()).Path
 	return l.loadRequired(cmd)
 }
 

@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -66,20 +64,19 @@ func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
 // loadRequired is load for commands that the defaults cannot satisfy. One hint is clearer than an
 // error for each required key.
 func (l *configLoader) loadRequired(cmd *cobra.Command) (authority.Config, error) {
-	if !l.isConfigured() {
+	if l.sources(cmd).IsEmpty() {
 		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard dev`")
 	}
 	return l.load(cmd)
 }
 
-// isConfigured reports whether -c or a variable gives a configuration.
-func (l *configLoader) isConfigured() bool {
-	return l.path != "" || slices.ContainsFunc(l.environ, func(v string) bool { return strings.HasPrefix(v, authority.EnvPrefix+"_") })
+func (l *configLoader) sources(cmd *cobra.Command) conffile.Sources {
+	return conffile.Sources{Path: l.path, EnvPrefix: authority.EnvPrefix, Environ: l.environ, Flags: cmd.Flags()}
 }
 
 func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command) (authority.Config, error) {
 	l.ineffective = conffile.Problems{}
-	err := l.loadInto(&cfg, conffile.Sources{Path: l.path, EnvPrefix: authority.EnvPrefix, Environ: l.environ, Flags: cmd.Flags()})
+	err := l.loadInto(&cfg, l.sources(cmd))
 	return cfg, err
 }
 

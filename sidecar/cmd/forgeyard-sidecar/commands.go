@@ -10,8 +10,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -54,39 +52,32 @@ type loadedConfig struct {
 	ineffective conffile.Problems
 }
 
-func loadConfig(cmd *cobra.Command, environ []string) (loadedConfig, error) {
-	return loadConfigOver(sidecar.DefaultConfig(), cmd, environ)
-}
-
-func loadConfigOver(defaults sidecar.Config, cmd *cobra.Command, environ []string) (loadedConfig, error) {
-	cfg := loadedConfig{Config: defaults}
-	path, err := cmd.Flags().GetString("config")
-	if err != nil {
-		return cfg, err
-	}
-	err = conffile.Load(&cfg.Config, conffile.Sources{Path: path, EnvPrefix: sidecar.EnvPrefix, Environ: environ, Flags: cmd.Flags(), Ineffective: &cfg.ineffective})
-	return cfg, err
+// configSources takes a command with the flags of addConfigFlags.
+func configSources(cmd *cobra.Command, environ []string) conffile.Sources {
+	path := cmd.Flag("config").Value.String()
+	return conffile.Sources{Path: path, EnvPrefix: sidecar.EnvPrefix, Environ: environ, Flags: cmd.Flags()}
 }
 
 var errNoConfig = errors.New("no configuration: name a file with -c, create one with `forgeyard-sidecar init`, or try `forgeyard dev`")
 
-// isConfigured reports whether -c or a variable gives a configuration.
-func isConfigured(cmd *cobra.Command, environ []string) bool {
-	return cmd.Flags().Changed("config") || slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, sidecar.EnvPrefix+"_") })
+// loadConfig rejects empty sources. One hint is clearer than an error for each required key.
+func loadConfig(sources conffile.Sources) (loadedConfig, error) {
+	if sources.IsEmpty() {
+		return loadedConfig{}, errNoConfig
+	}
+	return loadConfigOver(sidecar.DefaultConfig(), sources)
+}
+
+func loadConfigOver(defaults sidecar.Config, sources conffile.Sources) (loadedConfig, error) {
+	cfg := loadedConfig{Config: defaults}
+	sources.Ineffective = &cfg.ineffective
+	err := conffile.Load(&cfg.Config, sources)
+	return cfg, err
 }
 
 // loadConfigToCheck falls back to the installed file if no configuration is given.
 func loadConfigToCheck(cmd *cobra.Command, environ []string, installed string) (loadedConfig, error) {
-	if !isConfigured(cmd, environ) {
-		if _, err := os.Stat(installed); err != nil {
-			return loadedConfig{}, errNoConfig
-		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "Checking", installed)
-		if err := cmd.Flags().Set("config", installed); err != nil {
-			return loadedConfig{}, err
-		}
-	}
-	return loadConfig(cmd, environ)
+	return loadConfig(configSources(cmd, environ).OrInstalled(installed, cmd.ErrOrStderr()))
 }
 
 func addConfigFlags(cmd *cobra.Command) *cobra.Command {
@@ -107,14 +98,11 @@ func newRunCommand(environ []string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
-			if !isConfigured(cmd, environ) {
-				return errNoConfig
-			}
-			cfg, err := loadConfig(cmd, environ)
+			load := func() (loadedConfig, error) { return loadConfig(configSources(cmd, environ)) }
+			cfg, err := load()
 			if err != nil {
 				return err
 			}
-			load := func() (loadedConfig, error) { return loadConfig(cmd, environ) }
 			return runSidecar(cmd.Context(), cfg, environ, reloader{hangups: hangups, load: load}, func(sidecar.Ready) {})
 		}})
 }

@@ -35,7 +35,7 @@ func newDevCommand(environ []string) *cobra.Command {
 			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {
 				cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps
 			}
-			loaded, err := loadConfigOver(cfg, cmd, environ)
+			loaded, err := loadConfigOver(cfg, configSources(cmd, environ))
 			if err != nil {
 				return err
 			}
