@@ -15,8 +15,6 @@ const (
 	maxLeases = 4096
 	// maxDescription bounds Total.First, in bytes.
 	maxDescription = 400
-	// maxOperation bounds the operation in a description, in bytes, so that the provider still fits.
-	maxOperation = 200
 )
 
 // Write describes a rejected write.
@@ -104,14 +102,10 @@ func (c *Counter) signalQueued() {
 	}
 }
 
-// describeWrite masks whatever could be a hold key or a token.
+// describeWrite names a write like its effect, without whatever could be a hold key or a token.
 func describeWrite(w Write) string {
-	operation := effect.MaskSecrets(w.Operation)
-	provider := effect.MaskSecrets(w.Provider)
-	if strings.HasPrefix(operation, effect.ConnectOperation+" ") { // "at all" would not read as a provider
-		return clipText(effect.Effect{Operation: operation, Provider: provider}.Name(), maxDescription)
-	}
-	return clipText(clipText(operation, maxOperation)+" at "+provider, maxDescription)
+	name := effect.Effect{Operation: w.Operation, Provider: w.Provider}.Name()
+	return clipText(name, maxDescription)
 }
 
 // clipText returns valid UTF-8 of at most limit bytes.

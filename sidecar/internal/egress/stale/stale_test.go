@@ -66,7 +66,7 @@ func TestCounter_MasksHoldKeysAndBoundsTheDescription(t *testing.T) {
 	require.Equal(t, "PUT /h/.../x at p", describe(withKey))
 
 	long := strings.Repeat("é", 1000)
-	require.Regexp(t, `é\.\.\. at p$`, describe(stale.Write{Provider: "p", Operation: long}))
+	require.Equal(t, strings.Repeat("é", 100)+"… at p", describe(stale.Write{Provider: "p", Operation: long}))
 	clipped := describe(stale.Write{Provider: long, Operation: long})
 	require.LessOrEqual(t, len(clipped), 400)
 	require.True(t, utf8.ValidString(clipped))
