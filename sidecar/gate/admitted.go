@@ -62,15 +62,6 @@ func (c *leaseCounters) hasHold(lease string) bool {
 	return c.byLease[lease] != nil
 }
 
-// UncountAdmitted takes one request that Admit has passed out of the count of its lease.
-func (g *Gate) UncountAdmitted(lease string) {
-	g.counters.mu.Lock()
-	defer g.counters.mu.Unlock()
-	if c := g.counters.byLease[lease]; c != nil {
-		c.admitted.Add(-1)
-	}
-}
-
 // CountAdmitted returns how many requests Admit has passed under a lease. known is false if no hold
 // has the lease, or if it is older than this process.
 func (g *Gate) CountAdmitted(lease string) (n int64, known bool) {

@@ -28,7 +28,12 @@ func TestAdmittedRequestsAreCountedOverAllHoldsOfALease(t *testing.T) {
 	expect("L", 0, true)
 	expect("R", 0, false)
 
-	p, refused := g.Admit(inner.Term.Key)
+	p, refused := g.AdmitUncounted(inner.Term.Key)
+	require.Nil(t, refused)
+	p.Done()
+	expect("L", 0, true)
+
+	p, refused = g.Admit(inner.Term.Key)
 	require.Nil(t, refused)
 	p.Done()
 	g.Forget(inner.Term.Key)
@@ -37,6 +42,8 @@ func TestAdmittedRequestsAreCountedOverAllHoldsOfALease(t *testing.T) {
 
 	c.Advance(time.Minute)
 	_, refused = g.Admit(outer.Term.Key)
+	require.NotNil(t, refused)
+	_, refused = g.AdmitUncounted(outer.Term.Key)
 	require.NotNil(t, refused)
 	expect("L", 1, true)
 	g.Forget(outer.Term.Key)

@@ -54,17 +54,27 @@ type Permit struct {
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
 // caller must call Done on the Permit, once. Check the user of the caller first: a refusal names the holder.
 func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
-	return g.admitIf(key, Permit.Check, false)
+	return g.admitIf(key, Permit.Check, admitOptions{})
+}
+
+// AdmitUncounted is Admit for a request that fences nothing. CountAdmitted leaves it out.
+func (g *Gate) AdmitUncounted(key ownership.Key) (Permit, *Refusal) {
+	return g.admitIf(key, Permit.Check, admitOptions{isUncounted: true})
 }
 
 // AdmitOrDefer is Admit for a request that can wait. It also returns a Permit if the refusal is one for which
 // the request MayWait. That Permit lets the caller read the request: its checks fail until the hold is
 // confirmed, and it does not count as admitted.
 func (g *Gate) AdmitOrDefer(key ownership.Key) (Permit, *Refusal) {
-	return g.admitIf(key, Permit.Check, true)
+	return g.admitIf(key, Permit.Check, admitOptions{canWait: true})
 }
 
-func (g *Gate) admitIf(key ownership.Key, check func(Permit) *Refusal, canWait bool) (Permit, *Refusal) {
+type admitOptions struct {
+	canWait     bool // see AdmitOrDefer
+	isUncounted bool // see AdmitUncounted
+}
+
+func (g *Gate) admitIf(key ownership.Key, check func(Permit) *Refusal, options admitOptions) (Permit, *Refusal) {
 	h := g.findHold(key)
 	if h == nil {
 		return Permit{}, g.missingHoldRefusal(key)
@@ -72,14 +82,14 @@ func (g *Gate) admitIf(key ownership.Key, check func(Permit) *Refusal, canWait b
 	h.inFlight.Add(1) // before the check that decides
 	p := Permit{gate: g, key: key, hold: h}
 	r := check(p)
-	if canWait && r.MayWait() {
+	if options.canWait && r.MayWait() {
 		return p, nil
 	}
 	if r != nil {
 		p.Done()
 		return Permit{}, r
 	}
-	if c := h.counter.Load(); c != nil {
+	if c := h.counter.Load(); c != nil && !options.isUncounted {
 		c.admitted.Add(1)
 	}
 	return p, nil

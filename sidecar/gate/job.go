@@ -41,7 +41,7 @@ func (g *Gate) AdmitRunning(key ownership.Key) (Permit, *Refusal) {
 			return p.CheckRunning()
 		}
 		return p.Check()
-	}, false)
+	}, admitOptions{})
 }
 
 // SharesJob reports whether the calls of a hold can belong to other leases too. It allocates nothing.

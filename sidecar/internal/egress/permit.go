@@ -16,6 +16,9 @@ type Call struct {
 	Hold   ownership.Key
 	MayUse func(ownership.Term) bool // nil: the call belongs only to Hold
 
+	// IsUncounted is set for a call that fences nothing. See gate.Gate.AdmitUncounted.
+	IsUncounted bool
+
 	// Request ends when the caller of an HTTP request leaves. With it, the call outlasts the release of its further
 	// leases, and needs Clock. It may be nil.
 	Request context.Context
@@ -42,7 +45,12 @@ type Permit struct {
 }
 
 // Admit is gate.Gate.Admit for each lease.
-func (c Call) Admit() (*Permit, *gate.Refusal) { return c.admitEach(c.Gate.Admit) }
+func (c Call) Admit() (*Permit, *gate.Refusal) {
+	if c.IsUncounted {
+		return c.admitEach(c.Gate.AdmitUncounted)
+	}
+	return c.admitEach(c.Gate.Admit)
+}
 
 // AdmitOrDefer is gate.Gate.AdmitOrDefer for each lease.
 func (c Call) AdmitOrDefer() (*Permit, *gate.Refusal) { return c.admitEach(c.Gate.AdmitOrDefer) }

@@ -128,7 +128,11 @@ func (d *Effects) Begin(ctx context.Context, a Declaration) (effect.Effect, erro
 }
 
 func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effect, error) {
-	call := egress.Call{Gate: d.cfg.Gate, Hold: a.Hold} // the caller has said which scope the effect is for
+	call := egress.Call{
+		Gate:        d.cfg.Gate,
+		Hold:        a.Hold,                               // the caller has said which scope the effect is for
+		IsUncounted: a.Provider == effect.CommandProvider, // it only records that a command was killed
+	}
 	waiting := egress.WaitingRequest{Call: call, Clock: d.cfg.Clock, TTL: d.cfg.Intents.TTL, Pending: d.cfg.Pending}
 	retry := egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}}
 	life, prior, refused := waiting.Begin(ctx, d.lifecycle.WithTraceParent(a.Trace), a.toEffect(), retry)
@@ -137,9 +141,6 @@ func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effe
 		return effect.Effect{}, refused
 	case prior != nil:
 		return *prior, nil
-	}
-	if a.Provider == effect.CommandProvider { // it only records that a command was killed, and fences nothing
-		d.cfg.Gate.UncountAdmitted(a.Lease)
 	}
 	d.trackRunning(a, life)
 	return life.Effect, nil

@@ -169,6 +169,18 @@ func (b *bench) counted() map[string]float64 {
 	return out
 }
 
+func TestBegin_AKilledCommandDoesNotCountAsFenced(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.begin(declared.Declaration{Hold: b.hold.Term.Key, Provider: effect.CommandProvider, Operation: "sh"})
+	admitted, _ := b.gate.CountAdmitted("L1")
+	require.Zero(t, admitted)
+
+	b.begin(b.push("", effect.Idempotent))
+	admitted, _ = b.gate.CountAdmitted("L1")
+	require.EqualValues(t, 1, admitted)
+}
+
 func TestI7_WhatSucceededUnderAKeyStands(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)
