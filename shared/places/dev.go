@@ -37,9 +37,16 @@ type DevAuthority struct {
 // DevTenant is the tenant that a dev authority has unless it is told otherwise.
 const DevTenant = "acme"
 
-// CatchAllFlag gives a sidecar the provider that fences every connection of a confined job. It is
-// written for a shell.
-const CatchAllFlag = "--provider all='connect://*'"
+// The provider that fences every connection of a confined job.
+const (
+	catchAllName = "all"
+	catchAllURL  = "connect://*"
+
+	// CatchAllProvider is the value of a sidecar's --provider.
+	CatchAllProvider = catchAllName + "=" + catchAllURL
+	// CatchAllFlag is the whole flag, written for a shell.
+	CatchAllFlag = "--provider " + catchAllName + "='" + catchAllURL + "'"
+)
 
 // MaxSocketPath is the longest path of a sidecar's socket. It leaves room in the 107 bytes of an
 // address for the name under which the socket is created.

@@ -105,7 +105,7 @@ func newStack(a *cli.App, providers []string) (*stack, error) {
 		return nil, fmt.Errorf("the sidecar's socket would be %s, but its path must have at most %d bytes. Set XDG_STATE_HOME to a shorter directory, in each terminal",
 			socket, places.MaxSocketPath)
 	}
-	providerFlags := []string{"--provider=all=connect://*"}
+	providerFlags := []string{"--provider=" + places.CatchAllProvider}
 	for _, provider := range providers {
 		providerFlags = append(providerFlags, "--provider="+provider)
 	}
