@@ -31,12 +31,17 @@ func SidecarAdvice(socket string) string {
 
 func isSocketOfUnit(socket string) bool { return socket == UnitSocket && isUnitSetUp("/") }
 
-// isUnitSetUp reports whether the machine below root uses the packaged unit. The unit file and sidecar.yaml
+// unitFiles exist only on a machine that uses the packaged unit. The unit file and sidecar.yaml
 // do not show that: the package installs both, also for those who only try `forgeyard dev`.
+var unitFiles = []string{
+	filepath.Dir(UnitSocket),
+	"/etc/forgeyard/join.token",
+	"/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
+}
+
+// isUnitSetUp reports whether the machine below root has one of unitFiles.
 func isUnitSetUp(root string) bool {
-	return slices.ContainsFunc([]string{
-		filepath.Dir(UnitSocket), "/etc/forgeyard/join.token", "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
-	}, func(path string) bool {
+	return slices.ContainsFunc(unitFiles, func(path string) bool {
 		_, err := os.Lstat(filepath.Join(root, path))
 		return err == nil
 	})

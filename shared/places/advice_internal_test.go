@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,4 +29,18 @@ func TestAMachineWithTheUnitIsNotSentToDev(t *testing.T) {
 			require.Contains(t, text, "`forgeyard dev`", path)
 		}
 	}
+}
+
+// The Python client is one file without dependencies, so it has a copy of the list.
+func TestPythonClient_LooksForTheSameUnitFiles(t *testing.T) {
+	t.Parallel()
+	source, err := os.ReadFile("../../sidecar/client/python/forgeyard.py")
+	require.NoError(t, err)
+	_, rest, _ := strings.Cut(string(source), "unit_files = [")
+	list, _, _ := strings.Cut(rest, "]")
+	var files []string
+	for item := range strings.FieldsSeq(list) {
+		files = append(files, strings.Trim(item, `",`))
+	}
+	require.Equal(t, unitFiles, files)
 }

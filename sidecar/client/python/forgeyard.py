@@ -131,7 +131,7 @@ def _find_socket() -> str:
 def _advise_on_sidecar(path: str) -> str:
     """Return the next step when no sidecar responds at path, as the command forgeyard does."""
     unit_files = [
-        os.path.dirname(_UNIT_SOCKET),
+        "/run/forgeyard-sidecar",
         "/etc/forgeyard/join.token",
         "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
     ]
