@@ -38,6 +38,8 @@ E2E      = $$($(GO) list $(if $(filter ./...,$(PKG)),./e2e/...,$(PKG)) | grep -v
 # A history runs one step at a time, so the simulator needs no race detector.
 SIM      = $(if $(filter ./... ./e2e/...,$(PKG)),./e2e/sim/...,$(filter ./e2e/sim ./e2e/sim/%,$(PKG)))
 DRIVER  := e2e/suites/dashboard/browser
+# npm writes this file when an installation is complete. The folder alone may be empty.
+NPM_DONE := node_modules/.package-lock.json
 PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata $(wildcard e2e/suites/confine/testdata/scripts/*.py)
 
 .PHONY: help
@@ -48,11 +50,11 @@ help: ## List the targets
 deps: deps-gate ## Install what the tests and the demo need (only what is missing)
 	@deploy/deps install
 	@deploy/clients ready
-	@$(MAKE) --silent $(DRIVER)/node_modules
+	@$(MAKE) --silent $(DRIVER)/$(NPM_DONE)
 deps-gate:
 	@deploy/deps install e2e
 	@deploy/deps install lint
-	@$(MAKE) --silent $(JSTOOLS)/node_modules
+	@$(MAKE) --silent $(JSTOOLS)/$(NPM_DONE)
 	@$(GO) mod download
 
 .PHONY: tofu
@@ -160,13 +162,13 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the com
 	mypy --strict --python-version=3.9 --cache-dir=$(BIN)/mypy $(PYTHON_FILES)
 
 JSTOOLS := deploy/tools/js
-$(JSTOOLS)/node_modules: $(JSTOOLS)/package-lock.json
+$(JSTOOLS)/$(NPM_DONE): $(JSTOOLS)/package-lock.json
 	@deploy/deps install lint
 	cd $(JSTOOLS) && npm ci --ignore-scripts --no-audit --no-fund
 
 .PHONY: lint-action
 lint: lint-action
-lint-action: $(JSTOOLS)/node_modules ## The part of `make lint` for the GitHub Action: tsc and oxlint
+lint-action: $(JSTOOLS)/$(NPM_DONE) ## The part of `make lint` for the GitHub Action: tsc and oxlint
 	$(JSTOOLS)/node_modules/.bin/tsc --project $(JSTOOLS)
 	$(JSTOOLS)/node_modules/.bin/oxlint --deny-warnings --deny correctness --deny suspicious deploy/github-action
 
@@ -203,16 +205,16 @@ verify: generate ## Regenerate, then fail when the tree differs or go.mod is unt
 	for module in deploy/tools $(MODULES); do $(GO) -C $$module mod tidy -diff; done
 	$(GO) mod verify
 
-$(DRIVER)/node_modules: $(DRIVER)/package-lock.json
+$(DRIVER)/$(NPM_DONE): $(DRIVER)/package-lock.json
 	@deploy/deps install e2e
 	cd $(DRIVER) && npm ci --ignore-scripts --no-audit --no-fund
 
 .PHONY: browser
-browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Chromium; screenshots go to bin/screenshots
+browser: build $(DRIVER)/$(NPM_DONE) ## Drive every page of the dashboard in Chromium; screenshots go to bin/screenshots
 	FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -timeout=30m -run=TestChromium ./e2e/suites/dashboard
 
 .PHONY: e2e
-e2e: build bin/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
+e2e: build bin/demo $(DRIVER)/$(NPM_DONE) ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
 	@deploy/deps install e2e
 	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/confine%,$(PKG)),deploy/deps install confine)
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=$(if $(LONG),3,6) -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
