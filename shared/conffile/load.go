@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -66,6 +67,7 @@ func Load(target any, src Sources) error {
 			delete(file.fields, path) // the value is no longer that of the file
 		}
 	}
+	hideMisplacedSecrets(values, filepath.Dir(src.Path))
 	if src.Ineffective != nil {
 		file.findIneffective(src)
 	}

@@ -2,8 +2,11 @@ package conffile
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/shared/typed"
 )
@@ -36,4 +39,51 @@ func ParseSecret(source, text string) (string, error) {
 		}
 	}
 	return text, nil
+}
+
+// hiddenSecret replaces a secret that was written instead of the name of its file.
+const hiddenSecret = "<hidden, because it looks like a secret: save it in a file, and name that file here>"
+
+var (
+	secretFileKey = lazyregexp.New(`^key$|_key$|(key|secret|token)_file$`)
+	tokenText     = lazyregexp.New(`^[\w.~+=-]{24,}$`)
+	fileExtension = lazyregexp.New(`\.[a-z]{1,5}$`)
+)
+
+// hideMisplacedSecrets keeps a secret out of the errors that name a missing file. It rejects nothing, because
+// a program may not need that file. dir is the directory of the configuration.
+func hideMisplacedSecrets(value any, dir string) {
+	switch value := value.(type) {
+	case []any:
+		for _, element := range value {
+			hideMisplacedSecrets(element, dir)
+		}
+	case map[string]any:
+		for key, below := range value {
+			hideMisplacedSecrets(below, dir)
+			text, isText := below.(string)
+			if isText && secretFileKey().MatchString(key) && looksLikeSecret(text) && !namesFile(text, dir) {
+				value[key] = hiddenSecret
+			}
+		}
+	}
+}
+
+// looksLikeSecret is true for a private key as PEM, and for a long word with a digit or a capital letter that
+// has neither a directory nor an extension.
+func looksLikeSecret(text string) bool {
+	if strings.Contains(text, "PRIVATE KEY-----") {
+		return true
+	}
+	hasMark := strings.ContainsAny(text, "0123456789") || text != strings.ToLower(text)
+	return hasMark && tokenText().MatchString(text) && !fileExtension().MatchString(text)
+}
+
+// namesFile looks in the working directory and in dir.
+func namesFile(name, dir string) bool {
+	if _, err := os.Lstat(name); err == nil {
+		return true
+	}
+	_, err := os.Lstat(filepath.Join(dir, name))
+	return err == nil
 }
