@@ -109,7 +109,9 @@ func TestImageServes(t *testing.T) {
 	}
 	d := docker{T: t, image: file, volumes: map[string]string{}, containers: map[string]site{}}
 	printed := d.runPageCommands("../../../docs/install.md", "In a container")
-	token := printed[len(printed)-1]
+	echo, _, isJoinLine := strings.Cut(printed[len(printed)-1], " | forgeyard-sidecar init ")
+	require.True(t, isJoinLine)
+	token := strings.TrimPrefix(echo, "echo ")
 
 	files, how := unpackImage(t, file)
 	require.Equal(t, "65532:65532", how.User)
