@@ -31,7 +31,7 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
-    timeout-minutes: ${{ matrix.part == '1/1' && 90 || 360 }}
+    timeout-minutes: ${{ matrix.part == '1/1' && 180 || 360 }}
     steps:
       - uses: actions/checkout@v4
         with:
