@@ -249,17 +249,25 @@ func (h *hold) mayStillBeUsed() bool {
 }
 
 // onReleasedByCaller ends each loss of the scope, because the job has said that it is done with it. A step
-// that only shares the lease of another hold cannot say that.
+// that only shares the lease of another hold cannot say that, and nobody can for a command that still runs.
 func (n *jobs) onReleasedByCaller(h *hold) {
 	h.wasReleased = true
 	isStep := h.shared && !h.request.isDetached()
 	if isStep || !h.wasOwned() {
 		return
 	}
+	isOver := func(lost LostLease) bool { return lost.Scope == h.term.Scope && !n.hasRunningCommand(lost) }
 	for _, member := range h.request.listJob() {
-		n.removeLostLeases(member, func(lost LostLease) bool { return lost.Scope == h.term.Scope })
+		n.removeLostLeases(member, isOver)
 		n.publishLeases(member)
 	}
+}
+
+// hasRunningCommand reports whether the command that had a lost lease may still run. onHoldEnding follows its end.
+func (n *jobs) hasRunningCommand(lost LostLease) bool {
+	key, _ := ownership.ParseKey(lost.Key) // no hold has the zero key
+	h := n.holds.byKey[key]
+	return h != nil && h.request.Binding.Supervised && h.mayStillBeUsed()
 }
 
 func (n *jobs) addLostLease(r *request, h *hold) {

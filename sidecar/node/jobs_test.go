@@ -182,6 +182,21 @@ func TestJob_ForgetsTheLossOfARunWhenItsCommandHasEnded(t *testing.T) {
 	require.Equal(t, []string{"prod"}, b.describeJob(run))
 }
 
+func TestJob_RemembersTheLossOfANestedCommandAfterTheReleaseAroundIt(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	outer, shared := b.acquireForCommand()
+	nested := b.startWith(withParent(outer), calledBy(20))
+	b.attachCommand(nested, 20)
+	innermost, its := b.acquireWith(withScope("db"), withParent(nested))
+	b.loseLease(shared, its)
+	b.applyEvent(node.Release{Hold: outer})
+	b.applyEvent(node.Silent{Hold: outer})
+	require.Equal(t, []string{"db", "lost prod"}, b.describeJob(innermost))
+	b.applyEvent(node.Silent{Hold: nested})
+	require.Equal(t, []string{"db"}, b.describeJob(innermost))
+}
+
 func TestJob_LosesARunThatIsKeptAfterAFailure(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
