@@ -22,6 +22,7 @@ func restrictionRules() []mutant {
 		{"a check-in with a problem keeps the restrictions", dir + "recovery/checkin.go", "keepRestrictions(in.Commits)", "nil", engine + " -run=TestMerge_TakesWhatAReplica"},
 		{"a refresh believes no older copy", dir + "restrictions.go", "err := k.engine.Renew(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestRefresh_ForgetsNothing"},
 		{"a repeated revocation notices a restore", dir + "revocations.go", "if repeatsRefusal {", "if false {", storyBreaks("revocation-before-a-restore-is-noticed", "acknowledged")},
+		{"a new revocation notices a failover", dir + "revocations.go", "if c.To != store.NodeAdmitted {", "if false {", storyBreaks("revocation-before-a-failover-is-noticed", "acknowledged")},
 		{"a repeated revocation has a time of its own", dir + "revocations.go", "c.From != c.To || repeatsOldRefusal", "c.From != c.To || repeatsOldRefusal && false", engine + " -run=TestMerge_ALateReadmission"},
 		{"a check-in follows the join tokens", dir + "failover.go", "_, err := e.restrictions.mergeJoinTokens(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestJoinToken_SurvivesAFailover"},
 		{"a join token is merged before its use", dir + "revocations.go", "k.findJoinToken(hash); known != nil", "k.findJoinToken(hash); false", engine + " -run=TestJoinToken_IsRefusedBefore"},

@@ -32,22 +32,15 @@ func (k *Restrictions) ChangeNode(ctx context.Context, c store.NodeChange) error
 	}
 	repeatsRefusal := c.From == c.To && c.To != store.NodeAdmitted
 	if repeatsRefusal {
-		isCurrent, err := k.isReadCurrent(ctx, g)
-		if err != nil {
+		if err := k.checkHistoryUnchanged(ctx, g); err != nil {
 			return err
-		}
-		if !isCurrent {
-			return fmt.Errorf("%w: the database may have lost data since it was read", store.ErrConflict)
 		}
 	}
 	// A late replica may know that the node was admitted after the stored decision, so this one needs a time of its own.
 	repeatsOldRefusal := repeatsRefusal && before.ChangedAt.Before(k.engine.History().LostAt)
 	after := before
 	if c.From != c.To || repeatsOldRefusal {
-		if err := k.store.ChangeNode(ctx, c); err != nil {
-			return err
-		}
-		after, err = k.readNode(ctx, c)
+		after, err = k.writeNodeChange(ctx, g, c)
 		if err != nil {
 			return err
 		}
@@ -60,6 +53,30 @@ func (k *Restrictions) ChangeNode(ctx context.Context, c store.NodeChange) error
 	}
 	k.learnRows(round, restriction.Rows{Nodes: []store.Node{before}}, restriction.Rows{Nodes: []store.Node{after}})
 	return k.logNodeDecision(g, after)
+}
+
+// writeNodeChange returns the row with the decision. A refusal counts only if the history is unchanged afterwards.
+// The recovery from a failover orders decisions by their times, so after a clock was set back it can undo one
+// that was written before it.
+func (k *Restrictions) writeNodeChange(ctx context.Context, g epoch.Generation, c store.NodeChange) (store.Node, error) {
+	if err := k.store.ChangeNode(ctx, c); err != nil {
+		return store.Node{}, err
+	}
+	if c.To != store.NodeAdmitted {
+		if err := k.checkHistoryUnchanged(ctx, g); err != nil {
+			return store.Node{}, err
+		}
+	}
+	return k.readNode(ctx, c)
+}
+
+// checkHistoryUnchanged returns store.ErrConflict after a failover or a data loss, so that the caller decides again.
+func (k *Restrictions) checkHistoryUnchanged(ctx context.Context, g epoch.Generation) error {
+	isCurrent, err := k.isReadCurrent(ctx, g)
+	if err == nil && !isCurrent {
+		return fmt.Errorf("%w: the database may have lost data since it was read", store.ErrConflict)
+	}
+	return err
 }
 
 // readNode returns the zero value if the node has no row.
