@@ -149,6 +149,24 @@ func TestMerge_ALateReadmissionDoesNotUndoARepeatedRevocation(t *testing.T) {
 	requireRestrictions(t, c.reader, 0, 1)
 }
 
+func TestMerge_ALateReadmissionDoesNotUndoARevocationAfterAClockStep(t *testing.T) {
+	c := newCluster(t)
+	first, second, _, b := c.startTwoReplicas()
+	changeNode(t, second.Engine, b.name, "", store.NodeRevoked)
+	changeNode(t, second.Engine, b.name, store.NodeRevoked, store.NodeAdmitted)
+	backup := c.db.Snapshot()
+	c.stepped = -time.Hour
+	changeNode(t, second.Engine, b.name, store.NodeAdmitted, store.NodeRevoked)
+	changeNode(t, second.Engine, b.name, store.NodeRevoked, store.NodeAdmitted)
+	c.silenceReplica(second)
+	c.db.Restore(backup, memory.Dump)
+	c.advanceTime(2 * time.Second)
+	changeNode(t, first.Engine, b.name, store.NodeAdmitted, store.NodeRevoked)
+
+	c.maintainRestrictions(second)
+	requireRestrictions(t, c.reader, 0, 1)
+}
+
 func TestRefresh_LearnsTheDecisionsOfAnotherReplica(t *testing.T) {
 	c := newCluster(t)
 	first, second, _, b := c.startTwoReplicas()

@@ -109,7 +109,7 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 		}
 		now := c.now()
 		n.State, n.ChangedBy, n.Reason = ch.To, ch.By, ch.Reason
-		n.ChangedAt = slices.MaxFunc([]time.Time{now, n.ChangedAt.Add(time.Microsecond)}, time.Time.Compare)
+		n.ChangedAt = nextDecisionTime(n.ChangedAt, now)
 		if ch.From == store.NodeRemoved && ch.To != store.NodeRemoved {
 			n.AdmitFrom = now
 		}
@@ -117,6 +117,17 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 		c.audit.add(lease.Audit{At: now, Actor: ch.By, Action: "node-" + string(ch.To), Node: ch.Name, Reason: ch.Reason})
 		return nil
 	})
+}
+
+// nextDecisionTime rises by a varying step while the clock is behind, as in Postgres. The step comes from the
+// clock, so that a simulation can be repeated.
+func nextDecisionTime(last, now time.Time) time.Time {
+	const prime = 997 // so that whole seconds give different steps too
+	if now.After(last) {
+		return now
+	}
+	step := 1 + now.UnixMicro()%prime
+	return last.Add(time.Duration(step) * time.Microsecond)
 }
 
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {

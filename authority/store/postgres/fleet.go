@@ -64,8 +64,11 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	const line = `INSERT INTO audit (at, actor, action, scope, lease, node, epoch, reason)
 		SELECT clock_timestamp(), $3::text, 'node-' || $2::text, '', '', $1::text, 0, $4::text FROM changed`
+	// Replicas know a decision by its time. While the clock is behind, a fixed step would give a new decision the
+	// time of one that the database has lost.
+	const randomStep = `interval '1 microsecond' + random() * interval '1 second'`
 	query := `WITH changed AS (UPDATE node SET state = $2, changed_by = $3, reason = $4,
-		changed_at = GREATEST(clock_timestamp(), changed_at + interval '1 microsecond'),
+		changed_at = CASE WHEN changed_at >= clock_timestamp() THEN changed_at + ` + randomStep + ` ELSE clock_timestamp() END,
 		admit_from = CASE WHEN state = 'removed' AND $2::text <> 'removed' THEN clock_timestamp() ELSE admit_from END
 		WHERE name IN ($1, $6) AND tenants @> $7 AND tenants <@ $7 AND state = $5 RETURNING name) ` + line
 	if c.From == "" {
