@@ -9,6 +9,7 @@ func resetGuards() []mutant {
 	return []mutant{
 		{"a use without a hook needs a reset", due, "return l.isTouchedSinceReset(how.hook)", "return false", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},
 		{"a reopening is no reset", due, "l.Purpose == Reconcile && c.Scope.State != Open", "l.Purpose == Reconcile", storyBreaks("device-reopened-after-a-failed-reset", "FC-82")},
+		{"a reset follows a drain by its epoch", "shared/lease/reset.go", "case l.standsInForTouch():", "case false:", storyBreaks("reset-after-a-drain-and-a-clock-step", "I9")},
 		{"a keep passes the due reset on", keep, `k.setMark(markResetDue, "")`, "", storyBreaks("device-kept-on-a-node-without-a-hook", "FC-82")},
 		{"a failed reset that is retried closes the device", healing, "rec.State, rec.Reason = Blocked, failure", "l.Unsettled = false", storyBreaks("device-heals", "FC-82")},
 		{"a reset follows a drain", due, "		return hasEnded\n", "		return false\n", storyBreaks("device-undrained", "FC-82")},

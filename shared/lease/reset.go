@@ -99,8 +99,19 @@ func (l Lease) overlapsEndOf(other Lease) bool {
 	if other.hasSurvivors() { // they may have undone the reset
 		return true
 	}
-	endedBeside := other.Units() == 0 && !other.isRestored() && other.EndedAt.After(l.AcquiredAt)
+	endedBeside := other.Units() == 0 && !other.isRestored() && other.hasEndedAfterGrantOf(l)
 	return l.Purpose == Work || endedBeside
+}
+
+// hasEndedAfterGrantOf asks the epochs first, because the clock may have been set back. l has ended.
+func (l Lease) hasEndedAfterGrantOf(other Lease) bool {
+	switch {
+	case l.Epoch > other.Epoch:
+		return true
+	case l.standsInForTouch(): // it ended when it got its epoch
+		return false
+	}
+	return l.EndedAt.After(other.AcquiredAt)
 }
 
 // mayHaveUnrecordedHolder reports whether a holder without a record may have acted beside l. Only a lease
