@@ -14,7 +14,7 @@ func fenceGuards() []mutant {
 		{"a request is in the job of its confining run", jobs, "n.joinRequest(r, run.request)\n\t\tn.joinHolds", "n.joinHolds", node + " -run=TestJob_Has"},
 		{"a restart keeps the members of a job", jobs, "n.joinHolds(r, parseKeys(c.StoredJob.Members))", "", node + " -run=TestJob_Has"},
 		{"a lost lease stays with its job", jobs, "if h.mayStillBeUsed() {", "if false {", node + " -run=TestJob_Remembers"},
-		{"a release ends no loss of a command that still runs", jobs, " && !n.hasRunningCommand(lost)", "", storyBreaks("nested-command-outlasts-the-release-around-it", "I3")},
+		{"a release ends no loss of a step that shared its lease", jobs, " && !lost.wasSharedWith(h)", "", storyBreaks("nested-program-outlasts-the-release-around-it", "I3")},
 		{"a later step learns of a lost lease", jobs, "r.inheritLostLeases()\n", "", node + " -run=TestJob_Passes"},
 		{"a lost lease of a job refuses its calls", "sidecar/gate/job.go", "if mayUse(lost) {", "if false {", forwarder + "TestLeases_OneThatWasLost"},
 		{"a call is admitted under each lease of its job", permit, "p.leases = append(p.leases, others...)", "releaseAll(others)", "./sidecar/internal/egress -run=TestPermit_"},

@@ -249,25 +249,25 @@ func (h *hold) mayStillBeUsed() bool {
 }
 
 // onReleasedByCaller ends each loss of the scope, because the job has said that it is done with it. A step
-// that only shares the lease of another hold cannot say that, and nobody can for a command that still runs.
+// that only shares the lease of another hold cannot say that, and no hold can say it for such a step.
 func (n *jobs) onReleasedByCaller(h *hold) {
 	h.wasReleased = true
 	isStep := h.shared && !h.request.isDetached()
 	if isStep || !h.wasOwned() {
 		return
 	}
-	isOver := func(lost LostLease) bool { return lost.Scope == h.term.Scope && !n.hasRunningCommand(lost) }
+	isOver := func(lost LostLease) bool { return lost.Scope == h.term.Scope && !lost.wasSharedWith(h) }
 	for _, member := range h.request.listJob() {
 		n.removeLostLeases(member, isOver)
 		n.publishLeases(member)
 	}
 }
 
-// hasRunningCommand reports whether the command that had a lost lease may still run. onHoldEnding follows its end.
-func (n *jobs) hasRunningCommand(lost LostLease) bool {
-	key, _ := ownership.ParseKey(lost.Key) // no hold has the zero key
-	h := n.holds.byKey[key]
-	return h != nil && h.request.Binding.Supervised && h.mayStillBeUsed()
+// wasSharedWith reports whether another command or program had the lease of h. It may still work after the
+// release of h, so only onHoldEnding ends that loss.
+func (l LostLease) wasSharedWith(h *hold) bool {
+	hadProcess := l.DetachedBy == ""
+	return hadProcess && l.Lease == h.term.Lease && !h.hasEndedAs(l)
 }
 
 func (n *jobs) addLostLease(r *request, h *hold) {
