@@ -83,7 +83,8 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 
 // dropFinishedWrites removes the writes that have succeeded or failed. Every job reports its last ones, which
 // would bury the cause of a block, and a reconciler cannot resolve them. Those of an unsettled lease stay if they
-// are all that is known of its job, or if its policy has recorded each write.
+// are all that is known of its job, or if its policy has recorded each write. So do those with an idempotency key,
+// because they decide what a retry does.
 func dropFinishedWrites(evidence []lease.Evidence, unsettled []lease.Lease) []lease.Evidence {
 	keepsAll := make(map[string]bool, len(unsettled))
 	for _, l := range unsettled {
@@ -91,7 +92,7 @@ func dropFinishedWrites(evidence []lease.Evidence, unsettled []lease.Lease) []le
 	}
 	return slices.DeleteFunc(evidence, func(e lease.Evidence) bool {
 		isFinished := e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
-		return isFinished && !keepsAll[e.Effect.Lease]
+		return isFinished && e.Effect.Key == "" && !keepsAll[e.Effect.Lease]
 	})
 }
 

@@ -35,3 +35,9 @@ func TestDropFinishedWrites_KeepsWhatAnOperatorNeeds(t *testing.T) {
 		require.Equal(t, c.isKept, len(kept) == 1, "a write that is %s, under the lease %s", c.state, c.lease)
 	}
 }
+
+func TestDropFinishedWrites_KeepsThoseWithAKey(t *testing.T) {
+	t.Parallel()
+	published := lease.Evidence{Effect: effect.Effect{Lease: "of an earlier job", State: effect.Succeeded, Key: "v1.2"}}
+	require.Equal(t, []lease.Evidence{published}, dropFinishedWrites([]lease.Evidence{published}, nil))
+}
