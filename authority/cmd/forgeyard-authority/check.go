@@ -71,7 +71,7 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 
 // loadToCheck falls back to the installed file if no configuration is given.
 func (l *configLoader) loadToCheck(cmd *cobra.Command, installed string, query policyQuery) (authority.Config, error) {
-	given := l.sources(cmd)
+	given := l.configSources(cmd)
 	if given.IsEmpty() && len(query.scopes) > 0 { // the default policies need no file, and any user can ask about them
 		fmt.Fprintln(cmd.ErrOrStderr(), "These are the default policies. To see yours, name the configuration with -c.")
 		return l.load(cmd)

@@ -64,19 +64,19 @@ func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
 // loadRequired is load for commands that the defaults cannot satisfy. One hint is clearer than an
 // error for each required key.
 func (l *configLoader) loadRequired(cmd *cobra.Command) (authority.Config, error) {
-	if l.sources(cmd).IsEmpty() {
+	if l.configSources(cmd).IsEmpty() {
 		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard dev`")
 	}
 	return l.load(cmd)
 }
 
-func (l *configLoader) sources(cmd *cobra.Command) conffile.Sources {
+func (l *configLoader) configSources(cmd *cobra.Command) conffile.Sources {
 	return conffile.Sources{Path: l.path, EnvPrefix: authority.EnvPrefix, Environ: l.environ, Flags: cmd.Flags()}
 }
 
 func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command) (authority.Config, error) {
 	l.ineffective = conffile.Problems{}
-	err := l.loadInto(&cfg, l.sources(cmd))
+	err := l.loadInto(&cfg, l.configSources(cmd))
 	return cfg, err
 }
 
