@@ -371,6 +371,7 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	if p.MaxHold > 0 {
 		l.MaxUntil = f.Now.Add(p.MaxHold)
 	}
+	l.takeUncheckedEnd(&rec)
 	l, consumed, limitedBy := f.applyReservationsToLease(p, c, r, l)
 	ch := consumed.merge(Change{Scope: &rec, Leases: []Lease{l}, Sessions: []Session{s}})
 	ch.Audit = append(ch.Audit, f.auditRollback(r, rec, l)...)

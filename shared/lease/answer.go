@@ -46,7 +46,8 @@ const (
 	TTLOutOfBounds   Reason = "ttl-out-of-bounds"
 	ScopeBlocked     Reason = "blocked"
 	ScopeQuarantined Reason = "quarantined"
-	ScopeCleaning    Reason = "cleaning" // blocked until its reset hook has run, which happens by itself
+	ScopeCleaning    Reason = "cleaning"  // blocked until its reset hook has run, which happens by itself
+	ScopeReopening   Reason = "reopening" // of a parked waiter: blocked until the time of Policy.ReopenAfter is over
 	EpochExhausted   Reason = "epoch-exhausted"
 	WrongEpoch       Reason = "wrong-epoch"
 	NoLease          Reason = "no-lease"

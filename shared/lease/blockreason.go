@@ -256,7 +256,11 @@ func AdviseAtBlock(name string) string {
 
 // BlockNotice is what the job of l is told when its release has blocked the scope.
 func BlockNotice(l Lease, q Quiescence) string {
-	notice := fmt.Sprintf("%s is blocked: %s. %s", l.Scope, formatBlockReason(l, q), AdviseAtBlock(l.Scope.String()))
+	notice := fmt.Sprintf("%s is blocked: %s. ", l.Scope, formatBlockReason(l, q))
+	if l.IsReopenScheduled() && l.Exclusive { // another holder could keep the scope blocked
+		notice += describeReopenTime(l.reopensAt()) + ". "
+	}
+	notice += AdviseAtBlock(l.Scope.String())
 	if prevention := BlockPrevention(q.listUnknown()); prevention != "" {
 		notice += ". " + prevention
 	}

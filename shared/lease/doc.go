@@ -26,7 +26,8 @@
 //     where the policy says so (TestI6_UncleanEndsCloseTheScopeWhereThePolicySaysSo). The
 //     scope opens again when the node has settled everything, when a reconciler has resolved
 //     every effect, or when an operator opens it by force. Nothing else opens it
-//     (TestI6_RandomStepsNeverGrantOverWhatNobodySettled).
+//     (TestI6_RandomStepsNeverGrantOverWhatNobodySettled), unless the policy has ReopenAfter
+//     (TestReopenAfterTime_LeavesEveryOtherBlockToACheck).
 //   - With the policy clean, a holder that did not release the scope leaves it closed until a
 //     reset hook has run under a new epoch. An account of its node does not replace the reset
 //     (TestFC82_AfterAnyOtherEndItIsResetUnderANewEpoch,

@@ -126,8 +126,9 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	}
 
 	by := "node " + s.Node
-	report.Leases = []Lease{l}
 	report.Audit = []Audit{f.newAuditLine(by, action, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))}
+	report.Audit = append(report.Audit, f.scheduleReopen(p, &l, r.Quiescence)...)
+	report.Leases = []Lease{l}
 	ch = ch.merge(report)
 	reopened, ok := f.reopenIfSettled(c.Apply(report), by, "its node has settled every effect")
 	if ok && !f.mayBeUncheckedSinceTakeover(p, c.Scope, l) {

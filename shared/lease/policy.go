@@ -105,6 +105,9 @@ type Policy struct {
 
 	ForceReleasePeople int           `json:"force_release_people,omitempty"` // operators that a force release needs; zero: one
 	SecondPersonWithin time.Duration `json:"second_person_within,omitempty"` // zero: DefaultSecondPersonWithin
+
+	// ReopenAfter is how long remote work can outlast its job; zero: unknown. See AllowsTimedBlocks.
+	ReopenAfter time.Duration `json:"reopen_after,omitempty"`
 }
 
 // Slots is how many units of the scope can be held at once; zero where nobody

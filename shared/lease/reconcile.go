@@ -391,13 +391,14 @@ func (f Facts) MayCheck(p Policy, r Record, unsettled []Lease, silent bool) bool
 	if silent || slices.ContainsFunc(unsettled, awaitsReport) {
 		return false
 	}
-	// After a takeover, nodes of the other site may still act.
+	return !f.mayBeUsedBeforeTakeover(p, r, unsettled)
+}
+
+// mayBeUsedBeforeTakeover reports whether nodes of another site may still act on a scope.
+func (f Facts) mayBeUsedBeforeTakeover(p Policy, r Record, unsettled []Lease) bool {
 	d := f.domainOf(r.Scope)
 	predatesTakeover := d != nil && r.Epoch.Generation() < d.Unseen
-	if predatesTakeover || f.isInDoubtSinceTakeover(p, r, unsettled) {
-		return false
-	}
-	return true
+	return predatesTakeover || f.isInDoubtSinceTakeover(p, r, unsettled)
 }
 
 // isInDoubtSinceTakeover reports whether the scope may be unchecked since a takeover. One lease for work

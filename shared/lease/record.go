@@ -319,6 +319,9 @@ type Record struct {
 	// no lease ends (I9). Each transaction that serves the queue sets it anew. A time in the past means at
 	// once, and zero means never.
 	DueAt time.Time `json:"due_at"`
+	// UncheckedEnd tells the next job whose job has ended uncleanly before it. [ReopenAfterTime] sets it, and
+	// the next grant for work moves it to its lease. No rule reads it.
+	UncheckedEnd string `json:"unchecked_end,omitempty"`
 }
 
 // LockFile is the identity of the file whose flock proves that the former

@@ -350,7 +350,9 @@ func (l Lease) MarkUnlisted(warning string, skipsReset bool) Lease {
 }
 
 // Warning returns what the holder of l should tell its user, or "".
-func (l Lease) Warning() string { return l.Marks[markUnlisted] }
+func (l Lease) Warning() string {
+	return joinDetail(l.Marks[markUnlisted], l.Marks[markFollowsUncheckedEnd])
+}
 
 // SkipsReset reports whether l is released without the reset hook, although one may match its scope.
 func (l Lease) SkipsReset() bool { return l.hasMark(markSkipsReset) }

@@ -139,6 +139,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	var ch Change
 	if l.State == Granted {
 		ch.Promises = f.restoreConsumedReservation(c, l)
+		ch.Scope = l.returnUncheckedEnd(c.Scope)
 	}
 	isResetDue := p.isResetDueAfter(c, l, why, how)
 	l.State, l.EndedAt = Ended, f.Now
@@ -156,8 +157,11 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		l.Unsettled = true
 	}
 	leftWork := l.Purpose == Work && l.Unsettled && !isResetDue
+	var scheduled []Audit
 	if leftWork {
 		l.Marks = l.Marks.with(markBlockedScope, "")
+		l.recordBlockEpoch(p, c.Scope)
+		scheduled = f.scheduleReopen(p, &l, how.receipt)
 	}
 	ch.Leases = []Lease{l}
 	if s.ID != "" {
@@ -179,6 +183,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	case awaitsOperator && leftWork:
 		ch = ch.merge(extendBlockReason(c.Scope, l, how.receipt))
 	}
+	ch.Audit = append(ch.Audit, scheduled...)
 	if l.IsDelegation() {
 		return addDelegationEnd(ch, c, l)
 	}

@@ -30,6 +30,7 @@ func (r Rule) findProblems() []Problem {
 	r.checkWaiting(&out)
 	r.checkSecondOperator(&out)
 	r.checkDelegation(&out)
+	r.checkReopenAfter(&out)
 	checkOneOf(&out, "on_unclean_end", r.OnUncleanEnd, lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter)
 	checkOneOf(&out, "confine", r.Confine, ConfineRequired, ConfineOptional)
 	checkOneOf(&out, "check", r.Check, CheckAllowed, CheckForbidden)
@@ -133,6 +134,24 @@ func (r Rule) checkDelegation(out *problemList) {
 		"delegate", "%s: is only for exclusive scopes that are no devices; remove it", d)
 	out.addUnless(r.MaxHold == 0 && r.Confine != ConfineRequired,
 		"delegate", "%s: cannot be used with max_hold or confine: required, which the authority applies to each grant; remove one of them", d)
+}
+
+// maxReopenAfter bounds the key reopen_after. Each restart of the authority begins the time again, so a longer
+// one might never end.
+const maxReopenAfter = 24 * time.Hour
+
+// checkReopenAfter rejects a rule in which another key takes the effect of reopen_after away.
+func (r Rule) checkReopenAfter(out *problemList) {
+	d := derefOrZero(r.ReopenAfter)
+	out.addUnless(d >= 0 && d <= maxReopenAfter, "reopen_after", "%s: must be 0s to %s", d, maxReopenAfter)
+	if d <= 0 {
+		return
+	}
+	const noEffect = "%s: has no effect beside %s: %s; remove one of them"
+	isReconciled := r.OnUncleanEnd == "" || r.OnUncleanEnd == lease.ReconcileAfter
+	out.addUnless(isReconciled, "reopen_after", noEffect, d, "on_unclean_end", r.OnUncleanEnd)
+	out.addUnless(r.Confirm != PerEffect, "reopen_after", noEffect, d, "confirm", r.Confirm)
+	out.addUnless(r.Reopen != ReopenByOperators, "reopen_after", noEffect, d, "reopen", r.Reopen)
 }
 
 func (p *problemList) addUnless(ok bool, path, format string, args ...any) {

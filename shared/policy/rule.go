@@ -44,6 +44,8 @@ type Rule struct {
 	SecondPersonWithin time.Duration `config:"second_person_within"` // time for the second operator to approve, 1m to 24h; default: `15m`
 
 	Delegate *time.Duration `config:"delegate" json:",omitempty"` // how long a node keeps a scope that it uses repeatedly, and grants it without the authority, up to 1m. It needs `on_unclean_end: free`; default: `0s`
+
+	ReopenAfter *time.Duration `config:"reopen_after" json:",omitempty"` // how long remote work can outlast its job, up to 24h. A scope that only raw connections or a killed command have blocked reopens after this time, without a check; default: `0s`, which waits for a check
 }
 
 // Confirm says what a sidecar asks the authority before it sends an effect.

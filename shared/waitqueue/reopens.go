@@ -3,9 +3,13 @@ package waitqueue
 import "github.com/forgeyard/concurrency/shared/lease"
 
 // ReopensAutomatically reports whether a scope that is closed for this reason opens without an operator:
-// reservations begin and end in time, a reset hook runs by itself, and nodes report after a data loss.
-// A request that is parked for any other reason fails, unless it is patient.
+// reservations begin and end in time, a reset hook runs by itself, nodes report after a data loss, and a timed
+// block ends. A request that is parked for any other reason fails, unless it is patient.
 func ReopensAutomatically(why lease.Reason) bool {
-	waitsForReservation := why == lease.ScopeReserved || why == lease.ReservationNotDue
-	return waitsForReservation || why == lease.ScopeCleaning || why == lease.HistoryCut
+	switch why {
+	case lease.ScopeReserved, lease.ReservationNotDue, lease.ScopeCleaning, lease.HistoryCut, lease.ScopeReopening:
+		return true
+	default:
+		return false
+	}
 }

@@ -139,7 +139,7 @@ func (n *requests) onWaitTimeout(r *request) {
 // isWaitingForReopening reports whether the scope was closed after its last lease, so that the holder
 // which the request has heard of is outdated.
 func isWaitingForReopening(p *ownership.Place) bool {
-	closed := []lease.Reason{lease.ScopeCleaning, lease.ScopeBlocked, lease.ScopeQuarantined}
+	closed := []lease.Reason{lease.ScopeCleaning, lease.ScopeReopening, lease.ScopeBlocked, lease.ScopeQuarantined}
 	return p != nil && slices.Contains(closed, p.ParkedFor)
 }
 

@@ -81,6 +81,17 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	return l, nil
 }
 
+// TimeUntilReopen returns how long it takes until a scope reopens by itself under reopen_after, for display. It
+// is zero if the scope has no timed block.
+func (c *Core) TimeUntilReopen(r lease.Record, unsettled []lease.Lease) time.Duration {
+	now := c.cfg.Engine.StoreNow()
+	block, isTimed := c.Facts(now).FindTimedBlock(c.FindPolicyInForce(r), r, unsettled)
+	if !isTimed {
+		return 0
+	}
+	return block.ReopensIn(now).Round(time.Second)
+}
+
 // dropFinishedWrites removes the writes that have succeeded or failed. Every job reports its last ones, which
 // would bury the cause of a block, and a reconciler cannot resolve them. Those of an unsettled lease stay if they
 // are all that is known of its job, or if its policy has recorded each write. So do those with an idempotency key,

@@ -151,6 +151,10 @@ func (e *Engine) transactWithLockRetry(commands []decide.Command) (decide.Outcom
 	var wider *decide.MoreLocksError
 	for attempt := 1; attempt <= maxLockAttempts; attempt++ {
 		outcome, err := e.transactOnce(commands, needs)
+		if errors.Is(err, errLacksEvidence) {
+			needs.Evidence = true
+			outcome, err = e.transactOnce(commands, needs)
+		}
 		if !errors.As(err, &wider) {
 			return outcome, err
 		}
@@ -158,6 +162,9 @@ func (e *Engine) transactWithLockRetry(commands []decide.Command) (decide.Outcom
 	}
 	return decide.Outcome{}, fmt.Errorf("%w: more scopes had to be locked each time: %w", store.ErrConflict, wider)
 }
+
+// errLacksEvidence says that the transaction has to load store.Batch.Evidence too.
+var errLacksEvidence = errors.New("engine: a blocked scope needs its unsettled leases")
 
 func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (decide.Outcome, error) {
 	ctx, cancel := e.driver.txContext()
@@ -181,6 +188,9 @@ func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (dec
 		}
 		if err != nil {
 			return store.Changes{}, err
+		}
+		if !needs.Evidence && e.decider.NeedsEvidence(l) {
+			return store.Changes{}, errLacksEvidence
 		}
 		changes, outcome, err = e.decider.Run(f, commands, l)
 		return changes, err

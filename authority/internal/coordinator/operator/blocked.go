@@ -43,6 +43,8 @@ type Closure struct {
 	Reset      *Reset           // with CauseReset and CauseResetting
 	TurnedAway int              // requests that were refused since it closed
 
+	ReopensIn time.Duration // until it reopens by itself under reopen_after; zero: it does not
+
 	WaitersByLabel []string // ids of the requests for any device that it could serve; see AddWaitersByLabel
 
 	isQuarantinedByReset bool
@@ -72,6 +74,11 @@ func (c Closure) Unreported() []string {
 
 // IsHolderUnreported reports whether the node of the last holder may have sent calls that Calls lacks.
 func (c Closure) IsHolderUnreported() bool { return slices.Contains(c.Unreported(), c.Last.Node) }
+
+// HasLostItsTime reports whether the time of reopen_after had begun, and no longer reopens the scope.
+func (c Closure) HasLostItsTime() bool {
+	return c.ReopensIn == 0 && slices.ContainsFunc(c.Unsettled, lease.Lease.IsReopenScheduled)
+}
 
 // KilledCommands returns those of Calls that stand for a killed command.
 func (c Closure) KilledCommands() []lease.Evidence {
@@ -245,6 +252,7 @@ func (c *Coordinator) completeClosure(ctx context.Context, closure *Closure, lat
 	p := c.core.FindPolicyInForce(rec)
 	closure.deriveFields(p, latest)
 	closure.isQuarantinedByReset = c.isQuarantinedByReset(p, rec, latest)
+	closure.ReopensIn = c.core.TimeUntilReopen(rec, closure.Unsettled)
 	site, err := c.readSiteState(ctx, rec)
 	if err != nil {
 		return err

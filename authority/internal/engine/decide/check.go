@@ -92,7 +92,7 @@ func (c Check) findObstacle(f lease.Facts, checked jobScope, all []jobScope) *le
 	}
 	isResetInstead := checked.policy.OnUncleanEnd == lease.CleanAfter // checkMayLiftBlock gives a better reason for it
 	if !checked.policy.PermitsCheck() && !isResetInstead {
-		return newCheckRefusal(lease.NotAllowed, policyForbidsCheck)
+		return c.refuseForbiddenCheck(f, checked, lease.NotAllowed)
 	}
 	for _, j := range all {
 		if j.ask.Scope != checked.ask.Scope && c.isHeldAroundJob(j) {
@@ -134,6 +134,15 @@ func (c Check) findScopeObstacle(f lease.Facts, j jobScope) *lease.Answer {
 
 const policyForbidsCheck = "a check needs `check: allowed` and `on_unclean_end: reconcile` in the policy of the scope, and no `reopen: operators`"
 
+// refuseForbiddenCheck lets a job that waits do so for a timed block, as it would without its check.
+func (c Check) refuseForbiddenCheck(f lease.Facts, j jobScope, why lease.Reason) *lease.Answer {
+	block, isTimed := f.FindTimedBlock(j.policy, j.records.Scope, j.records.Unsettled)
+	if isTimed && c.Waits {
+		return newCheckRefusal(lease.ScopeReopening, policyForbidsCheck+". "+block.Describe(f.Now))
+	}
+	return newCheckRefusal(why, policyForbidsCheck)
+}
+
 // checkMayLiftBlock returns why no check may reopen a blocked scope for the job, or nil.
 func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {
 	rec := j.records.Scope
@@ -144,7 +153,7 @@ func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {
 	case j.policy.OnUncleanEnd == lease.CleanAfter:
 		return newCheckRefusal(lease.ScopeCleaning, "it is reset first")
 	case !j.policy.PermitsCheck():
-		return newCheckRefusal(lease.ScopeBlocked, policyForbidsCheck)
+		return c.refuseForbiddenCheck(f, j, lease.ScopeBlocked)
 	case !f.MayCheck(j.policy, rec, unsettled, !hasAllReports):
 		return newCheckRefusal(lease.ScopeBlocked, describeMissingReport(unsettled, reports))
 	case j.ask.Expected != nil:

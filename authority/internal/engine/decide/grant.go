@@ -95,10 +95,16 @@ func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Wai
 	refusal, closed, ok := s.checkAllScopes(f, w)
 	parked := w.Park(s.findInheritedScope(w))
 	if parked.Parked == "" && !ok && refusal.Closed() {
-		why := s.parkReason(f, w, refusal)
+		why := s.parkReason(f, w, closed, refusal)
 		parked = w.ParkClosed(closed, why, refusal.Detail)
-		if why == lease.ScopeCleaning { // with a holder, the job would be told only that the scope is held
-			refusal.Holder, refusal.Detail = nil, s.describeResetWait(closed)
+		switch why {
+		case lease.ScopeCleaning: // with a holder, the job would be told only that the scope is held
+			refusal.Holder = nil
+			refusal.Detail = s.describeResetWait(closed)
+		case lease.ScopeReopening:
+			parked = w.ParkClosed(closed, why, s.describeReopening(f, closed))
+			refusal.Holder = nil
+			refusal.Detail = s.appendReopenTime(f, closed, refusal.Detail)
 		}
 		s.queues.answers[w.ID] = []lease.Answer{prefixScope(w, closed, refusal)}
 	}

@@ -30,8 +30,9 @@ func Cleaned(s scope.Scope, r lease.CleanedRequest) Action {
 const Cleaning = string(lease.ScopeCleaning)
 
 // parkReason returns the reason for which w is parked. It differs from the refusal's
-// reason when the scope opens by itself, after a reset or a data loss.
-func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) lease.Reason {
+// reason when the scope opens by itself: after a reset, a data loss or the time of a block. closed is the
+// scope that has refused w.
+func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, closed scope.Scope, refusal lease.Answer) lease.Reason {
 	if s.isBlockedOnlyByReset(f, w, refusal) {
 		return lease.ScopeCleaning
 	}
@@ -42,6 +43,9 @@ func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, refusal lease.An
 		if by, expected := f.ReopensBy(s.policyOf(a.Scope), s.scopeRecord(a.Scope)); expected {
 			s.scheduleQueueCheck(a.Scope, by)
 		}
+	}
+	if s.isReopening(f, closed) {
+		return lease.ScopeReopening
 	}
 	return lease.HistoryCut
 }
@@ -91,8 +95,8 @@ func (s *txState) isBlockedWithoutHook(sc scope.Scope) bool {
 }
 
 // opensWithoutOperator reports whether every scope that is closed to w opens without an operator:
-// after its reset hook, at the time of a reservation, or with the reports after a data loss. A request
-// that can wait at all can wait for that.
+// after its reset hook, at the time of a reservation, with the reports after a data loss, or when the time of
+// its block is over. A request that can wait at all can wait for that.
 func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
 		return s.needsOperatorToOpen(f, a)
@@ -114,7 +118,7 @@ func (s *txState) needsOperatorToOpen(f lease.Facts, a waitqueue.Ask) bool {
 		return true
 	}
 	_, expectsReports := f.ReopensBy(policy, rec)
-	return s.isBlockedWithoutHook(a.Scope) && !expectsReports
+	return s.isBlockedWithoutHook(a.Scope) && !expectsReports && !s.isReopening(f, a.Scope)
 }
 
 // OpenWithoutHook opens a scope that waits for a reset hook which no node has any more.

@@ -127,6 +127,9 @@ func (s *txState) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) 
 		if s.isBlockedOnlyByReset(f, w, a) { // the scope opens by itself, so it counts as busy
 			a.Reason, a.Detail = lease.NoReason, "it is reset first: "+a.Detail
 		}
+		if w.ParkedFor == lease.ScopeReopening {
+			a.Detail += ". A job with --wait waits for that"
+		}
 		return noWaitRefusal(w, s.preferPause(f, w, a))
 	}
 	s.enqueueWaiter(f, w)

@@ -86,6 +86,8 @@ type laterFields struct {
 	Probes  map[string]effect.ProbePlan     `json:"probes,omitempty"`  // like Causes
 
 	Selectors map[string]device.Selector `json:"selectors,omitempty"` // by the lease of the DeviceAsk; they never change
+
+	UncheckedEnds map[int]string `json:"unchecked_ends,omitempty"` // by the position of the record among those of all commits
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
@@ -93,6 +95,7 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 	later := laterFields{
 		Options: map[string]lease.RequestOptions{}, Selectors: map[string]device.Selector{},
 		Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{},
+		UncheckedEnds: map[int]string{},
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
@@ -116,7 +119,13 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		e.Effect.UnknownCause = ""
 		e.Effect.ProbePlan = effect.ProbePlan{}
 	})
-	if len(later.Options)+len(later.Selectors)+len(later.Causes)+len(later.Probes) > 0 {
+	l = l.mapRecords(func(position int, r *lease.Record) {
+		if r.UncheckedEnd != "" {
+			later.UncheckedEnds[position] = r.UncheckedEnd
+			r.UncheckedEnd = ""
+		}
+	})
+	if len(later.Options)+len(later.Selectors)+len(later.Causes)+len(later.Probes)+len(later.UncheckedEnds) > 0 {
 		text, _ = json.Marshal(later) // plain values always encode
 	}
 	return l, text
@@ -143,7 +152,22 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 		e.Effect.UnknownCause = later.Causes[e.Effect.ID]
 		e.Effect.ProbePlan = later.Probes[e.Effect.ID]
 	})
+	l = l.mapRecords(func(position int, r *lease.Record) { r.UncheckedEnd = later.UncheckedEnds[position] })
 	return l, nil
+}
+
+// mapRecords is mapWaiters for the records of scopes. It numbers them in their order.
+func (l Lost) mapRecords(change func(position int, r *lease.Record)) Lost {
+	l.Commits = slices.Clone(l.Commits)
+	position := 0
+	for i := range l.Commits {
+		changes := &l.Commits[i].Changes
+		changes.Scopes = mapCopies(changes.Scopes, func(r *lease.Record) {
+			change(position, r)
+			position++
+		})
+	}
+	return l
 }
 
 // mapWaiters returns l with a changed copy of each waiter. The log shares the originals.

@@ -17,7 +17,7 @@ import (
 func isLaterField(path string) bool {
 	isOfEffect := strings.HasSuffix(path, ".effect.unknown_cause") || strings.Contains(path, ".effect.probe_plan.")
 	isOfWaiter := strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || path == "Commits.Changes.Waiters.devices.selector"
-	return isOfEffect || isOfWaiter
+	return isOfEffect || isOfWaiter || path == "Commits.Changes.Scopes.unchecked_end"
 }
 
 // splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.
@@ -80,4 +80,13 @@ func TestDecodeCheckIn_AcceptsTheOptionsOfALaterRelease(t *testing.T) {
 	t.Parallel()
 	_, err := decodeCheckIn(`{}[][]{"options":{"W1":{"later":true}},"later":1}`)
 	require.NoError(t, err)
+}
+
+func TestTrailer_CarriesTheUncheckedEndOfEachRecord(t *testing.T) {
+	t.Parallel()
+	blocked := Commit{Changes: store.Changes{Scopes: []lease.Record{{Epoch: 7, State: lease.Blocked}}}}
+	reopened := Commit{Changes: store.Changes{Scopes: []lease.Record{{Epoch: 7, State: lease.Open, UncheckedEnd: "a job crashed"}}}}
+	checkInText, values := splitCheckIn(t, Lost{Commits: []Commit{blocked, reopened}})
+	require.NotContains(t, checkInText, "unchecked_end")
+	require.Contains(t, values[2], "a job crashed")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -72,6 +73,22 @@ func (n Node) Claim(l lease.Lease) lease.Lease {
 // Release releases a lease under which nothing runs.
 func (n Node) Release(l lease.Lease) {
 	a, _, err := n.r.Nodes.Release(n.r.t.Context(), n.Caller, n.Ref(l), nodes.Ending{Why: lease.Released})
+	require.NoError(n.r.t, err)
+	require.Equal(n.r.t, lease.Done, a.Code, a.Detail)
+}
+
+// CutConnection releases a lease whose job was cancelled during a raw connection.
+func (n Node) CutConnection(l lease.Lease) {
+	cut := effect.Effect{
+		ID: ulid.Make().String(), Lease: l.ID, Scope: l.Scope, Epoch: l.Epoch, Provider: "all", Operation: "connect web1:22",
+		Safety: effect.ManualOnly, State: effect.Unknown, UnknownCause: effect.CauseConnection, StartedAt: l.AcquiredAt,
+	}
+	ending := nodes.Ending{
+		Why:        lease.Released,
+		Quiescence: lease.Quiescence{Unknown: 1, Left: []effect.Effect{cut}},
+		Result:     lease.JobResult{Interruption: lease.JobCancelled},
+	}
+	a, _, err := n.r.Nodes.Release(n.r.t.Context(), n.Caller, n.Ref(l), ending)
 	require.NoError(n.r.t, err)
 	require.Equal(n.r.t, lease.Done, a.Code, a.Detail)
 }

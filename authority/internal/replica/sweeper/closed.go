@@ -1,9 +1,12 @@
 package sweeper
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -29,7 +32,7 @@ func (w *closedScopePager) nextPage(ctx context.Context) (page []lease.Record, l
 }
 
 // scanClosedScopes wakes reconcilers for the scopes of one page that have become blocked, and opens those
-// that wait for a reset hook which is gone. After the last page it sets the gauges.
+// whose time is over, or that wait for a reset hook which is gone. After the last page it sets the gauges.
 func (c *Maintenance) scanClosedScopes(ctx context.Context) error {
 	closed, last, err := c.watched.nextPage(ctx)
 	if err != nil {
@@ -38,11 +41,30 @@ func (c *Maintenance) scanClosedScopes(ctx context.Context) error {
 	for _, r := range closed {
 		c.counted[r.State]++
 	}
+	unopened := c.reopenTimedBlocks(ctx, closed)
 	if last {
+		c.timedBlocks.endWalk()
 		c.blocked.Set(float64(c.counted[lease.Blocked]))
 		c.quarantined.Set(float64(c.counted[lease.Quarantined]))
 		clear(c.counted)
 	}
 	c.core.Wake(closed, last)
-	return c.openScopesWithoutHook(ctx, closed)
+	return errors.Join(unopened, c.openScopesWithoutHook(ctx, closed))
+}
+
+// reopenAndServe runs commands that each open a scope, and serves the queues. It calls onOpened for each scope
+// that has opened, and returns the first error.
+func (c *Maintenance) reopenAndServe(ctx context.Context, commands []decide.Command, onOpened func(scope.Scope)) (err error) {
+	var opened []scope.Scope
+	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
+		s := commands[i].Action.Scope
+		if reply.Err != nil {
+			err = cmp.Or(err, fmt.Errorf("reopen %s: %w", s, reply.Err))
+		} else if reply.Result.Answer.Code == lease.Done {
+			onOpened(s)
+			opened = append(opened, s)
+		}
+	}
+	c.core.SettleAll(ctx, opened)
+	return err
 }

@@ -31,6 +31,7 @@ type Maintenance struct {
 	watched, reported closedScopePager               // of Sweep, and of CollectReports
 	counted           map[lease.ScopeState]int       // in the pages of watched so far
 	nextHookCheck     map[blockedAt]boottime.Instant // when openScopesWithoutHook checks a scope again
+	timedBlocks       blockWatches
 
 	queuesCheckedUnder  deviceTerms // see recheckDeviceQueues
 	sweepsWithoutSearch int         // that breakDeadlock still skips

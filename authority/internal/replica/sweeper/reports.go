@@ -1,7 +1,6 @@
 package sweeper
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -167,7 +166,7 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 	for _, l := range left {
 		owed[l.Scope] = true
 	}
-	var settled []lease.Record
+	var settled []decide.Command
 	complete := map[tenantDataLoss]bool{}
 	for _, r := range closed {
 		of := dataLossOf(r)
@@ -179,27 +178,10 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 		}
 		reported := complete[of] || r.Epoch == 0
 		if r.State == lease.Blocked && reported && !owed[r.Scope] {
-			settled = append(settled, r)
+			settled = append(settled, decide.Command{Action: decide.ReopenAfterCut(r)})
 		}
 	}
-	return c.reopenAndServe(ctx, settled)
-}
-
-// reopenAndServe opens scopes, and serves their queues. It returns the first error.
-func (c *Maintenance) reopenAndServe(ctx context.Context, settled []lease.Record) (err error) {
-	commands := make([]decide.Command, len(settled))
-	for i, r := range settled {
-		commands[i].Action = decide.ReopenAfterCut(r)
-	}
-	var opened []scope.Scope
-	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
-		if s := settled[i].Scope; reply.Err != nil {
-			err = cmp.Or(err, fmt.Errorf("reopen %s: %w", s, reply.Err))
-		} else if reply.Result.Answer.Code == lease.Done {
-			c.cfg.Log.Info("scope reopened: no node has left anything in it", zap.Stringer("scope", s))
-			opened = append(opened, s)
-		}
-	}
-	c.core.SettleAll(ctx, opened)
-	return err
+	return c.reopenAndServe(ctx, settled, func(s scope.Scope) {
+		c.cfg.Log.Info("scope reopened: no node has left anything in it", zap.Stringer("scope", s))
+	})
 }

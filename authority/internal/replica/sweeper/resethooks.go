@@ -1,7 +1,6 @@
 package sweeper
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -92,7 +91,7 @@ func (c *Maintenance) selectWaitingForReset(ctx context.Context, blocked []lease
 
 // openAndServe reads the hooks again first. Another replica may have closed a scope for a hook that was declared
 // after this sweep began.
-func (c *Maintenance) openAndServe(ctx context.Context, waiting []scope.Scope) (err error) {
+func (c *Maintenance) openAndServe(ctx context.Context, waiting []scope.Scope) error {
 	if len(waiting) == 0 {
 		return nil
 	}
@@ -103,15 +102,7 @@ func (c *Maintenance) openAndServe(ctx context.Context, waiting []scope.Scope) (
 	for i, s := range waiting {
 		commands[i].Action = decide.OpenWithoutHook(s)
 	}
-	var opened []scope.Scope
-	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
-		if s := waiting[i]; reply.Err != nil {
-			err = cmp.Or(err, fmt.Errorf("reopen %s: %w", s, reply.Err))
-		} else if reply.Result.Answer.Code == lease.Done {
-			c.cfg.Log.Warn("scope reopened without a reset: no node has a hook for it any more", zap.Stringer("scope", s))
-			opened = append(opened, s)
-		}
-	}
-	c.core.SettleAll(ctx, opened)
-	return err
+	return c.reopenAndServe(ctx, commands, func(s scope.Scope) {
+		c.cfg.Log.Warn("scope reopened without a reset: no node has a hook for it any more", zap.Stringer("scope", s))
+	})
 }

@@ -38,6 +38,7 @@ var scopeTable = Table[lease.Record, ScopeRow]{
 		{"ordinal_epoch", Updated, func(r *ScopeRow) any { return &r.ordinalEpoch }},
 		{"lowering", Updated, func(r *ScopeRow) any { return &r.lowering }},
 		{"listing", Updated, func(r *ScopeRow) any { return &r.Listing }},
+		{"unchecked_end", Updated, func(r *ScopeRow) any { return &r.UncheckedEnd }},
 	},
 	ToRow: func(rec *lease.Record) ScopeRow {
 		id := rec.Scope.ID()
@@ -76,7 +77,7 @@ func decodeLowering(text string) (lease.Lowering, error) {
 }
 
 // RecordColumns are the columns that ScanRecord reads, of the table scope.
-const RecordColumns = `name, epoch, state, reason, forgotten, ordinal, queued, due_at, forgotten_at, ordinal_epoch, lowering, listing`
+const RecordColumns = `name, epoch, state, reason, forgotten, ordinal, queued, due_at, forgotten_at, ordinal_epoch, lowering, listing, unchecked_end`
 
 // ScanRecord reads RecordColumns.
 func ScanRecord(r Row) (lease.Record, error) { return scopeTable.scan(r) }

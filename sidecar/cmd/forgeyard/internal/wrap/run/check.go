@@ -128,7 +128,10 @@ func isParkedAnew(before, now ownership.Place) bool {
 // isWorthChecking reports whether a job that is parked for this reason asks for a check. A job that is not
 // patient first lets the reports after a data loss reopen the scope: their absence would end its check.
 func (c *checker) isWorthChecking(parkedFor lease.Reason) bool {
-	return parkedFor == lease.ScopeBlocked || parkedFor == lease.HistoryCut && c.job.flags.patient
+	if parkedFor == lease.HistoryCut {
+		return c.job.flags.patient
+	}
+	return parkedFor == lease.ScopeBlocked || parkedFor == lease.ScopeReopening
 }
 
 // sendRequest asks for the lease of a check in the background, after a delay.

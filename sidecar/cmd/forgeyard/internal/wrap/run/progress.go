@@ -164,6 +164,8 @@ func describeWaitReason(e client.Event, a scopeRequest) string {
 	switch {
 	case e.Place.ParkedFor == lease.ScopeBlocked && len(a.scopes) == 1:
 		return a.String() + " is " + e.Place.Parked + ". " + lease.AdviseAtBlock(a.scopes[0].String())
+	case e.Place.ParkedFor == lease.ScopeReopening && len(a.scopes) == 1:
+		return a.String() + " is blocked: " + strings.TrimPrefix(e.Place.Parked, string(lease.ScopeReopening)+": ")
 	case e.Place.Parked != "":
 		return a.String() + " cannot be granted yet: " + detailAsPhrase(e.Place.Parked)
 	case e.Successor != nil:

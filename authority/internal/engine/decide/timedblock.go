@@ -1,0 +1,66 @@
+package decide
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// ReopenAfterTime opens a scope whose timed block this replica has watched for long enough.
+func ReopenAfterTime(s scope.Scope, watched string, waited time.Duration) Action {
+	return Action{Verb: VerbSettle, Scope: s, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.ReopenAfterTime(f, p, c, watched, waited)
+		}}
+}
+
+// NeedsEvidence reports whether Run needs the records of store.Batch.Evidence, whatever the commands are. Only
+// the unsettled leases say whether a request may wait for a blocked scope.
+func (d Decider) NeedsEvidence(loaded store.Loaded) bool {
+	for _, rec := range loaded.Scopes {
+		if rec.State == lease.Blocked && d.Policies(rec.Scope).MayHaveTimedBlock(rec) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *txState) findTimedBlock(f lease.Facts, sc scope.Scope) (lease.TimedBlock, bool) {
+	return f.FindTimedBlock(s.policyOf(sc), s.scopeRecord(sc), s.remnantsOf(s.scopeID(sc)).unsettled)
+}
+
+// isReopening reports whether a request that is not patient waits for a blocked scope. It also waits for the
+// check that has cancelled the time, or it would fail just when somebody reopens the scope for it.
+func (s *txState) isReopening(f lease.Facts, sc scope.Scope) bool {
+	if !s.policyOf(sc).MayHaveTimedBlock(s.scopeRecord(sc)) {
+		return false
+	}
+	_, isTimed := s.findTimedBlock(f, sc)
+	return isTimed || s.buildCase(Action{Scope: sc}).IsCheckingTimedBlock()
+}
+
+// describeReopening tells a waiting job when its scope reopens, and how to reopen it now.
+func (s *txState) describeReopening(f lease.Facts, sc scope.Scope) string {
+	rec := s.scopeRecord(sc)
+	block, isTimed := s.findTimedBlock(f, sc)
+	if !isTimed {
+		return rec.Reason + ". Somebody is checking it"
+	}
+	if f.Now.Before(block.LateAt()) { // the text changes then
+		s.scheduleQueueCheck(sc, block.LateAt())
+	}
+	command := lease.ReopenCommand(rec, nil, nil)
+	return fmt.Sprintf("%s. %s. To reopen it now, check the provider and run `%s`", rec.Reason, block.Describe(f.Now), command)
+}
+
+// appendReopenTime adds to the refusal of a blocked scope when that reopens.
+func (s *txState) appendReopenTime(f lease.Facts, sc scope.Scope, detail string) string {
+	block, isTimed := s.findTimedBlock(f, sc)
+	if !isTimed {
+		return detail
+	}
+	return detail + ". " + block.Describe(f.Now)
+}

@@ -1,0 +1,233 @@
+package lease
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/moment"
+)
+
+// With Policy.ReopenAfter, an operator states how long remote work can outlast its job. A block that only
+// such work keeps up is a timed block: it ends by itself after that time (DESIGN 5.9).
+//
+// No stored time decides that, because the clock of the store can be stepped. A replica finds the block, waits
+// by its own boottime, and then calls ReopenAfterTime.
+
+// A lease gets the first two marks only under a policy with timed blocks.
+const (
+	// markBlockEpoch is the epoch that the scope had when the lease ended. A claim or a check raises the
+	// epoch of the scope, and so cancels the time.
+	markBlockEpoch Mark = "block-epoch"
+	// markReopensAt says that the node has reported the end of the job, and that only remote work is unknown.
+	// The value is the time at which the scope should reopen, which is only shown to users.
+	markReopensAt Mark = "reopens-at"
+	// markFollowsUncheckedEnd is the Record.UncheckedEnd that the grant has taken.
+	markFollowsUncheckedEnd Mark = "follows-unchecked-end"
+)
+
+// The audit actions of a timed block.
+const (
+	// ActionReopenScheduled says that the time has begun for a lease.
+	ActionReopenScheduled = "reopen-scheduled"
+	// ActionReopenCancelled says that a timed block has come to need an operator.
+	ActionReopenCancelled = "reopen-cancelled"
+)
+
+// TimedBlock is a block that ends by itself.
+type TimedBlock struct {
+	// ID is opaque. It changes when a further lease adds to the block, so that the time begins again.
+	ID string
+	// ReopensAt is only shown to users. A restart of the authority can make the reopening later.
+	ReopensAt time.Time
+	// After is the ReopenAfter of the policy.
+	After time.Duration
+}
+
+// AllowsTimedBlocks reports whether a block can end by itself under p.
+func (p Policy) AllowsTimedBlocks() bool {
+	demandsCheck := p.ConfirmEach || p.OnlyOperatorsReopen
+	return p.ReopenAfter > 0 && p.OnUncleanEnd == ReconcileAfter && !demandsCheck
+}
+
+// MayHaveTimedBlock reports whether FindTimedBlock needs the unsettled leases of a scope.
+func (p Policy) MayHaveTimedBlock(r Record) bool {
+	return r.State == Blocked && !r.Forgotten && p.AllowsTimedBlocks()
+}
+
+// FindTimedBlock reports whether the block of a scope ends by itself. unsettled must have all unsettled leases
+// of the scope.
+func (f Facts) FindTimedBlock(p Policy, r Record, unsettled []Lease) (TimedBlock, bool) {
+	if !p.MayHaveTimedBlock(r) || len(unsettled) == 0 {
+		return TimedBlock{}, false
+	}
+	if f.mayLackFormerHolder(p, r, unsettled) {
+		return TimedBlock{}, false
+	}
+	block := TimedBlock{After: p.ReopenAfter}
+	var ids []string
+	for _, l := range unsettled {
+		isReported := l.Accounted && l.IsReopenScheduled() // after a data loss, its node must report again
+		isUnclaimed := l.Marks[markBlockEpoch] == formatEpochMark(r)
+		if !isReported || !isUnclaimed {
+			return TimedBlock{}, false
+		}
+		if at := l.reopensAt(); at.After(block.ReopensAt) {
+			block.ReopensAt = at
+		}
+		ids = append(ids, l.ID)
+	}
+	slices.Sort(ids)
+	block.ID = fmt.Sprint(r.Epoch, ids)
+	return block, true
+}
+
+// mayLackFormerHolder reports whether a job may have used the scope of which this store has no lease: one that
+// a data loss has erased, or one at another site.
+func (f Facts) mayLackFormerHolder(p Policy, r Record, unsettled []Lease) bool {
+	predatesDataLoss := func(l Lease) bool { return f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch}) }
+	if slices.ContainsFunc(unsettled, predatesDataLoss) {
+		return true
+	}
+	return f.Elsewhere(r.Scope) != nil || f.mayBeUsedBeforeTakeover(p, r, unsettled)
+}
+
+// IsCheckingTimedBlock reports whether somebody holds the scope to check a block whose time had begun.
+func (c Case) IsCheckingTimedBlock() bool {
+	isCheck := func(l Lease) bool { return l.Purpose == Reconcile }
+	lacksTime := func(l Lease) bool { return !l.IsReopenScheduled() }
+	hadTime := len(c.Unsettled) > 0 && !slices.ContainsFunc(c.Unsettled, lacksTime)
+	return hadTime && slices.ContainsFunc(c.Leases, isCheck)
+}
+
+// ReopenAfterTime opens a scope whose block a replica has watched for the time of the policy. watched is the ID
+// of that block, and waited is the boottime since the replica first read it.
+//
+// The unknown effects are resolved as unknown, so that their nodes can forget them. That records no ordinal.
+func ReopenAfterTime(f Facts, p Policy, c Case, watched string, waited time.Duration) (Change, Answer) {
+	ch := f.Settle(p, c)
+	c = c.Apply(ch)
+	block, isTimed := f.FindTimedBlock(p, c.Scope, c.Unsettled)
+	isDue := block.ID == watched && waited >= block.After
+	if !isTimed || !isDue {
+		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope has no block whose time is over"}
+	}
+	why := fmt.Sprintf("the time of reopen_after, %s, has passed, and nobody has checked the provider", block.After)
+	opened := f.openScope(c, Authority, "scope-reopened", why)
+	opened.Scope.UncheckedEnd = fmt.Sprintf("%s was reopened without a check, %s after an unclean end: %s",
+		c.Scope.Scope, block.After, c.Scope.Reason)
+	for _, e := range c.Evidence {
+		unknown := Resolution{Outcome: effect.Unknown, Seen: why}
+		opened.Evidence = append(opened.Evidence, f.withResolution(e, unknown, Authority))
+	}
+	return ch.merge(opened), Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
+
+func formatEpochMark(r Record) string { return strconv.FormatUint(uint64(r.Epoch), 10) }
+
+// recordBlockEpoch lets the time begin for a job that ends now, once its node has reported.
+func (l *Lease) recordBlockEpoch(p Policy, r Record) {
+	if p.AllowsTimedBlocks() && !l.Confirm {
+		l.setMark(markBlockEpoch, formatEpochMark(r))
+	}
+}
+
+// scheduleReopen applies q, the report of its node, to an unsettled lease. It returns the audit line, if the time
+// begins. The stored evidence cannot decide that: it may lack effects, and keeps the first cause of each.
+func (f Facts) scheduleReopen(p Policy, l *Lease, q Quiescence) []Audit {
+	if !l.hasMark(markBlockEpoch) || !q.leavesOnlyRemoteWork() {
+		l.Marks = l.Marks.without(markReopensAt)
+		return nil
+	}
+	if l.IsReopenScheduled() || !p.AllowsTimedBlocks() {
+		return nil
+	}
+	at := f.Stamp().Add(p.ReopenAfter).UTC()
+	l.setMark(markReopensAt, at.Format(time.RFC3339Nano))
+	reason := fmt.Sprintf("only remote work is unknown, so the lease blocks the scope for %s (reopen_after)", p.ReopenAfter)
+	return []Audit{f.newAuditLine(Authority, ActionReopenScheduled, *l, reason)}
+}
+
+// leavesOnlyRemoteWork reports whether q lists all that is unknown, and that is raw connections or the killed
+// command.
+func (q Quiescence) leavesOnlyRemoteWork() bool {
+	unknown := q.listUnknown()
+	isComplete := !q.Partial && len(unknown) >= q.Unknown
+	needsCheck := func(e effect.Effect) bool { return !isRemoteWork(e) }
+	return isComplete && len(unknown) > 0 && !slices.ContainsFunc(unknown, needsCheck)
+}
+
+// isRemoteWork reports whether e stands for work that the sidecar could not read.
+func isRemoteWork(e effect.Effect) bool {
+	if e.State != effect.Unknown || e.Key != "" {
+		return false
+	}
+	return e.UnknownCause == effect.CauseConnection || isRecordOfKill(e)
+}
+
+// isRecordOfKill tells a killed command from the write to a user's provider with the same name. Such a write
+// has a status, or a cause that says how it ended, or it was retried.
+func isRecordOfKill(e effect.Effect) bool {
+	hasNoCause := e.UnknownCause == "" || e.UnknownCause == effect.CauseOther
+	mayBeWrite := e.Status != 0 || e.Safety != effect.ManualOnly
+	return e.IsKilledCommand() && hasNoCause && !mayBeWrite
+}
+
+// IsReopenScheduled reports whether the time of Policy.ReopenAfter has begun for l. It stays true when the time
+// is cancelled: ask [Facts.FindTimedBlock] whether the scope reopens.
+func (l Lease) IsReopenScheduled() bool { return l.hasMark(markReopensAt) }
+
+func (l Lease) reopensAt() time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, l.Marks[markReopensAt]) // zero without the mark
+	return at
+}
+
+// reopenSlack is how much later than ReopensAt a scope can reopen without a restart: the time begins and ends
+// with a sweep.
+const reopenSlack = 10 * time.Second
+
+// LateAt returns the time at which ReopensAt has proved wrong.
+func (b TimedBlock) LateAt() time.Time { return b.ReopensAt.Add(reopenSlack) }
+
+// ReopensIn returns the time that is left, by the clock of the store. If ReopensAt has proved wrong, it returns
+// the most that can be left.
+func (b TimedBlock) ReopensIn(now time.Time) time.Duration {
+	if !now.Before(b.LateAt()) {
+		return max(b.After, time.Second)
+	}
+	return max(min(b.ReopensAt.Sub(now), b.After), time.Second)
+}
+
+// Describe returns a sentence that says when the scope reopens. It does not change with each second, because
+// a waiting request stores it.
+func (b TimedBlock) Describe(now time.Time) string {
+	if !now.Before(b.LateAt()) {
+		return fmt.Sprintf("It reopens by itself within %s: the time has begun again, as after a restart of the authority", b.After)
+	}
+	return describeReopenTime(b.ReopensAt)
+}
+
+func describeReopenTime(at time.Time) string {
+	return "It reopens by itself at " + moment.Format(at.UTC())
+}
+
+// takeUncheckedEnd moves the warning of a scope to the lease of its next job.
+func (l *Lease) takeUncheckedEnd(r *Record) {
+	if r.UncheckedEnd == "" || l.Purpose != Work {
+		return
+	}
+	l.setMark(markFollowsUncheckedEnd, r.UncheckedEnd)
+	r.UncheckedEnd = ""
+}
+
+// returnUncheckedEnd undoes takeUncheckedEnd for a grant that was never claimed, because no job has seen the
+// warning. It returns nil if l has none.
+func (l Lease) returnUncheckedEnd(r Record) *Record {
+	if !l.hasMark(markFollowsUncheckedEnd) {
+		return nil
+	}
+	r.UncheckedEnd = l.Marks[markFollowsUncheckedEnd]
+	return &r
+}
