@@ -31,6 +31,8 @@
 //
 // checks_test.go has the guards of `forgeyard run --check`.
 //
+// timedblocks_test.go has the conditions of the policy reopen_after.
+//
 // leaders_test.go has the guards that keep the work of a controller from a later hold.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.

@@ -80,6 +80,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("slow failovers", 35, a.slowFailover)
 	a.drawFeature("older replicas", 15, a.useOlderReplicas)
 	a.drawFeature("reset hooks", 50, a.varyHooks)
+	a.drawFeature("timed blocks", 50, a.useTimedBlocks)
 	a.completeInventory()
 }
 

@@ -73,6 +73,8 @@ type Grant struct {
 	givenBack          bool       // its pipeline has given the scope back
 	result             durability // of the lease, and of what its release says
 
+	remote remoteWork
+
 	isOfUnknownNode bool // the database has lost it, and its node too
 
 	isUnlisted   bool // see classifyName
@@ -170,6 +172,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	j.countResets(c.Audit)
 	j.noteTouches(&c)
 	for _, r := range c.Scopes {
+		j.applyReopenAfter(r)
 		if of := j.ledgerOf(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
 			j.notes.Say("%s%s is %s", r.Scope.Name(), of.at, r.State)
@@ -203,6 +206,7 @@ func (j *Judge) noteLeaseChange(l *lease.Lease, granted []lease.Lease) {
 	}
 	g.grantedOrdinal = max(g.grantedOrdinal, g.lease.Ordinal)
 	g.lease = *l
+	g.noteStop()
 	j.checkKeepEnds(g, granted)
 	if l.State == lease.Ended && !g.ended {
 		g.ended, g.endedAt = true, j.now()
@@ -227,6 +231,9 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 	if use := j.uses[grantKey{l.ID, l.Epoch}]; use != nil {
 		j.noteConversion(g, use)
 		return
+	}
+	if l.Purpose == lease.Reconcile {
+		of.noteClaim()
 	}
 	j.classifyName(g)
 	j.checkEpoch(g)

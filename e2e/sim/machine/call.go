@@ -45,7 +45,7 @@ func (p *process) forwardCall(j *Job, key ownership.Key) {
 	t := permit.Term()
 	c := &call{process: p, job: j, permit: permit, grant: p.judge.Grant(t.Lease, t.Epoch), id: p.dice.ULID(p.clocks.Now())}
 	p.calls = append(p.calls, c)
-	p.journal.recordIntent(effect.Effect{
+	intent := effect.Effect{
 		ID:        c.id,
 		Key:       c.id,
 		Lease:     t.Lease,
@@ -55,7 +55,12 @@ func (p *process) forwardCall(j *Job, key ownership.Key) {
 		Operation: "write",
 		Safety:    effect.ManualOnly,
 		State:     effect.Started,
-	}, c.send)
+	}
+	if j.plan.Raw {
+		intent.Key = ""
+		intent.UnknownCause = effect.CauseConnection
+	}
+	p.journal.recordIntent(intent, c.send)
 }
 
 // wakeWaitingCalls follows each change of the gate. A call whose job has exited is dropped.
@@ -92,7 +97,11 @@ func (c *call) send(err error) {
 	c.Calls++
 	c.notes.Say("%s sends a call under %s", c.job, c.grant)
 	c.watch.checkConfirmed(c)
-	c.grant.Began(c.id)
+	if c.job.plan.Raw {
+		c.grant.BeganRemoteWork(c.id)
+	} else {
+		c.grant.Began(c.id)
+	}
 	takes := c.job.plan.Each + time.Millisecond
 	c.sentAt, c.slept = c.agenda.Now()+takes, false
 	if c.job.plan.Short {

@@ -37,7 +37,8 @@ func (j *Job) startChecksIfBlocked(n *node.Notice) {
 	if n.Place != nil {
 		place = *n.Place
 	}
-	isBlocked := place.ParkedFor == lease.ScopeBlocked || place.ParkedFor == lease.HistoryCut && j.plan.Patient
+	awaitsReports := place.ParkedFor == lease.HistoryCut && j.plan.Patient
+	isBlocked := place.ParkedFor == lease.ScopeBlocked || place.ParkedFor == lease.ScopeReopening || awaitsReports
 	isNewlyParked := isBlocked && place.Parked != j.check.parked
 	j.check.parked = place.Parked
 	if !isNewlyParked && n.Reason != ownership.Blocked {

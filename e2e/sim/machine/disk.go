@@ -166,6 +166,7 @@ func (j *journal) open(p *process, retell []string) {
 		e.needsReport = true
 		if e.Open() {
 			e.State = effect.Unknown
+			e.UnknownCause = effect.CauseSidecarStop
 		}
 		if !e.isSettled() || slices.Contains(retell, e.Lease) {
 			j.entries = append(j.entries, e)

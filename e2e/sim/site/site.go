@@ -106,10 +106,16 @@ func policyOf(scopes []story.Scope) policy.Config {
 		if s.Check {
 			r.Check = "allowed"
 		}
+		if s.Operators {
+			r.Reopen = policy.ReopenByOperators
+		}
 		if s.Reconcile {
 			r.OnUncleanEnd = "reconcile"
 		}
 		c.Rules = append(c.Rules, r)
+		if s.ReopenAfter > 0 { // in a rule of its own, because the first may have a key that wins over it
+			c.Rules = append(c.Rules, policy.Rule{Match: r.Match, ReopenAfter: &s.ReopenAfter})
+		}
 	}
 	return c
 }

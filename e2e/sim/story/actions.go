@@ -64,6 +64,8 @@ const (
 	ResetWasDue      = "reset was due"
 	ResetRetried     = "reset retried"
 
+	TimeReopened = "time reopened"
+
 	CheckStarted      = "check started"
 	CheckPassed       = "check passed"
 	CheckFoundOrdinal = "check found ordinal"
@@ -86,6 +88,6 @@ func Actions() []string {
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited,
-		ResetWasDue, ResetRetried, CheckStarted, CheckPassed, CheckFoundOrdinal,
+		ResetWasDue, ResetRetried, TimeReopened, CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

@@ -28,10 +28,12 @@ type (
 		SupersedeTimeout time.Duration
 		PassFor          time.Duration // needs MaxHold
 		Delegate         time.Duration
-		Hard             bool   // reservations
-		Cleanup          bool   // a superseded job may still call
-		Reconcile        bool   // after an unclean end, whatever its kind
-		Check            bool   // the check of a job may reopen it
+		Hard             bool // reservations
+		Cleanup          bool // a superseded job may still call
+		Reconcile        bool // after an unclean end, whatever its kind
+		Check            bool // the check of a job may reopen it
+		ReopenAfter      time.Duration
+		Operators        bool   // only they may reopen it
 		Model            string // puts a device into the inventory, with this value of the label model
 	}
 	// Node starts a machine with a sidecar.
@@ -65,6 +67,7 @@ type (
 		Calls       int           // one after another
 		Each        time.Duration // that a call takes
 		Short       bool          // its requests leave at once, and Each is the wait for the response
+		Raw         bool          // its calls are raw connections, which have no idempotency key
 		Rest        time.Duration // after each call
 		Gated       bool          // it asks for the grace, as a leader or a library does. Acquire and Command always ask
 		Early       bool          // it releases while its last call runs

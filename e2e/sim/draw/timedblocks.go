@@ -1,0 +1,70 @@
+package draw
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// useTimedBlocks gives scopes the policy reopen_after, and lets most jobs use raw connections. It also draws
+// a scope of its own, whose time meets a fault.
+func (a *generator) useTimedBlocks() {
+	for i, line := range a.lines {
+		switch v := line.Do.(type) {
+		case story.Scope:
+			if v.Delegate == 0 && !a.OneIn(4) {
+				v.ReopenAfter = a.drawReopenAfter()
+			}
+			a.lines[i].Do = v
+		case story.Run:
+			v.Raw = !a.OneIn(3)
+			a.lines[i].Do = v
+		}
+	}
+	a.changeAuthorities(func(s *story.Authority) { s.OnCall = 0 }) // the claims of a quick operator cancel every time
+	a.drawTimedBlock()
+}
+
+func (a *generator) drawReopenAfter() time.Duration { return time.Second + a.UpTo(20*time.Second) }
+
+// drawTimedBlock ends a job during a raw connection, while two others wait. One of them may check the scope.
+func (a *generator) drawTimedBlock() {
+	s := story.Scope{Name: "environment:timed", ReopenAfter: a.drawReopenAfter(), Check: true}
+	s.Capacity = drawValueOrZero(a, 4, 2)
+	a.addLine(0, s)
+	t := a.drawTarget()
+	start := a.begin + a.UpTo(a.busy-a.begin)
+	for i := range max(s.Capacity, 1) {
+		holder := a.extraJob(start+time.Duration(i)*a.UpTo(5*time.Second), s.Name)
+		holder.On = t.job.On
+		holder.Raw = !a.OneIn(5)
+		holder.Command = a.OneIn(2)
+		holder.Calls = 1
+		holder.Each = 20 * time.Second
+		a.addJob(holder)
+		a.killHolder(holder)
+	}
+	for i := range 2 {
+		next := a.extraJob(start+time.Second+a.UpTo(8*time.Second), s.Name)
+		next.Job += fmt.Sprint("t", i)
+		next.Patient = a.OneIn(2)
+		next.Check = a.OneIn(6)
+		a.addJob(next)
+	}
+	if !t.authority.Site { // the stories of two sites allow these faults only at chosen times
+		a.disturbTime(t, min(start+3*time.Second+a.UpTo(s.ReopenAfter), a.busy))
+	}
+}
+
+// disturbTime draws a fault for the time of a block.
+func (a *generator) disturbTime(t target, at time.Duration) {
+	name := t.authority.Name
+	a.addLine(at, oneOf[story.Verb](a,
+		story.StepStoreClock{Authority: name, By: a.drawDuration()},
+		story.StepStoreClock{Authority: name, By: -a.drawDuration()},
+		story.CrashReplica{Authority: name, Replica: a.IntN(t.authority.Replicas), For: a.drawDuration()},
+		story.Crash{Node: t.job.On, For: a.drawDuration()},
+		story.Partition{Node: t.job.On, For: a.drawDuration()},
+	))
+}

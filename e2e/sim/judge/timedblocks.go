@@ -1,0 +1,72 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// With the policy reopen_after, an operator answers for remote work after that time. The judge decides which
+// work that covers by the true time and the commits. It reads none of the marks that the authority stores.
+
+// remoteWork is what the judge knows of the raw connections and the command of a grant.
+type remoteWork struct {
+	effects    []string
+	stoppedAt  time.Duration // when the report of its node was committed; zero: not yet
+	needsCheck bool          // a data loss, a quarantine or a claim has come since the work began
+}
+
+// BeganRemoteWork is Began for a raw connection or a command.
+func (g *Grant) BeganRemoteWork(effect string) {
+	g.Began(effect)
+	g.remote.effects = append(g.remote.effects, effect)
+}
+
+// noteStop notes the first report of the node that nothing runs under g any more.
+func (g *Grant) noteStop() {
+	if g.lease.Accounted && g.remote.stoppedAt == 0 {
+		g.remote.stoppedAt = g.judge.now()
+	}
+}
+
+// cancelTimes notes that only a check can reopen a scope over what the chosen grants have left.
+func (of *ledger) cancelTimes(isChosen func(*Grant) bool) {
+	for _, t := range of.traces {
+		if isChosen(t.under) {
+			t.under.remote.needsCheck = true
+		}
+	}
+}
+
+// noteClaim follows the grant to a check or to an operator.
+func (of *ledger) noteClaim() {
+	of.cancelTimes(func(g *Grant) bool { return g.ended })
+}
+
+// applyReopenAfter takes the new record of a scope, before its ledger does. If the scope opens, it drops the
+// traces whose time is over. The next grant judges the others.
+func (j *Judge) applyReopenAfter(r lease.Record) {
+	of := j.ledgerOf(r.Scope)
+	if r.Forgotten || r.State == lease.Quarantined {
+		of.cancelTimes(func(*Grant) bool { return true })
+	}
+	opens := of.state == lease.Blocked && r.State == lease.Open
+	if !opens || of.policy.ReopenAfter == 0 || of.policy.OnlyOperatorsReopen {
+		return
+	}
+	before := len(of.traces)
+	of.traces = slices.DeleteFunc(of.traces, j.isTimeOver)
+	if len(of.traces) < before {
+		j.notes.Count(story.TimeReopened)
+	}
+}
+
+func (j *Judge) isTimeOver(t trace) bool {
+	work := t.under.remote
+	policy := t.under.ledger.policy
+	isRemote := policy.OnUncleanEnd == lease.ReconcileAfter && slices.Contains(work.effects, t.effect)
+	hasWaited := work.stoppedAt != 0 && j.now()-work.stoppedAt >= policy.ReopenAfter
+	return isRemote && hasWaited && !work.needsCheck
+}
