@@ -107,7 +107,7 @@ func checkUnreconciled(f *facts) verdict {
 		if since.IsZero() {
 			since = r.ForgottenAt
 		}
-		if r.State == lease.Open || isBeingReset(f, r, since) {
+		if r.State == lease.Open || isBeingReset(f, r, since) || f.reopensByItself(r) {
 			continue
 		}
 		isOfOtherSite := f.rules.Elsewhere(r.Scope) != nil
@@ -172,6 +172,9 @@ func checkUnknownCalls(f *facts) verdict {
 	}
 	for _, c := range f.Calls {
 		e := c.Effect
+		if f.reopensByItself(records[e.Scope]) {
+			continue
+		}
 		found := v.addFinding(Warning, "The outcome of %s is unknown. It is effect %s of %s, from node %s.", e.Name(), e.ID, e.Scope, c.Node).withScope(e.Scope)
 		f.adviseReopen(found, records[e.Scope], open[e.Scope])
 	}

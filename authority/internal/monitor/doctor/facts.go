@@ -101,6 +101,16 @@ func (f *facts) isLeftToHook(r lease.Record) bool {
 	return reset != nil && reset.IsAutomatic
 }
 
+// reopensByItself reports whether a scope has a timed block. One that has outlasted its time twice needs a look,
+// because each restart of the authority begins that time again.
+func (f *facts) reopensByItself(r lease.Record) bool {
+	if len(f.unsettled[r.Scope]) == 0 {
+		return false
+	}
+	block, isTimed := f.rules.FindTimedBlock(f.policyInForce(r), r, f.unsettled[r.Scope])
+	return isTimed && !f.isSweepOverdue(block.LateAt().Add(block.After))
+}
+
 // peer is a live replica, with what it has said about itself.
 type peer struct {
 	id              string

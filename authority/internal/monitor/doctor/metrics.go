@@ -102,7 +102,8 @@ func (g *blockedScopeGauge) updateFromFacts(f *facts) {
 	}
 	var closed []lease.Record
 	for _, r := range f.Scopes {
-		if r.State != lease.Open && f.rules.Elsewhere(r.Scope) == nil && !f.isLeftToHook(r) {
+		needsOperator := r.State != lease.Open && !f.isLeftToHook(r) && !f.reopensByItself(r)
+		if needsOperator && f.rules.Elsewhere(r.Scope) == nil {
 			closed = append(closed, r)
 		}
 	}

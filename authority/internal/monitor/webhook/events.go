@@ -49,7 +49,7 @@ func reopenActions() []string {
 // only if hasBlockedScope confirms it.
 func classifyLine(line lease.Audit) string {
 	switch line.Action {
-	case "scope-blocked", lease.ActionResetOverdue, string(lease.HistoryWasCut), string(domain.TakenOver):
+	case "scope-blocked", lease.ActionResetOverdue, lease.ActionReopenCancelled, string(lease.HistoryWasCut), string(domain.TakenOver):
 		return eventBlocked
 	case restriction.ActionQuarantined:
 		return eventQuarantined
@@ -130,8 +130,8 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 	return found[0], nil
 }
 
-// hasBlockedScope reports whether a line is the end of a lease that has blocked its scope, and no reset hook
-// takes it. The next line about that lease tells of the block.
+// hasBlockedScope reports whether a line is the end of a lease that has blocked its scope, and neither a
+// reset hook nor the time opens it. The next line about that lease tells of the block.
 //
 // The event is still sent for the line of the end, as a replica of 0.3
 // sends it: all replicas share one cursor, which can stop between the two lines.
@@ -161,8 +161,8 @@ func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 		return false, err
 	}
 	ev.blockReason = later[at].Reason
-	isLeft, err := s.leaveToHook(ctx, ev)
-	return !isLeft, err
+	isSilent, err := s.keepSilent(ctx, ev)
+	return !isSilent, err
 }
 
 // readLaterLines returns lines of the same scope that include those after first which f selects. A

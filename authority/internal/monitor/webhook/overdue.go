@@ -46,7 +46,7 @@ func (s *Sender) recordOverdueLeases(ctx context.Context, endpoints []Endpoint) 
 		if swapped, err := s.swapCursor(ctx, c); err != nil || !swapped {
 			return err
 		}
-		return errors.Join(s.scanLeases(ctx, ofLeases, c.Now), s.scanResets(ctx, ofResets, c.Now))
+		return errors.Join(s.scanLeases(ctx, ofLeases, c.Now), s.scanSilentBlocks(ctx, ofResets, c.Now))
 	})
 }
 

@@ -57,7 +57,7 @@ type Sender struct {
 	storeSlot   chan struct{}               // of capacity 1: taken while the store is in use
 	replaced    chan struct{}               // of capacity 1: Run has not seen the endpoints yet
 	watched     map[string]*watchedLease    // by lease id; only the scan for overdue leases uses it
-	stuckResets map[scope.Scope]*stuckReset // of the last scan
+	stuckBlocks map[scope.Scope]*stuckBlock // of the last scan
 
 	mu        sync.Mutex
 	endpoints []Endpoint

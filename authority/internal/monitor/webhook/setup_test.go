@@ -128,6 +128,7 @@ func policyRules() []policy.Rule {
 	return []policy.Rule{
 		{Match: "acme/environment:*", Why: "tests", ClaimTimeout: time.Minute},
 		{Match: guarded, Why: "tests", ForceReleasePeople: 2},
+		{Match: timed, Why: "tests", ReopenAfter: new(5 * time.Minute)},
 		{Match: board, Why: "tests", OnUncleanEnd: lease.CleanAfter, ClaimTimeout: time.Minute},
 	}
 }

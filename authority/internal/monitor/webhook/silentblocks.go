@@ -13,16 +13,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// A block that a reset hook takes is silent: neither it nor its end is sent. The hooks of a scope change, and
-// replicas know different ones, so the audit log records which blocks were silent.
+// A block that a reset hook takes is silent: neither it nor its end is sent. So is a block that is timed from its
+// start. The hooks of a scope change, and replicas know different ones, so the audit log records which blocks
+// were silent. If a timed block comes to need an operator, lease.ActionReopenCancelled is the event blocked.
 //
 // ActionResetAwaited says that the block by a lease was left to the reset hook, and not sent. If no hook ends
 // that block, lease.ActionResetOverdue follows, which is the event blocked.
 const ActionResetAwaited = "reset-awaited"
 
-// resetAlarmDelay is how long a silent block must need an operator before it is sent. After an outage or a
+// alarmDelay is how long a silent block must need an operator before it is sent. After an outage or a
 // drain a reset is overdue at once, and the nodes need a moment to begin it.
-const resetAlarmDelay = 2 * time.Minute
+const alarmDelay = 2 * time.Minute
 
 // maxClosureLines is how far back the beginning of a closure is looked for. The retries of a reset write
 // fewer until it is overdue.
@@ -36,11 +37,12 @@ func isSilentBlock(line store.AuditLine) bool {
 	return line.Action == lease.ActionResetDue || line.Action == lease.ActionResetFailed
 }
 
-// leaveToHook reports whether a reset hook takes the scope that the end of a lease has blocked, and records that.
-func (s *Sender) leaveToHook(ctx context.Context, ev *event) (bool, error) {
+// keepSilent reports whether the block by the end of a lease is silent. If a reset hook takes the scope, it
+// records that.
+func (s *Sender) keepSilent(ctx context.Context, ev *event) (bool, error) {
 	end := ev.line
-	if isLeft, err := s.wasLeftToHook(ctx, end); err != nil || isLeft {
-		return isLeft, err
+	if isSilent, err := s.wasKeptSilent(ctx, end); err != nil || isSilent {
+		return isSilent, err
 	}
 	if !operator.HasResetHook(s.cfg.Core, ev.scope) {
 		return false, nil
@@ -55,11 +57,14 @@ func (s *Sender) leaveToHook(ctx context.Context, ev *event) (bool, error) {
 	})
 }
 
-// wasLeftToHook reports whether leaveToHook has recorded the lease of a line.
-func (s *Sender) wasLeftToHook(ctx context.Context, of store.AuditLine) (bool, error) {
-	later, err := s.readLaterLines(ctx, of, store.AuditFilter{Actions: []string{ActionResetAwaited}, Since: of.At})
+// wasKeptSilent takes a line of the transaction that has ended a lease. It reports whether that lease was left
+// to a hook, or its time began at once. A time that a later report begins does not count: its block was sent.
+func (s *Sender) wasKeptSilent(ctx context.Context, of store.AuditLine) (bool, error) {
+	actions := []string{ActionResetAwaited, lease.ActionReopenScheduled}
+	later, err := s.readLaterLines(ctx, of, store.AuditFilter{Actions: actions, Since: of.At})
 	return slices.ContainsFunc(later, func(line store.AuditLine) bool {
-		return line.Action == ActionResetAwaited && line.Lease == of.Lease
+		isTimedAtOnce := line.Action == lease.ActionReopenScheduled && line.At.Equal(of.At)
+		return line.Lease == of.Lease && (line.Action == ActionResetAwaited || isTimedAtOnce)
 	}), err
 }
 
@@ -80,7 +85,7 @@ func (s *Sender) isClosedSilently(ctx context.Context, sc scope.Scope, before *s
 		case ev.kind == eventQuarantined, ev.kind == eventBlocked && !ev.isLeaseEnd():
 			return false, nil
 		case line.Action == lease.ActionBlockedByLease:
-			return s.wasLeftToHook(ctx, line)
+			return s.wasKeptSilent(ctx, line)
 		case line.Action == lease.ActionResetDue:
 			return true, nil
 		case line.Action == lease.ActionResetFailed: // an earlier line may have closed the scope
@@ -112,68 +117,74 @@ func (s *Sender) readEarlierLines(ctx context.Context, sc scope.Scope, before *s
 	}
 }
 
-// scanResets writes one line for each silent block that has come to need an operator.
-func (s *Sender) scanResets(ctx context.Context, patterns []string, now time.Time) error {
+// scanSilentBlocks writes one line for each silent block that has come to need an operator.
+func (s *Sender) scanSilentBlocks(ctx context.Context, patterns []string, now time.Time) error {
 	if len(patterns) == 0 {
 		return nil
 	}
-	stuck, err := s.listStuckResets(ctx, patterns)
+	stuck, err := s.listStuckBlocks(ctx, patterns)
 	if err != nil {
-		return fmt.Errorf("list scopes that wait for a reset: %w", err)
+		return fmt.Errorf("list blocked scopes: %w", err)
 	}
-	former := s.stuckResets
-	s.stuckResets = map[scope.Scope]*stuckReset{}
+	former := s.stuckBlocks
+	s.stuckBlocks = map[scope.Scope]*stuckBlock{}
 	for _, c := range stuck {
 		r := former[c.Record.Scope]
 		if r == nil || !r.closedAt.Equal(c.Since) {
-			r = &stuckReset{closedAt: c.Since, foundAt: now}
+			r = &stuckBlock{closedAt: c.Since, foundAt: now}
 		}
-		s.stuckResets[c.Record.Scope] = r
+		s.stuckBlocks[c.Record.Scope] = r
 	}
 	for _, c := range stuck {
-		r := s.stuckResets[c.Record.Scope]
-		if r.isReported || now.Sub(r.foundAt) < resetAlarmDelay {
+		r := s.stuckBlocks[c.Record.Scope]
+		if r.isReported || now.Sub(r.foundAt) < alarmDelay {
 			continue
 		}
-		if r.isReported, err = s.recordOverdueReset(ctx, c, now); err != nil {
-			return fmt.Errorf("record overdue reset: %w", err)
+		if r.isReported, err = s.recordStuckBlock(ctx, c, now); err != nil {
+			return fmt.Errorf("record that a block needs an operator: %w", err)
 		}
 	}
 	return nil
 }
 
-// stuckReset is what a replica remembers of a blocked scope between its scans.
-type stuckReset struct {
+// stuckBlock is what a replica remembers of a blocked scope between its scans.
+type stuckBlock struct {
 	closedAt, foundAt time.Time
 	isReported        bool
 }
 
-// listStuckResets leaves out what a data loss has closed, which is never silent, and what an operator has claimed.
-func (s *Sender) listStuckResets(ctx context.Context, patterns []string) ([]operator.Closure, error) {
+// listStuckBlocks leaves out what a data loss has closed, which is never silent, and what an operator has claimed.
+func (s *Sender) listStuckBlocks(ctx context.Context, patterns []string) ([]operator.Closure, error) {
 	closed, err := s.core.Store.ClosedAfter(ctx, store.Selection{}.And(patterns...), scope.ID{}, maxScannedLeases)
 	if err != nil {
 		return nil, err
 	}
 	closed = slices.DeleteFunc(closed, func(r lease.Record) bool {
-		return r.State != lease.Blocked || r.Forgotten || s.cfg.Core.FindPolicyInForce(r).OnUncleanEnd != lease.CleanAfter
+		return r.State != lease.Blocked || r.Forgotten
 	})
 	closures, err := operator.New(s.cfg.Core).Closures(ctx, closed)
 	return slices.DeleteFunc(closures, func(c operator.Closure) bool {
-		return c.Cause != operator.CauseReset || c.Present.Purpose == lease.Reconcile
+		isStuck := c.Cause == operator.CauseReset || c.HasLostItsTime()
+		return !isStuck || c.Present.Purpose == lease.Reconcile
 	}), err
 }
 
-// recordOverdueReset writes the line if the block is still silent. isReported is false if it has to be
+// recordStuckBlock writes the line if the block is still silent. isReported is false if it has to be
 // checked again, because a webhook that is behind may yet leave the block to a hook.
-func (s *Sender) recordOverdueReset(ctx context.Context, c operator.Closure, now time.Time) (isReported bool, err error) {
+func (s *Sender) recordStuckBlock(ctx context.Context, c operator.Closure, now time.Time) (isReported bool, err error) {
 	isSilent, err := s.isClosedSilently(ctx, c.Record.Scope, nil)
 	if err != nil || !isSilent {
-		isFinal := c.Reset.IsFailing || !c.Reset.IsOverdue
+		isFinal := c.Reset == nil || c.Reset.IsFailing || !c.Reset.IsOverdue
 		return err == nil && isFinal, err
 	}
-	err = s.core.Store.Record(ctx, lease.Audit{
+	line := lease.Audit{
 		Actor: lease.Authority, Action: lease.ActionResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
 		Reason: fmt.Sprintf("no reset hook has opened it for %s: %s", now.Sub(c.Since).Round(time.Second), c.Record.Reason),
-	})
+	}
+	if c.Cause != operator.CauseReset {
+		line.Action = lease.ActionReopenCancelled
+		line.Reason = "it no longer reopens by itself: " + c.Record.Reason
+	}
+	err = s.core.Store.Record(ctx, line)
 	return err == nil, err
 }

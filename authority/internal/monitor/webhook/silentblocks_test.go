@@ -30,7 +30,7 @@ func (f *fixture) resetBoard(failure string) {
 	require.NoError(f.t, err)
 }
 
-func (f *fixture) scanResetsAfter(d time.Duration) {
+func (f *fixture) scanSilentBlocksAfter(d time.Duration) {
 	f.advanceClock(d)
 	require.NoError(f.t, f.sender.recordOverdueLeases(f.t.Context(), []Endpoint{f.endpoint}))
 }
@@ -41,8 +41,8 @@ func TestBlocked_IsSilentWhileAHookTakesTheScope(t *testing.T) {
 		f.blockScope(board)
 		f.resetBoard("")
 		f.blockScope(board)
-		f.scanResetsAfter(0)
-		f.scanResetsAfter(resetAlarmDelay)
+		f.scanSilentBlocksAfter(0)
+		f.scanSilentBlocksAfter(alarmDelay)
 		require.Empty(t, deliverAll[message](f))
 
 		f.resetBoard("no power")
@@ -54,8 +54,8 @@ func TestReopened_FollowsABlockThatWasSentBeforeTheHookCame(t *testing.T) {
 	runOnBothStores(t, func(t *testing.T, f *fixture) {
 		f.blockScope(board)
 		require.Equal(t, []string{"blocked " + board}, listEvents(deliverAll[message](f)))
-		f.scanResetsAfter(0)
-		f.scanResetsAfter(resetAlarmDelay)
+		f.scanSilentBlocksAfter(0)
+		f.scanSilentBlocksAfter(alarmDelay)
 		f.setResetHook(true)
 		f.resetBoard("")
 		require.Equal(t, []string{"reopened " + board}, listEvents(deliverAll[message](f)))
@@ -68,13 +68,13 @@ func TestBlocked_IsSentWhenTheResetIsOverdue(t *testing.T) {
 		f.blockScope(board)
 		require.Empty(t, deliverAll[message](f))
 		f.setResetHook(false)
-		f.scanResetsAfter(0)
+		f.scanSilentBlocksAfter(0)
 		require.Empty(t, deliverAll[message](f))
 
-		f.scanResetsAfter(resetAlarmDelay)
-		f.sender.stuckResets = nil // as after a restart
-		f.scanResetsAfter(resetAlarmDelay)
-		f.scanResetsAfter(resetAlarmDelay)
+		f.scanSilentBlocksAfter(alarmDelay)
+		f.sender.stuckBlocks = nil // as after a restart
+		f.scanSilentBlocksAfter(alarmDelay)
+		f.scanSilentBlocksAfter(alarmDelay)
 		f.resetBoard("")
 		got := deliverAll[message](f)
 		require.Equal(t, []string{"blocked " + board, "reopened " + board}, listEvents(got))
