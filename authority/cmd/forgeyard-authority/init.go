@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/policy"
 )
 
 // The default paths and the user of the packages and units.
@@ -34,6 +35,7 @@ const (
 type initOptions struct {
 	dir, data, store, admin, user, site string
 	hosts                               []string
+	reopenAfter                         time.Duration
 }
 
 func newInitCommand() *cobra.Command {
@@ -55,6 +57,7 @@ func newInitCommand() *cobra.Command {
 	f.StringSliceVar(&o.hosts, "host", nil, "`name` or address by which sidecars and operators reach this authority; separate several by commas (default: those of this machine)")
 	f.StringVar(&o.admin, "admin", "admin", "name of the first administrator, as the audit log shows it")
 	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; also creates its key")
+	f.DurationVar(&o.reopenAfter, "reopen-after", 0, "how long remote work can outlast a cancelled job. A blocked environment reopens after this `time`, without a check")
 	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which will own the keys; only root can name another user")
 	return cmd
 }
@@ -77,6 +80,9 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 		return fmt.Errorf("init: %w", err)
 	}
 	fmt.Fprintf(out, "The authority is set up in %s.\nIts certificate is valid for %s.\n", want.Dir, want.Hosts)
+	if o.reopenAfter > 0 {
+		fmt.Fprintf(out, "An environment that a cancel has blocked reopens after %s. Remote work that lasts longer can overlap with the next job.\n", o.reopenAfter)
+	}
 	o.printNextSteps(out, want)
 	return nil
 }
@@ -84,7 +90,7 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 // toSetupOptions checks the flags and completes them.
 func (o initOptions) toSetupOptions() (setup.Options, error) {
 	var p conffile.Problems
-	out := setup.Options{Admin: o.admin, Site: o.site, Now: time.Now()}
+	out := setup.Options{Admin: o.admin, Site: o.site, ReopenAfter: o.reopenAfter, Now: time.Now()}
 	var err error
 	out.Dir, err = filepath.Abs(o.dir)
 	p.Add("--dir", err)
@@ -100,6 +106,10 @@ func (o initOptions) toSetupOptions() (setup.Options, error) {
 		p.Addf("--admin", "%q: must be a name", o.admin)
 	}
 	p.Add("--site", checkSiteFlag(o.site))
+	rule := policy.Rule{Match: setup.Environments, ReopenAfter: &o.reopenAfter}
+	for _, problem := range (policy.Config{Rules: []policy.Rule{rule}}).Problems() {
+		p.Addf("--reopen-after", "%s", problem.Text)
+	}
 	hosts := o.hosts
 	if len(hosts) == 0 {
 		hosts = machineHosts()

@@ -10,12 +10,16 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"github.com/forgeyard/concurrency/authority"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // initialised runs init for this process's user and returns the folder with what it
@@ -179,4 +183,23 @@ func TestTheServersCertificateIsRenewedForTheSameHosts(t *testing.T) {
 	require.Contains(t, out, "valid for localhost, other.example.com, 127.0.0.1, ::1.")
 	_, err = ca(t, "retire", "-c", config)
 	require.NoError(t, err)
+}
+
+func TestInit_WritesReopenAfterForEnvironments(t *testing.T) {
+	t.Parallel()
+	dir, printed := initialised(t, "--reopen-after", "5m")
+	require.Contains(t, printed, "Remote work that lasts longer can overlap with the next job.")
+	cfg := authority.DefaultConfig()
+	require.NoError(t, conffile.Load(&cfg, conffile.Sources{Path: filepath.Join(dir, "authority.yaml")}))
+	for name, want := range map[string]time.Duration{"acme/environment:prod": 5 * time.Minute, "acme/migration:db": 0} {
+		s, err := scope.Parse(name)
+		require.NoError(t, err)
+		require.Equal(t, want, cfg.Policy.Find(s).Policy.ReopenAfter, name)
+	}
+
+	again := []string{"init", "--dir", dir, "--user", currentUser(t), "--reopen-after"}
+	var out bytes.Buffer
+	require.NoError(t, run(t.Context(), append(again, "1m"), nil, &out))
+	require.Contains(t, out.String(), "--reopen-after was ignored")
+	require.ErrorContains(t, run(t.Context(), append(again, "-1m"), nil, &out), "--reopen-after: -1m0s: must be 0s to 24h")
 }

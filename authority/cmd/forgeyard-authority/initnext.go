@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/policy"
 )
 
 // reportExistingSetup handles a second run of init. It fails if the existing configuration does not
@@ -60,8 +61,14 @@ func (o initOptions) describeIgnoredFlags(want setup.Options, cfg authority.Conf
 	edit("store", "store", cfg.Store.URL == want.StoreURL)
 	edit("data-dir", "store.memory_path and store.path", filepath.Dir(filepath.Dir(cfg.Store.MemoryPath)) == want.DataDir)
 	edit("site", "site.name", cfg.Site.Name == o.site || cfg.Site.Name == "")
+	edit("reopen-after", "reopen_after under policy.rules", slices.ContainsFunc(cfg.Policy.Rules, o.isReopenRule))
 	edit("admin", "people.tokens", slices.ContainsFunc(cfg.People.Tokens, func(t access.Token) bool { return t.Name == o.admin }))
 	return out
+}
+
+// isReopenRule reports whether r is the rule that --reopen-after writes.
+func (o initOptions) isReopenRule(r policy.Rule) bool {
+	return r.Match == setup.Environments && r.ReopenAfter != nil && *r.ReopenAfter == o.reopenAfter
 }
 
 func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {

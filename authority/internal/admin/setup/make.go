@@ -23,7 +23,15 @@ type Options struct {
 	Site     string // name of the site; empty: the authority is none
 	Owner    *Owner // of what the service reads and writes; nil: the user of this process
 	Now      time.Time
+
+	ReopenAfter time.Duration // the policy reopen_after of Environments; zero: no rule is written
 }
+
+// Environments is the pattern of the rule for Options.ReopenAfter.
+const Environments = "*/environment:*"
+
+// EnvironmentPattern returns Environments, for the template.
+func (Options) EnvironmentPattern() string { return Environments }
 
 // Owner is a user with its group.
 type Owner struct{ UID, GID int }
