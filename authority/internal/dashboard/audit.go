@@ -224,6 +224,7 @@ func allAuditTopics() []auditTopic {
 		{"blocked", [][2]string{
 			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
 			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},
+			{lease.ActionReopenScheduled, "began the time until the reopening of"}, {lease.ActionReopenCancelled, "reported that only a check can reopen"},
 		}},
 		{"resets", [][2]string{
 			{lease.ActionResetDue, "closed, until its reset,"}, {lease.ActionResetFailed, "failed to reset, and will retry,"},
