@@ -14,6 +14,8 @@ func timedBlockGuards() []mutant {
 	return []mutant{
 		{"no block is timed without reopen_after", rule, "return p.ReopenAfter > 0 && ", "return ", unit + "LeavesEveryOtherBlock"},
 		{"the time replaces no reset", rule, "p.OnUncleanEnd == ReconcileAfter && !demandsCheck", "!demandsCheck", unit + "LeavesEveryOtherBlock"},
+		{"the time replaces no reset of an unlisted device", "authority/internal/fleet/inventory/unlisted.go", "p.ReopenAfter = 0 ", "",
+			storyBreaks("timed-block-spares-an-unlisted-device", "I6")},
 		{"confirm: per-effect wins over the time", rule, "demandsCheck := p.ConfirmEach || ", "demandsCheck := ", unit + "LeavesEveryOtherBlock"},
 		{"confirm: per-effect at the grant wins over the time", rule, "p.AllowsTimedBlocks() && !l.Confirm {", "p.AllowsTimedBlocks() {", unit + "SparesALease"},
 		{"reopen: operators wins over the time", rule, "|| p.OnlyOperatorsReopen\n", "\n", storyBreaks("timed-block-needs-a-check-for-a-write", "I6")},

@@ -39,7 +39,7 @@ type takeOver struct {
 func (s *Site) becomeSite() {
 	s.Judge.Site, s.taken = s.Name, map[domain.Pattern]*takeOver{}
 	s.askedAt = map[int64]time.Duration{}
-	for i := range s.scopes {
+	for i := range s.policy.Rules {
 		s.policy.Rules[i].MaxTTL = s.timing.MaxTTL
 	}
 }

@@ -81,7 +81,9 @@ func (inv *Inventory) SkipsReset(r lease.Record, p lease.Policy) bool {
 // AdjustPolicy returns the policy in force for r. A scope that no hook resets must not wait for one.
 func (inv *Inventory) AdjustPolicy(r lease.Record, p lease.Policy) lease.Policy {
 	if p.OnUncleanEnd == lease.CleanAfter && inv.SkipsReset(r, p) {
-		p.ResetHook, p.OnUncleanEnd = lease.NoResetHook, lease.ReconcileAfter
+		p.ResetHook = lease.NoResetHook
+		p.OnUncleanEnd = lease.ReconcileAfter
+		p.ReopenAfter = 0 // the policy asks for a reset, and no time replaces that
 	}
 	return p
 }
