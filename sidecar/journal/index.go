@@ -22,6 +22,9 @@ type index struct {
 type record struct {
 	effect.Effect
 	writes int // that are not in the store yet
+	// retraction is the reason of RetractStreams for a stream that was still open then. It is not stored, because
+	// the next process makes an open stream unknown anyway.
+	retraction string
 }
 
 // unsettledEffects are the open and unknown effects of one lease.
@@ -65,6 +68,14 @@ func (x *index) get(id string) (effect.Effect, bool) {
 		return r.Effect, true
 	}
 	return effect.Effect{}, false
+}
+
+// findRetraction returns "" unless an effect was retracted while it was open.
+func (x *index) findRetraction(id string) string {
+	if r := x.live[id]; r != nil {
+		return r.retraction
+	}
+	return ""
 }
 
 func (x *index) put(e effect.Effect) *record {

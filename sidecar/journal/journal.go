@@ -154,16 +154,12 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e, ok := j.index.get(id)
-	if e.OnlyReads {
+	retraction := j.index.findRetraction(id)
+	switch {
+	case e.OnlyReads:
 		state, reason = effect.Succeeded, ""
-	}
-	isRetracted := e.Stream && e.State == effect.Unknown // while it was open
-	if isRetracted && (state == effect.Failed || e.OnlyReads) {
-		j.reconcileLocked(e, state, reason)
-		return state, reason
-	}
-	if isRetracted {
-		return e.State, e.Reason
+	case retraction != "" && state != effect.Failed:
+		state, reason = effect.Unknown, retraction
 	}
 	if !ok || !e.Open() {
 		return state, reason

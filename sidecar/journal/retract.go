@@ -13,6 +13,9 @@ import (
 // from and to, unless it has sent nothing or only read. The end of a stream can look clean although a signal has
 // caused it. No success of the job settles the earlier streams any more.
 //
+// A stream that is still open becomes unknown only at its end. Until then its cause can change, and the authority
+// keeps the first cause that it gets.
+//
 // Its cost grows with the effects that have ended since from.
 func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string) {
 	j.mu.Lock()
@@ -38,7 +41,10 @@ func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string
 			continue
 		}
 		e.JudgedBy = ""
-		if wasOpen {
+		switch {
+		case wasOpen && e.Open():
+			j.index.live[e.ID].retraction = reason
+		case wasOpen:
 			e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()
 		}
 		_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it

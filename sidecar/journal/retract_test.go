@@ -62,3 +62,27 @@ func TestRetractStreams_OutlastsPruningAndARestart(t *testing.T) {
 	require.NoError(t, j.Close())
 	require.Equal(t, map[string]effect.State{"01": effect.Unknown, "03": effect.Succeeded}, states(open(t, cfg).List(journal.Filter{})))
 }
+
+func TestRetractStreams_ReportsAnOpenStreamOnlyWithItsFinalCause(t *testing.T) {
+	t.Parallel()
+	cfg := config(t)
+	j := open(t, cfg)
+	for _, id := range []string{"ends", "outlasts the sidecar"} {
+		stream := intent(id)
+		stream.Key = ""
+		stream.Stream = true
+		stream.UnknownCause = effect.CauseConnection
+		require.NoError(t, j.Begin(t.Context(), stream))
+	}
+	j.RetractStreams(intent("").Lease, time.Time{}, cfg.Clock.Now(), "cancelled")
+	require.Equal(t, map[string]effect.State{"ends": effect.Started, "outlasts the sidecar": effect.Started}, states(j.Changes(10)))
+
+	j.MarkUnknownCause("ends", effect.CauseConnectionWrite)
+	j.Settle("ends", effect.Succeeded, "", 0)
+	require.NoError(t, j.Close())
+	causes := map[string]effect.UnknownCause{}
+	for _, e := range open(t, cfg).List(journal.Filter{State: effect.Unknown}) {
+		causes[e.ID] = e.UnknownCause
+	}
+	require.Equal(t, map[string]effect.UnknownCause{"ends": effect.CauseConnectionWrite, "outlasts the sidecar": effect.CauseSidecarStop}, causes)
+}

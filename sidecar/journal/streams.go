@@ -10,11 +10,11 @@ import (
 // This file has the two ways in which a stream that has not ended cleanly blocks nothing: it has only read, or
 // its job has succeeded.
 
-// MarkOnlyReads sets OnlyReads of a stream that has not ended, also if it was retracted. MarkComplete takes that back.
+// MarkOnlyReads sets OnlyReads of a stream that has not ended. MarkComplete takes that back.
 func (j *Journal) MarkOnlyReads(id string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if e, ok := j.index.get(id); ok && e.Stream && !isSettled(e.State) {
+	if e, ok := j.index.get(id); ok && e.Stream && e.Open() {
 		e.OnlyReads = true
 		_ = j.enqueueLocked(&write{effect: e}) // without the mark, its outcome is unknown
 	}
@@ -24,7 +24,8 @@ func (j *Journal) MarkOnlyReads(id string) {
 func (j *Journal) MarkJudgedByJob(id, hold string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if e, ok := j.index.get(id); ok && e.Stream && e.Open() {
+	wasRetracted := j.index.findRetraction(id) != ""
+	if e, ok := j.index.get(id); ok && e.Stream && e.Open() && !wasRetracted {
 		e.JudgedBy = hashHold(hold)
 		_ = j.enqueueLocked(&write{effect: e}) // without the mark, its outcome stays unknown
 	}
@@ -36,7 +37,7 @@ func (j *Journal) MarkUnknownCause(id string, cause effect.UnknownCause) {
 	defer j.mu.Unlock()
 	if e, ok := j.index.get(id); ok && e.Open() {
 		e.UnknownCause = cause
-		_ = j.enqueueLocked(&write{effect: e}) // without the mark, only a message is less exact
+		_ = j.enqueueLocked(&write{effect: e}) // if this write is lost, so is the outcome
 	}
 }
 

@@ -21,6 +21,7 @@ type httpCalls struct {
 	mayHaveRoutes bool // so a GET may be declared a mutation
 	mayGoOn       bool // a write has an open outcome despite its response, as after 202
 	hasRead       bool // the last request was a read
+	hasLeftWrite  bool // the caller has closed while a write had no response
 
 	// Each lasts for good. The responses to earlier requests are still followed after an unreadable one.
 	hasUnreadableRequest, hasUnreadableResponse bool
@@ -53,7 +54,10 @@ func (c *httpCalls) noteReceived(data []byte) {
 
 // noteCallerClosed leaves the outcome of each pending write open. A server may end its response only because its
 // client has left, while the work goes on.
-func (c *httpCalls) noteCallerClosed() { c.mayGoOn = c.mayGoOn || c.hasPendingWrite() }
+func (c *httpCalls) noteCallerClosed() {
+	c.mayGoOn = c.mayGoOn || c.hasPendingWrite()
+	c.hasLeftWrite = c.findUnansweredWrite() != ""
+}
 
 func (c *httpCalls) hasPendingWrite() bool {
 	return slices.ContainsFunc(c.pending, func(call httpCall) bool { return !call.isRead })

@@ -124,6 +124,19 @@ func TestCancel_DoesNotTrustAResponseAfterTheJobHasLeft(t *testing.T) {
 	require.False(t, r.isBlocking())
 	r.cancelJob()
 	require.True(t, r.isBlocking())
+	require.Equal(t, effect.CauseConnectionWrite, r.only().UnknownCause)
+}
+
+func TestCancel_NamesAWriteWithoutAResponseAsTheCause(t *testing.T) {
+	t.Parallel()
+	for request, want := range map[string]effect.UnknownCause{postRequest: effect.CauseConnectionWrite, "SET release v41\r\n": effect.CauseConnection} {
+		r := sendFirstRequest(t, "")
+		r.cancelJob()
+		r.send(request)
+		r.resetByProvider()
+		require.Equal(t, effect.Unknown, r.only().State)
+		require.Equal(t, want, r.only().UnknownCause)
+	}
 }
 
 func TestVisibleRead_CountsAfterACrashUntilAWriteFollows(t *testing.T) {

@@ -105,6 +105,13 @@ func (o *observer) judgeHTTP() (hasOnlyReadsLeft bool, unansweredWrite string) {
 	return o.calls.hasOnlyReadsLeft(), o.calls.findUnansweredWrite()
 }
 
+// lacksResponseToWrite does not count a response that has come after the caller had closed.
+func (o *observer) lacksResponseToWrite() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.calls.hasLeftWrite || o.calls.findUnansweredWrite() != ""
+}
+
 func (o *observer) isOneWay() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -22,7 +22,7 @@ func (c *connection) judgeConnection(err error) egress.Verdict {
 func (c *connection) judgeSoFar() egress.Verdict {
 	state, reason := c.classifySoFar()
 	if state == effect.Failed || !egress.HasPeerClosed(c.loadCaller()) {
-		return egress.Verdict{State: state, Reason: reason}
+		return egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
 	}
 	return c.decideVerdict(state, reason, false)
 }
@@ -33,7 +33,7 @@ func (c *connection) decideVerdict(state effect.State, reason string, wasCut boo
 	if hasOnlyReadsLeft {
 		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true}
 	}
-	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(unansweredWrite != "")}
+	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
 	switch {
 	case unansweredWrite == "":
 		v.IsJudgedByJob = state == effect.Unknown && !wasCut
@@ -43,11 +43,12 @@ func (c *connection) decideVerdict(state effect.State, reason string, wasCut boo
 	return v
 }
 
-func (c *connection) findUnknownCause(hasUnansweredWrite bool) effect.UnknownCause {
+// findUnknownCause is also for a connection that has succeeded, because a cancel can still make that unknown.
+func (c *connection) findUnknownCause() effect.UnknownCause {
 	switch {
 	case c.stopped.Load():
 		return effect.CauseSidecarStop
-	case hasUnansweredWrite:
+	case c.observer.lacksResponseToWrite():
 		return effect.CauseConnectionWrite
 	}
 	return ""
