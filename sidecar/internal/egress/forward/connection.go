@@ -66,6 +66,7 @@ type connection struct {
 	stopped     atomic.Bool // the sidecar has ended it, because it stops
 	lingered    atomic.Bool // the caller had closed it before the release, and the provider has not
 	interrupted atomic.Bool // the sidecar has ended it under a request, or has dropped bytes of the job
+	releasedSSH atomic.Bool // the release has ended its ssh session, and not the client
 
 	isAttached atomic.Bool    // it carries the input and output of a process in the foreground
 	followers  sync.WaitGroup // of such processes
@@ -252,13 +253,26 @@ func (c *connection) resetBothSides() {
 	}
 }
 
-// closeAtRelease gives the provider a moment to end its half.
+// closeAtRelease first gives an ssh client a moment to close by itself. A trap may just have told a tunnel to end,
+// and the client for a bastion ends after the one that has started it.
 func (c *connection) closeAtRelease() {
 	caller := c.cancelIfNotAccepted()
-	if caller == nil {
-		return
+	switch {
+	case caller == nil:
+	case c.observer.hasSSHSession() && !egress.HasPeerClosed(caller):
+		go func() {
+			c.observer.awaitGoodbye()
+			c.hangUpAtRelease(caller)
+		}()
+	default:
+		c.hangUpAtRelease(caller)
 	}
+}
+
+// hangUpAtRelease gives the provider a moment to end its half.
+func (c *connection) hangUpAtRelease(caller socketConn) {
 	wasClosedByJob := c.observer.isEndedByJob() || egress.HasPeerClosed(caller)
+	c.releasedSSH.Store(!wasClosedByJob && c.observer.hasSSHSession())
 	if !wasClosedByJob && c.observer.hasRequest() {
 		c.interrupted.Store(true)
 	}

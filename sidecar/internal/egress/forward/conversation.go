@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"strings"
 	"time"
 
@@ -37,6 +38,9 @@ type conversation struct {
 	hasResponse    bool // the provider has sent something
 	sent, received recordScanner
 
+	hasSSHGreetingEnded bool // that of the caller
+	hasSSHSession       bool // the caller has sent more than its greeting, so a command may have started
+
 	// Since the provider's last message:
 	start      string           // the first bytes that the caller has sent
 	sentBytes  int              // all of them
@@ -71,6 +75,16 @@ func (c *conversation) noteProtocol(sent []byte) {
 	c.sentBytes += len(sent)
 	c.isSSH = c.isSSH || c.start == sshGreeting
 	c.isOneWay = !c.hasResponse && c.start == postgresCancelRequest && c.sentBytes <= postgresCancelBytes
+	if c.isSSH {
+		c.noteSSHSent(sent)
+	}
+}
+
+func (c *conversation) noteSSHSent(sent []byte) {
+	if !c.hasSSHGreetingEnded {
+		_, sent, c.hasSSHGreetingEnded = bytes.Cut(sent, []byte("\n"))
+	}
+	c.hasSSHSession = c.hasSSHSession || len(sent) > 0
 }
 
 // noteReceived takes data of the provider. The closing messages of TLS are no response.

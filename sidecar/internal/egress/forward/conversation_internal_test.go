@@ -105,7 +105,7 @@ func FuzzConversation(f *testing.F) {
 						c.noteReceived(piece, hasCallerClosed && i == 3, now)
 					}
 				}
-				states = append(states, []bool{c.isSSH, c.isOneWay, c.hasResponse, c.hasRequest, c.hasWaited, c.isDropped, c.isAwaitingResponse()})
+				states = append(states, []bool{c.isSSH, c.hasSSHSession, c.isOneWay, c.hasResponse, c.hasRequest, c.hasWaited, c.isDropped, c.isAwaitingResponse()})
 				now = now.Add(time.Second)
 			}
 			return states

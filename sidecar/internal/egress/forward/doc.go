@@ -36,6 +36,8 @@
 //     provider that crashed looks the same (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown,
 //     TestOutcome_AResetWhileTheJobWaitsIsUnknown), and if the sidecar ends it
 //     (TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown). It is failed when nothing was sent.
+//   - An ssh session is unknown if the provider or a release ends it before its client, also cleanly
+//     (TestSSH_IsDoneOnlyIfItsClientEndsIt).
 //   - An outcome does not depend on how TCP splits the bytes (TestOutcome_DoesNotDependOnHowTCPSplitsTheBytes).
 //   - What a provider sent before it closed the connection reaches the caller, also in the
 //     middle of an upload (TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives).

@@ -52,22 +52,29 @@ func (o *observer) noteProviderEnd() {
 	o.leftWaiting = o.leftWaiting || o.conversation.isAwaitingResponse() && !o.hasCallerClosed()
 }
 
-// holdBackHangUp waits for a caller that may be closing by itself, and then returns the error.
-func (o *observer) holdBackHangUp(err error) error {
+// holdBackHangUp waits for a caller that may be closing by itself, before that learns of the provider's end.
+func (o *observer) holdBackHangUp() {
 	if o.hasRequest() {
-		return err
+		return
 	}
+	hasTimedOut := o.awaitGoodbye()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.leftWaiting = o.leftWaiting || hasTimedOut
+}
+
+// awaitGoodbye blocks until the caller closes or the connection ends, for at most goodbyeTimeout.
+func (o *observer) awaitGoodbye() (hasTimedOut bool) {
 	timer := o.clock.NewTimer(goodbyeTimeout)
 	defer timer.Stop()
 	select {
 	case <-o.callerClosed:
+		return false
 	case <-o.ctx.Done():
+		return false
 	case <-timer.C():
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		o.leftWaiting = true
+		return true
 	}
-	return err
 }
 
 // hangUpError returns the error that Write has held back, or nil.
@@ -88,6 +95,19 @@ func (o *observer) hasRequest() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.conversation.hasRequest
+}
+
+func (o *observer) hasSSHSession() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conversation.hasSSHSession
+}
+
+// isSSHEndedByProvider reports whether the server, or something on the way, has ended a session under its client.
+func (o *observer) isSSHEndedByProvider() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conversation.hasSSHSession && o.leftWaiting
 }
 
 // noteHTTPRequests takes data of the caller before it is sent. It reports whether the last request is a read, and
@@ -164,8 +184,10 @@ func (p observedProvider) Read(b []byte) (int, error) {
 	if errors.Is(err, io.EOF) { // the kernel reports a reset only once
 		err = cmp.Or(p.hangUpError(), err)
 	}
-	if egress.IsHungUp(err) {
-		err = p.holdBackHangUp(err)
+	// An ssh client needs no EOF to end a session or a failed login. One that waits for it was still at work.
+	isEndOfSSH := errors.Is(err, io.EOF) && p.hasSSHSession()
+	if egress.IsHungUp(err) || isEndOfSSH {
+		p.holdBackHangUp()
 	}
 	return n, err
 }

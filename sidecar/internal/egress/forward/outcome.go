@@ -21,7 +21,8 @@ func (c *connection) judgeConnection(err error) egress.Verdict {
 // still in use belongs to another part of the job.
 func (c *connection) judgeSoFar() egress.Verdict {
 	state, reason := c.classifySoFar()
-	if state == effect.Failed || !egress.HasPeerClosed(c.loadCaller()) {
+	isInUse := state == effect.Succeeded && !egress.HasPeerClosed(c.loadCaller())
+	if state == effect.Failed || isInUse {
 		return egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
 	}
 	return c.decideVerdict(state, reason, false)
@@ -108,6 +109,10 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
 	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
 		return effect.Succeeded, ""
+	case c.releasedSSH.Load():
+		return effect.Unknown, "the ssh session was still open at the release; its command may go on"
+	case c.observer.isSSHEndedByProvider() && (err == nil || isEndedByProvider):
+		return effect.Unknown, sshEndedReason
 	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
 		return effect.Succeeded, ""
 	case errors.Is(err, egress.ErrClosedWithoutResponse) || c.observer.isDropped():
@@ -120,7 +125,10 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
 }
 
-const givenUpReason = "the job closed it without a response to its last request"
+const (
+	givenUpReason  = "the job closed it without a response to its last request"
+	sshEndedReason = "the server or the network ended the ssh session; its command may go on"
+)
 
 // classifySoFar is classifyOutcome for a connection that has not ended.
 func (c *connection) classifySoFar() (effect.State, string) {
@@ -130,6 +138,8 @@ func (c *connection) classifySoFar() (effect.State, string) {
 		return effect.Failed, "not-sent: released"
 	case c.isAttached.Load():
 		return effect.Succeeded, ""
+	case c.observer.isSSHEndedByProvider():
+		return effect.Unknown, sshEndedReason
 	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
 		return effect.Unknown, givenUpReason
 	case egress.HasPeerClosed(caller) && !c.isDelivered():
