@@ -17,7 +17,7 @@
 //   - A write on a connection that is held through an outage arrives when its holds resume, and never after a force
 //     release, a successor, a restore or the end of the grace (TestOneFence_HeldConnection).
 //   - Each ending of endingrows_test.go leaves its scope open or blocked, as its row says (TestEndings_OfScripts,
-//     TestEndings_OfDocker).
+//     TestEndings_OfDocker). So does each ending of an ssh session (TestEndings_OfSSH).
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).

@@ -13,8 +13,11 @@ import (
 // IsJob reports whether p runs in a CI job. Some runners give a job a terminal, but its output is a log.
 func IsJob(p cli.Process) bool {
 	isTrue := func(name string) bool { return strings.EqualFold(p.Env(name, ""), "true") }
-	return slices.ContainsFunc([]string{"CI", "GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "BUILDKITE"}, isTrue) || p.Env("JENKINS_URL", "") != ""
+	return slices.ContainsFunc([]string{"CI", "GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "BUILDKITE"}, isTrue) || IsJenkins(p)
 }
+
+// IsJenkins reports whether p runs in a build of Jenkins.
+func IsJenkins(p cli.Process) bool { return p.Env("JENKINS_URL", "") != "" }
 
 // stepMembership returns a predicate for the processes of the step that self runs in. It is nil outside a
 // job, and where the runner signals each process itself, as those of Buildkite and Jenkins do.

@@ -49,6 +49,8 @@ type Watcher struct {
 	Signals  <-chan os.Signal
 	Hold     Holding // the zero value: the command needs none
 	Timeline Timeline
+	// AbortsFromLeaves says that SIGTERM reaches this process only after the processes of the command.
+	AbortsFromLeaves bool
 
 	say     func(format string, args ...any) // is Say, and never blocks
 	cancel  cancellation
@@ -186,8 +188,12 @@ func (w *Watcher) forwardSignal(s syscall.Signal) {
 		return
 	}
 	if w.Timeline.exited != 0 {
+		w.noteSignalAfterExit(s)
 		w.Timeline.killNow = true
 		return
+	}
+	if w.AbortsFromLeaves && s == syscall.SIGTERM && w.Asked == "" { // the command has outlasted the abort of its children
+		w.cancel.addAbortTimes(w.Clock.Now())
 	}
 	if w.Timeline.pause.isActive() {
 		w.onStopSignalWhilePaused()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -255,6 +256,16 @@ func judgeCommand(verdict error, code int, wasCancelled bool) lease.JobResult {
 		return lease.JobResult{}
 	}
 	return lease.JobResult{Status: lease.JobSucceeded}
+}
+
+// hasSentNothing reports whether the sidecar knows that it has admitted no request under the leases of h.
+func hasSentNothing(c *client.Client, h *client.Hold) bool {
+	status, _ := c.API().Status(h.Context(), &pb.StatusRequest{}) // after an error no lease is known
+	unused := map[string]bool{}
+	for _, listed := range status.GetHolds() {
+		unused[listed.GetLease()] = listed.FencedRequests != nil && listed.GetFencedRequests() == 0
+	}
+	return !slices.ContainsFunc(h.Parts(), func(p client.Part) bool { return !unused[p.Lease()] })
 }
 
 // earlyReportTimeout is how long a sidecar that does not respond may delay a signal to the command.

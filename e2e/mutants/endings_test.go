@@ -1,0 +1,28 @@
+package mutants_test
+
+import "testing"
+
+// endingGuards decide whether the end of a job leaves its scope free.
+func endingGuards() []mutant {
+	const (
+		forward, wrap      = "sidecar/internal/egress/forward/", "sidecar/cmd/forgeyard/internal/wrap/"
+		forwarder, command = "./sidecar/internal/egress/forward -run=", "./sidecar/cmd/forgeyard -run="
+	)
+	return []mutant{
+		{"an ssh session that its server ends is unknown", forward + "observed.go", " || isEndOfSSH {", " || isEndOfSSH && false {", forwarder + "TestSSH_IsDone"},
+		{"an ssh session that the release ends is unknown", forward + "outcome.go", "case c.releasedSSH.Load():", "case false:", forwarder + "TestSSH_IsDone"},
+		{"an inner lease learns that the server has ended ssh", forward + "outcome.go", "case c.observer.isSSHEndedByProvider():", "case false:", forwarder + "TestSSH_ThatTheServer"},
+		{"a write without a response is no mere connection", forward + "outcome.go", "case c.observer.lacksResponseToWrite():", "case false:", forwarder + "TestCancel_Names"},
+		{"a response after the job has left changes no cause", forward + "observed.go", "o.calls.hasLeftWrite || ", "", forwarder + "TestCancel_DoesNotTrust"},
+		{"a cancelled stream is reported with its final cause", "sidecar/journal/retract.go", "case wasOpen && e.Open():", "case false:", forwarder + "TestCancel_Names"},
+		{"a cancelled stream ends unknown", "sidecar/journal/journal.go", `case retraction != "" && state != effect.Failed:`, `case retraction != "" && false:`, command + "TestCancel_Makes"},
+		{"no success settles a cancelled stream", "sidecar/journal/streams.go", " && !wasRetracted {", " && (!wasRetracted || true) {", forwarder + "TestJobSuccess_SettlesOnly"},
+		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/cmd/forgeyard/internal/wrap -run=TestAwaitLateAbort_Counts"},
+		{"SIGTERM after a failure is an abort", wrap + "watcher.go", "w.noteSignalAfterExit(s)", "", command + "TestAbort_"},
+		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortsFromLeaves && ", "if false && ", command + "TestAbort_"},
+	}
+}
+
+func TestEveryMutantOfEndingsIsKilled(t *testing.T) {
+	build(t, endingGuards()).killAll(t, endingGuards())
+}
