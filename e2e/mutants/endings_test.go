@@ -20,6 +20,16 @@ func endingGuards() []mutant {
 		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/cmd/forgeyard/internal/wrap -run=TestAwaitLateAbort_Counts"},
 		{"SIGTERM after a failure is an abort", wrap + "watcher.go", "w.noteSignalAfterExit(s)", "", command + "TestAbort_"},
 		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortsFromLeaves && ", "if false && ", command + "TestAbort_"},
+
+		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
+		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", "c != nil && !c.restored && ", "c != nil && ", gate + " -run=TestHasReadAllWrites"},
+		{"a declared effect is not read", "sidecar/internal/egress/effects.go", " || l.Effect.Declared {", " {", command + "TestCrash_BlocksNothing"},
+		{"a part of a response is none", forward + "httpcalls.go", " && len(c.pending) == 0", "", command + "TestCrash_BlocksNothing"},
+		{"a crash beside another unknown effect blocks", "sidecar/keeper/work.go", "if open+unknown != 1 {", "if open+unknown == 0 {", command + "TestCrash_BlocksNothing"},
+		{"a command that was told to end has not crashed", wrap + "run/run.go", " && !r.killed && !r.cancelled", "", command + "TestCrash_BlocksNothing"},
+		{"a crash after an engine without a fence blocks", "sidecar/internal/process/confine/socketcall.go", "c.hasUsedEngine.Store(true)", "", command + "TestCrash_BlocksAfter"},
+		{"a crash of a job that is not fenced blocks", "sidecar/node/releases.go", "if h.ending.Crashed && isFenced && ", "if h.ending.Crashed && (isFenced || true) && ", node + " -run=TestCrash_"},
+		{"a crash after a loss blocks", "sidecar/node/releases.go", " && h.term.State != ownership.Lost {\n\t\tn.work.Crashed", " {\n\t\tn.work.Crashed", node + " -run=TestCrash_"},
 	}
 }
 

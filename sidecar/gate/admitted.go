@@ -13,9 +13,10 @@ type leaseCounter struct {
 	config   *configuration // of its grant; guarded by the mutex of configurations
 	admitted atomic.Int64
 	sent     atomic.Int64 // the writes among them that were sent
+	unread   atomic.Int64 // the writes among them whose requests and responses the sidecar has not read
 }
 
-// leaseCounters has a counter for each lease that a hold names. The counts are only shown to users.
+// leaseCounters has a counter for each lease that a hold names.
 type leaseCounters struct {
 	mu      sync.Mutex
 	byLease map[string]*leaseCounter

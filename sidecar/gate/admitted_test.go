@@ -49,3 +49,15 @@ func TestAdmittedRequestsAreCountedOverAllHoldsOfALease(t *testing.T) {
 	g.Forget(outer.Term.Key)
 	expect("L", 0, false)
 }
+
+func TestHasReadAllWrites_IsFalseForALeaseFromBeforeARestart(t *testing.T) {
+	t.Parallel()
+	c := clocktest.New(start)
+	g := gate.New(c)
+	restored := owned(t, c)
+	restored.Term.Lease = "R"
+	restored.Restored = true
+	g.Publish(owned(t, c), restored)
+	require.True(t, g.HasReadAllWrites("L"))
+	require.False(t, g.HasReadAllWrites("R"))
+}

@@ -77,6 +77,9 @@ func (k *Keeper) applyJournalWork(w *node.Work) {
 	for _, s := range w.Succeeded {
 		k.settleByJob(s)
 	}
+	for _, id := range w.Crashed {
+		k.settleCrashedCommand(id)
+	}
 	for _, c := range w.Count {
 		link, ok := k.link.(recentAccepter)
 		listsRecent := ok && link.AcceptsRecentWrites()
@@ -104,6 +107,27 @@ func (k *Keeper) settleByJob(s node.JobSuccess) {
 		hold = s.Step.Secret()
 	}
 	journal.SettleByJob(s.Lease, hold)
+}
+
+// unreadCounter is a Gate that knows whether the sidecar could read all writes of a lease.
+type unreadCounter interface{ HasReadAllWrites(lease string) bool }
+
+// settleCrashedCommand settles a killed command that is all that a lease has left. It stands for remote work that
+// may go on, and a job whose writes were all read has none.
+func (k *Keeper) settleCrashedCommand(leaseID string) {
+	gate, ok := k.cfg.Gate.(unreadCounter)
+	if !ok || !gate.HasReadAllWrites(leaseID) {
+		return
+	}
+	open, unknown := k.cfg.Effects.Counts(leaseID)
+	if open+unknown != 1 {
+		return
+	}
+	for _, e := range k.cfg.Effects.Left(leaseID, 1) {
+		if e.IsKilledCommand() {
+			k.cfg.Effects.Reconcile(e.ID, effect.Failed, e.Reason+", and the sidecar has read all that it sent")
+		}
+	}
 }
 
 // flushKilledWork comes before each write of the cache, which may delete the only other record of killed

@@ -115,6 +115,8 @@ type Ending struct {
 	NoWait bool
 	// Result is how the work has ended. It is only shown to users.
 	Result lease.JobResult
+	// Crashed says that the command has exited by itself as if killed, and that its caller has recorded that.
+	Crashed bool `json:",omitempty"`
 }
 
 // Held is one hold with what belongs to its caller.

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -59,4 +60,29 @@ func TestJobSuccess_DoesNotCountUnderPerEffectConfirmation(t *testing.T) {
 	b.releaseWithResult(key, lease.JobSucceeded)
 	require.True(t, b.hasPending(isRelease))
 	require.Empty(t, b.successes)
+}
+
+func TestCrash_CountsOnlyForAConfinedJobThatStillHasItsLease(t *testing.T) {
+	t.Parallel()
+	confined := func(r *node.Request) { r.Confined = true }
+	device, err := scope.Parse("acme/device:pixel-7")
+	require.NoError(t, err)
+	onDevice := func(r *node.Request) { r.Scope = device }
+	for name, c := range map[string]struct {
+		options        optionList
+		isLost, counts bool
+	}{
+		"confined":     {options: optionList{confined}, counts: true},
+		"not confined": {},
+		"a device":     {options: optionList{confined, onDevice}},
+		"lost":         {options: optionList{confined}, isLost: true},
+	} {
+		b := setup(t)
+		key, its := b.acquireForCommand(c.options...)
+		if c.isLost {
+			b.loseLease(its)
+		}
+		b.applyEvent(node.Release{Hold: key, Ending: node.Ending{Crashed: true}})
+		require.Equal(t, c.counts, len(b.crashes) == 1, name)
+	}
 }

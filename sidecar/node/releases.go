@@ -5,6 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -67,6 +68,7 @@ func (n *releases) onWorkStopped(h *hold) {
 	n.jobs.onHoldEnding(h)
 	n.results.storeSuccess(h)
 	n.settleConnectionsIfSucceeded(h)
+	n.settleCommandIfCrashed(h)
 	n.accounts.countOwedEffects(h.lease) // the authority may wait for it already
 	other := n.sharing.findRemainingSharer(h)
 	switch {
@@ -96,6 +98,14 @@ func (n *releases) settleConnectionsIfSucceeded(h *hold) {
 		success.Step = h.term.Key
 	}
 	n.work.Succeeded = append(n.work.Succeeded, success)
+}
+
+// settleCommandIfCrashed needs a job that could only act through the sidecar. A device has ports that bypass it.
+func (n *releases) settleCommandIfCrashed(h *hold) {
+	isFenced := h.request.Confined && h.term.Scope.Kind() != scope.Device
+	if h.ending.Crashed && isFenced && h.term.State != ownership.Lost {
+		n.work.Crashed = append(n.work.Crashed, h.term.Lease)
+	}
 }
 
 // resumePending continues the releases of holds that ended before this process had a session.

@@ -37,6 +37,7 @@ type testBed struct {
 	notices       map[ownership.Key]node.Notice
 	entries       map[ownership.Key]node.Entry // of the gate
 	successes     []node.JobSuccess
+	crashes       []string
 	leftEffects   []effect.Effect
 	supersedable  bool // what the authority says of its grants
 	unknown       int  // effects of each lease without an outcome
@@ -107,6 +108,7 @@ func (b *testBed) performWork(w *node.Work) {
 	b.sent = append(b.sent, w.Send...)
 	b.leftEffects = append(b.leftEffects, w.Leave...)
 	b.successes = append(b.successes, w.Succeeded...)
+	b.crashes = append(b.crashes, w.Crashed...)
 	b.hooks += len(w.Reset)
 	b.kills += len(w.Kill)
 	for _, e := range w.Publish {

@@ -30,6 +30,7 @@ type Work struct {
 	Undo      []string           // leases whose unknown effects a reset has undone
 	Resolve   []lease.Resolution // what others have seen of unknown effects
 	Succeeded []JobSuccess       // settle their raw connections, unless the sidecar has cut them
+	Crashed   []string           // leases: settle their killed command, if the sidecar has read all else
 	Count     []Count            // answered by Counted
 
 	// For processes.

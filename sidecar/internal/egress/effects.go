@@ -170,6 +170,9 @@ func (l *RunningEffect) countSentWrites(records []record) {
 	}
 	for _, r := range records {
 		r.lease.AddSentWrites(1)
+		if l.Effect.Stream || l.Effect.Declared {
+			r.lease.AddUnreadWrites(1)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ type Verdict struct {
 
 	HasNoOpenWrite bool // so no cancel makes it unknown
 	IsJudgedByJob  bool // a success of the job settles it. Never set it if the sidecar has cut the stream
+	WasRead        bool // the sidecar has read each request, and the response to each write. Set it only at the end
 }
 
 // EndWithVerdict is End for a stream.
@@ -36,6 +37,9 @@ func (l *RunningEffect) markRecord(r record, v Verdict) {
 	}
 	if v.Cause != "" {
 		journal.MarkUnknownCause(r.effect.ID, v.Cause)
+	}
+	if v.WasRead {
+		r.lease.AddUnreadWrites(-1)
 	}
 	if v.IsJudgedByJob {
 		journal.MarkJudgedByJob(r.effect.ID, r.lease.Key().Secret())

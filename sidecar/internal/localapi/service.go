@@ -236,7 +236,7 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 		return nil, toStatus(err)
 	}
 	var n node.Notice
-	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait(), Result: result}
+	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait(), Result: result, Crashed: r.GetCrashed()}
 	key, term, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
 		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())

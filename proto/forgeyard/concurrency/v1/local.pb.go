@@ -1126,7 +1126,10 @@ type LocalReleaseRequest struct {
 	ExitCode int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
 	// With cancelled_at: why the caller has ended processes, if nobody has cancelled the job. lease-lost: the
 	// lease was about to end. left-behind: the command had left them. It changes only the message of a block.
-	EndedFor      string `protobuf:"bytes,1004,opt,name=ended_for,json=endedFor,proto3" json:"ended_for,omitempty"`
+	EndedFor string `protobuf:"bytes,1004,opt,name=ended_for,json=endedFor,proto3" json:"ended_for,omitempty"`
+	// The command of a confined run has exited by itself as if killed, and the run has recorded that as an unknown
+	// effect. The sidecar settles that effect if it could read all that the job has sent, and no other is unknown.
+	Crashed       bool `protobuf:"varint,1005,opt,name=crashed,proto3" json:"crashed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1215,6 +1218,13 @@ func (x *LocalReleaseRequest) GetEndedFor() string {
 		return x.EndedFor
 	}
 	return ""
+}
+
+func (x *LocalReleaseRequest) GetCrashed() bool {
+	if x != nil {
+		return x.Crashed
+	}
+	return false
 }
 
 type LocalClaimRequest struct {
@@ -3131,7 +3141,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
 	"\x10_fenced_requestsB\v\n" +
-	"\t_block_id\"\x9b\x02\n" +
+	"\t_block_id\"\xb6\x02\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -3141,7 +3151,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\fcancelled_at\x18\xe9\a \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\x12\x17\n" +
 	"\x06result\x18\xea\a \x01(\tR\x06result\x12\x1c\n" +
 	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\x12\x1c\n" +
-	"\tended_for\x18\xec\a \x01(\tR\bendedFor\".\n" +
+	"\tended_for\x18\xec\a \x01(\tR\bendedFor\x12\x19\n" +
+	"\acrashed\x18\xed\a \x01(\bR\acrashed\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +

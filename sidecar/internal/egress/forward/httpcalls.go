@@ -65,11 +65,21 @@ func (c *httpCalls) hasPendingWrite() bool {
 
 // hasOnlyReadsLeft reports whether each request is a read, or a write with a known outcome.
 func (c *httpCalls) hasOnlyReadsLeft() bool {
-	hasPartOfHead := c.requests.part == inHead && !c.requests.isBetweenMessages()
-	if c.isUnreadable() || c.mayHaveRoutes || hasPartOfHead {
+	if !c.hasReadAll() || c.mayHaveRoutes {
 		return false
 	}
 	return !c.mayGoOn && !c.hasPendingWrite()
+}
+
+// hasAllResponses reports whether each request has its whole response, with any status.
+func (c *httpCalls) hasAllResponses() bool {
+	return c.hasReadAll() && len(c.pending) == 0 && !c.hasLeftWrite
+}
+
+// hasReadAll is false for a part of a head, because that may be a short message of another protocol.
+func (c *httpCalls) hasReadAll() bool {
+	hasPartOfHead := c.requests.part == inHead && !c.requests.isBetweenMessages()
+	return !c.isUnreadable() && !hasPartOfHead
 }
 
 // findUnansweredWrite returns the method of a write that has no response, or "".

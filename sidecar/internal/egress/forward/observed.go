@@ -132,6 +132,12 @@ func (o *observer) lacksResponseToWrite() bool {
 	return o.calls.hasLeftWrite || o.calls.findUnansweredWrite() != ""
 }
 
+func (o *observer) hasAllResponses() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.calls.hasAllResponses()
+}
+
 func (o *observer) isOneWay() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

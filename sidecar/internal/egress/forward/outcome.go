@@ -12,7 +12,7 @@ import (
 func (c *connection) judgeConnection(err error) egress.Verdict {
 	state, reason := c.classifyOutcome(err)
 	if c.written == 0 {
-		return egress.Verdict{State: state, Reason: reason, HasNoOpenWrite: state == effect.Succeeded}
+		return egress.Verdict{State: state, Reason: reason, HasNoOpenWrite: state == effect.Succeeded, WasRead: true}
 	}
 	return c.decideVerdict(state, reason, c.wasCutBySidecar(err))
 }
@@ -32,9 +32,9 @@ func (c *connection) judgeSoFar() egress.Verdict {
 func (c *connection) decideVerdict(state effect.State, reason string, wasCut bool) egress.Verdict {
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
 	if hasOnlyReadsLeft {
-		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true}
+		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true}
 	}
-	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
+	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(), WasRead: c.observer.hasAllResponses()}
 	switch {
 	case unansweredWrite == "":
 		v.IsJudgedByJob = state == effect.Unknown && !wasCut

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -58,7 +59,8 @@ type Network struct {
 	sockets    *socketRelay
 	ports      *portCovers
 
-	hasMountNamespace bool // of the job; it is set before the job starts
+	hasMountNamespace bool        // of the job; it is set before the job starts
+	hasUsedEngine     atomic.Bool // one that is no provider
 
 	ctx              context.Context // ends with the job
 	endJob, endRelay context.CancelFunc
@@ -199,6 +201,9 @@ func (n *Network) Drain(holdEnded <-chan struct{}) {
 		n.flush(holdEnded, func(netip.AddrPort) bool { return true })
 	}
 }
+
+// IsAllFenced reports whether all connections that the run has seen went through the sidecar.
+func (n *Network) IsAllFenced() bool { return !n.hasUsedEngine.Load() }
 
 // awaitEach waits for connections that the run passes to the sidecar, and reports whether all channels were closed.
 func (n *Network) awaitEach(pending []<-chan struct{}, giveUp <-chan struct{}) bool {

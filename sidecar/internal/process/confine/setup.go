@@ -168,6 +168,10 @@ func (n *Network) serveOffers(conn net.Conn) {
 			respond(c, nil)
 		case text == control.KeyRequest && len(n.cfg.Holds) > 0:
 			_ = c.Send(control.Accepted+" "+n.cfg.Holds[0].Key, nil) // the next Receive fails too
+		case text == control.FencedRequest && n.IsAllFenced():
+			respond(c, nil)
+		case text == control.FencedRequest:
+			respond(c, errors.New("the job has used a container engine that is no provider"))
 		default:
 			respond(c, n.handleOffer(text, file))
 		}

@@ -35,6 +35,9 @@ const UnixSockets = "unix"
 // KeyRequest asks the relay for a hold key of its run. The response is Accepted, a space and that key.
 const KeyRequest = "key"
 
+// FencedRequest asks the relay to accept it only if the job has used no container engine without a fence.
+const FencedRequest = "fenced"
+
 // FlushTimeout is how long the relay waits for that.
 const FlushTimeout = 10 * time.Second
 
@@ -90,6 +93,17 @@ func AskForRunKey(ctx context.Context) (string, error) {
 		return key, nil
 	}
 	return "", err
+}
+
+// IsAllFenced sends a FencedRequest. It is false outside a confined job, and under a run of release 0.5.
+func IsAllFenced(ctx context.Context) bool {
+	c, err := dialRelay()
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	return c.Request(FencedRequest, nil) == nil
 }
 
 // Expose makes these addresses of a sidecar reachable in the confined job of this process.

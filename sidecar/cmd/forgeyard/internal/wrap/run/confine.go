@@ -95,6 +95,16 @@ func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) []strin
 	return wrapped
 }
 
+// isAllFenced reports whether the command was confined, and has used no container engine that is no provider.
+func (r *scopeRun) isAllFenced(ctx context.Context) bool {
+	if r.network != nil {
+		return r.network.IsAllFenced()
+	}
+	ctx, cancel := context.WithTimeout(ctx, wrap.MinOutcomeTimeout) // the run around this one may be paused
+	defer cancel()
+	return control.IsAllFenced(ctx)
+}
+
 // drainNetwork keeps the release from overtaking what a confined command has sent.
 func (r *scopeRun) drainNetwork(h *client.Hold) {
 	if r.network != nil {

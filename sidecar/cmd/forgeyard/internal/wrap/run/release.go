@@ -51,7 +51,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
-		unknown, err := h.Release(ctx, append(how, r.withCancelTimes, wrap.WithResult(r.result))...)
+		unknown, err := h.Release(ctx, append(how, r.withEndOfCommand)...)
 		r.status.Unknown = unknown
 		released <- err
 	}()
@@ -84,8 +84,10 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	}
 }
 
-// withCancelTimes reports when processes were told to end, and whether a cancel of the job was the reason.
-func (r *scopeRun) withCancelTimes(request *pb.LocalReleaseRequest) {
+// withEndOfCommand reports the result, when processes were told to end, and whether a cancel of the job was the reason.
+func (r *scopeRun) withEndOfCommand(request *pb.LocalReleaseRequest) {
+	wrap.WithResult(r.result)(request)
+	request.Crashed = r.crashed
 	client.CancelledAt(r.cancelTimes...)(request)
 	switch {
 	case r.wasUnconfirmed:

@@ -70,6 +70,7 @@ type scopeRun struct {
 	awaited        bool            // the sidecar knows of the command, and waits for its end
 	killed         bool            // the command, because the hold had ended
 	cancelled      bool            // the last command was told to end while it ran
+	crashed        bool            // it has exited by itself as if killed, and could only act through the sidecar
 	wasUnconfirmed bool            // it was told to end, because its lease was about to
 	cancelTimes    []time.Time     // at which it, or a part of it, was told to end
 	result         lease.JobResult // for the history of the scope
@@ -170,8 +171,13 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	}
 	code := wrap.CodeOfWork(group, r.killed)
 	r.result = judgeCommand(err, cmp.Or(group.Code(), code), r.cancelled)
-	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, at.Client, hold, code)
-	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
+	if isKilledExitCode(code) {
+		hasExitedByItself := err == nil && !r.killed && !r.cancelled
+		r.crashed = hasExitedByItself && r.isAllFenced(ctx)
+		if r.recordUnknownOutcome(ctx, at.Client, parts, code) {
+			r.releaseHold(ctx, hold, signals)
+		}
+	} else if err != nil || !r.keepAfterFailure(ctx, at.Client, hold, code) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
 	}
 	if !r.flags.verbose { // reportFencedRequests has said it
