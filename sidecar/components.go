@@ -34,6 +34,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 	"github.com/forgeyard/concurrency/sidecar/journal"
@@ -68,6 +69,7 @@ func (s *Sidecar) buildComponents() error {
 	}
 	s.ports = s.newPortGuard()
 	s.health = s.newRenewalMonitor()
+	s.keptReleases = &localapi.KeptReleases{Folder: keptrelease.In(s.cfg.DataDir), Effects: s.journal, Gate: s.gate, Clock: s.clock, Log: s.log}
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
 	}
@@ -157,6 +159,7 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		Children:      localapi.Children,
 		Kill:          localapi.KillCommand,
 		Search:        s.searchProcesses,
+		KeptReleases:  s.keptReleases.Restore,
 		Cleaner:       s.resetHooks,
 		Health:        s.health,
 		Tracer:        s.traces.Tracer(),
@@ -269,6 +272,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Explain:       up.Explain,
 		ListenForJob:  s.listenForJob,
 		ServeJob:      s.serveJob,
+		KeptReleases:  s.keptReleases,
 		PreparePorts:  s.ports.Prepare,
 		CountAdmitted: s.gate.CountAdmitted,
 		Term:          s.gate.Term,

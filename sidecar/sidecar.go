@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
@@ -50,6 +51,7 @@ type Sidecar struct {
 	gate          *gate.Gate
 	staleWrites   *stale.Counter
 	keeper        *keeper.Keeper
+	keptReleases  *localapi.KeptReleases
 	health        *renewals.Monitor
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck

@@ -7,6 +7,9 @@ func endingGuards() []mutant {
 	const (
 		forward, wrap      = "sidecar/internal/egress/forward/", "sidecar/cmd/forgeyard/internal/wrap/"
 		forwarder, command = "./sidecar/internal/egress/forward -run=", "./sidecar/cmd/forgeyard -run="
+
+		keptFile, keptFileTests        = "sidecar/internal/storage/keptrelease/keptrelease.go", "./sidecar/internal/storage/keptrelease -run=TestRead_"
+		keptReleases, keptReleaseTests = "sidecar/internal/localapi/keptreleases.go", "./sidecar/internal/localapi -run=TestKeptReleases_"
 	)
 	return []mutant{
 		{"an ssh session that its server ends is unknown", forward + "observed.go", " || isEndOfSSH {", " || isEndOfSSH && false {", forwarder + "TestSSH_IsDone"},
@@ -30,6 +33,15 @@ func endingGuards() []mutant {
 		{"a crash after an engine without a fence blocks", "sidecar/internal/process/confine/socketcall.go", "c.hasUsedEngine.Store(true)", "", command + "TestCrash_BlocksAfter"},
 		{"a crash of a job that is not fenced blocks", "sidecar/node/releases.go", "if h.ending.Crashed && isFenced && ", "if h.ending.Crashed && (isFenced || true) && ", node + " -run=TestCrash_"},
 		{"a crash after a loss blocks", "sidecar/node/releases.go", " && h.term.State != ownership.Lost {\n\t\tn.work.Crashed", " {\n\t\tn.work.Crashed", node + " -run=TestCrash_"},
+
+		{"a damaged release is none", keptFile, "if sha256.Sum256(message) != [sha256.Size]byte(content) {", "if false {", keptFileTests},
+		{"the release of another hold is none", keptFile, "if release.GetHoldKey() != key.Secret() {", "if false {", keptFileTests},
+		{"the release of another user is none", keptFile, " || owner != os.Geteuid() {", " || owner < 0 {", keptFileTests},
+		{"a kept release has its cancel", keptReleases, "retractStreams(k.Effects, lease, release.GetCancelledAt())", "_ = lease", command + "TestKeptRelease_HasItsCancel"},
+		{"a kept cancel counts for later members", keptReleases, " || hasMember(other, h)", "", keptReleaseTests},
+		{"a kept cancel counts for earlier members", keptReleases, " || hasMember(h, other)", "", keptReleaseTests},
+		{"a cancel that the journal may have forgotten blocks", keptReleases, "> maxCancelAge }", "> 2*maxCancelAge }", keptReleaseTests},
+		{"a kept cancel is on disk before its release", keptReleases, "k.Effects.Flush(context.Background()); err != nil {", "k.Effects.Flush(context.Background()); err != nil && false {", keptReleaseTests},
 	}
 }
 

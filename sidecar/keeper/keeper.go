@@ -52,6 +52,8 @@ type Config struct {
 	Kill func(caller node.Binding) (killed int, err error)
 	// Search finds what is left of the processes of an ended hold. It may block, and may be nil.
 	Search func(node.Search) []node.Survivor
+	// KeptReleases returns node.Stored.Releases for the holds of a former sidecar. It may be nil.
+	KeptReleases func([]node.HoldRecord) map[ownership.Key]node.Ending
 }
 
 // Keeper runs a node. Use New, then Run.
@@ -103,6 +105,9 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 	k.disk = newDiskWriter(k.writeCache, k.postEvent)
 	k.session, k.endSession = context.WithCancel(context.Background())
 	left.Running = k.findRunningCallers(left.Holds)
+	if cfg.KeptReleases != nil {
+		left.Releases = cfg.KeptReleases(left.Holds)
+	}
 	core, work := node.New(cfg.nodeConfig(fresh), left, k.readStepTime())
 	k.core = core
 	k.publishStatus(core.Status()) // the first reports are logged with it

@@ -61,6 +61,18 @@ func (n restart) restoreState() {
 			n.resumeHold(h, records[i])
 		}
 	}
+	n.applyKeptReleases()
+}
+
+// applyKeptReleases comes before the first timer, which may find a deadline over and a caller gone. The caller has
+// ended its work before either.
+func (n restart) applyKeptReleases() {
+	for _, h := range n.holds.oldestFirst() {
+		ending, isKept := n.stored.Releases[h.term.Key]
+		if isKept && h.stage.isHeld() {
+			n.callers.handleRelease(h, ending)
+		}
+	}
 }
 
 // restoreNesting finds the holds around h. An earlier release has not stored them: h is then inside the

@@ -25,6 +25,8 @@ type Stored struct {
 	// Running has an entry for each Binding of Holds whose process still runs: the processes that
 	// it has started.
 	Running map[Binding][]Binding
+	// Releases has the releases that callers have kept because no sidecar took them, by the key that they name.
+	Releases map[ownership.Key]Ending
 }
 
 // Write is one transaction on the disk. Writes are done in order.

@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 var errFull = errors.New("no space left on device")
@@ -19,6 +20,7 @@ type disk struct {
 	cacheLostAt          time.Time
 	journal              journalFile
 	slowUntil, fullUntil time.Duration
+	keptReleases         map[ownership.Key]node.Ending // of runs that have found no sidecar
 }
 
 // writer does the writes of a process to one file, in order.

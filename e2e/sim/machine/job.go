@@ -420,7 +420,22 @@ func (j *Job) release() {
 		ending.HandOnTo = j.heir.holdStatus.request
 	}
 	ending.NoWait = ending.HandOnTo == "" && j.plan.Calls%2 == 1
+	j.keepReleaseIfSidecarIsAway(ending)
 	j.endHolds(node.Release{Hold: j.keys[0], Ending: ending}, "released")
+}
+
+// keepReleaseIfSidecarIsAway is what `forgeyard run` does after its command.
+func (j *Job) keepReleaseIfSidecarIsAway(ending node.Ending) {
+	disk := &j.host.disk
+	isDiskFull := j.host.agenda.Now() < disk.fullUntil
+	if j.command.stream == nil || j.stream.isServing() || isDiskFull {
+		return
+	}
+	if disk.keptReleases == nil {
+		disk.keptReleases = map[ownership.Key]node.Ending{}
+	}
+	disk.keptReleases[j.keys[0]] = ending
+	j.host.notes.Say("%s keeps its release for the next sidecar", j)
 }
 
 func (j *Job) endHolds(e node.Event, how string) {

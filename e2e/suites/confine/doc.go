@@ -18,6 +18,7 @@
 //     release, a successor, a restore or the end of the grace (TestOneFence_HeldConnection).
 //   - Each ending of endingrows_test.go leaves its scope open or blocked, as its row says (TestEndings_OfScripts,
 //     TestEndings_OfDocker). So does each ending of an ssh session (TestEndings_OfSSH).
+//   - A job that ends while its sidecar is away leaves its scope as it would otherwise, after a reboot too (TestShutdown).
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).

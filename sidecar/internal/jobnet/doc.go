@@ -13,6 +13,8 @@
 // carries the messages of connect.go, and the job's socket. For a unix:// provider it also carries the socket
 // to that. Package forward is the sidecar's side.
 //
+// Each run sends "POST /release-file" once, and gets the descriptor of a file of package keptrelease.
+//
 // # Guarantees
 //
 //   - A job in a container reaches the base URLs and addresses of its holds

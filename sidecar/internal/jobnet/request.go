@@ -22,6 +22,17 @@ type Request struct {
 	Namespace uint64         `json:"network_namespace"` // as Namespace returns it
 }
 
+// The words of the exchange for a file of package keptrelease.
+const (
+	ReleaseFilePath     = "/release-file"
+	ReleaseFileProtocol = "forgeyard-release-file"
+)
+
+// ReleaseFileRequest asks for that file. The response is an empty message with its descriptor.
+type ReleaseFileRequest struct {
+	HoldKey string `json:"hold_key"`
+}
+
 type extraDialKey struct{}
 
 // IsExtraDial reports whether a connection to the sidecar is for one Request, beside that for all calls.

@@ -38,13 +38,28 @@ type Stream struct {
 // OpenStream connects to the socket of a sidecar, and sends the request. The end of ctx closes the stream only
 // during this call.
 func OpenStream(ctx context.Context, socket string, r ConnectRequest) (*Stream, error) {
+	return openStream(ctx, socket, ConnectPath, ConnectProtocol, r)
+}
+
+// RequestReleaseFile returns the file in which the run of a hold can keep its release.
+func RequestReleaseFile(ctx context.Context, socket, holdKey string) (*os.File, error) {
+	s, err := openStream(ctx, socket, ReleaseFilePath, ReleaseFileProtocol, ReleaseFileRequest{HoldKey: holdKey})
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	return s.ReceiveWithSocket(&struct{}{})
+}
+
+func openStream(ctx context.Context, socket, path, protocol string, r any) (*Stream, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	s := &Stream{UnixConn: c.(*net.UnixConn)}
-	err = switchProtocol(c, bufio.NewReaderSize(c, 256), ConnectPath, ConnectProtocol)
+	err = switchProtocol(c, bufio.NewReaderSize(c, 256), path, protocol)
 	if err == nil {
 		err = s.Send(r)
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -94,6 +95,16 @@ func isEchoOfRelease(ctx context.Context, last, n *node.Notice) bool {
 	return isRunning
 }
 
+func parseEnding(r *pb.LocalReleaseRequest) (node.Ending, error) {
+	if id := r.GetHandOnTo(); id != "" {
+		if _, err := ulid.ParseStrict(id); err != nil {
+			return node.Ending{}, &inputError{"hand_on_to", id, "must be the ULID of a request that waits"}
+		}
+	}
+	result, err := parseJobResult(r)
+	return node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait(), Result: result, Crashed: r.GetCrashed()}, err
+}
+
 const (
 	// maxCancels bounds the times in one release.
 	maxCancels = 100
@@ -132,12 +143,21 @@ func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key
 	}
 	ofJob, _ := v.s.cfg.ListJobHolds(key, isOtherLease) // the loss of a lease has cut its streams
 	for _, t := range append(terms, ofJob...) {
-		for _, at := range times {
-			v.s.cfg.Effects.RetractStreams(t.Lease, at.AsTime().Add(-cancelLag), at.AsTime(), cancelledReason)
-		}
+		retractStreams(v.s.cfg.Effects, t.Lease, times)
 	}
 	v.s.cfg.Effects.AppendOutcomes()
 	return nil
+}
+
+type streamRetractor interface {
+	// RetractStreams makes the streams of a lease unknown that were open between two times.
+	RetractStreams(lease string, from, to time.Time, reason string)
+}
+
+func retractStreams(effects streamRetractor, lease string, cancels []*timestamppb.Timestamp) {
+	for _, at := range cancels {
+		effects.RetractStreams(lease, at.AsTime().Add(-cancelLag), at.AsTime(), cancelledReason)
+	}
 }
 
 // listTerms returns the terms of all holds that the release of a key ends.

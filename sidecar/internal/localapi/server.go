@@ -77,8 +77,7 @@ type Effects interface {
 	Counts(lease string) (open, unknown int)
 	// Reconcile settles an unknown effect with a recorded outcome.
 	Reconcile(r lease.Resolution)
-	// RetractStreams makes the streams of a lease unknown that were open between two times.
-	RetractStreams(lease string, from, to time.Time, reason string)
+	streamRetractor
 	// AppendOutcomes lets what was recorded survive the end of this process.
 	AppendOutcomes()
 }
@@ -115,6 +114,8 @@ type Config struct {
 	ListenForJob func(ownership.Key, joblisten.Offer) error
 	// ServeJob serves a connection that a confined job of the user uid has begun. It may be nil.
 	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
+
+	KeptReleases *KeptReleases // nil: runs cannot keep their releases
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
@@ -263,6 +264,9 @@ func (s *Server) watchRestored(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)
 	}
+	if s.cfg.KeptReleases != nil {
+		s.cfg.KeptReleases.removeWithHolds(held)
+	}
 	for _, h := range held {
 		if h.Binding.PID != 0 && !h.Binding.Stream {
 			s.watchProcess(h.Term.Key, h.Binding)
@@ -373,6 +377,10 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 		}
 		if r.URL.Path == jobnet.ConnectPath && s.cfg.ServeJob != nil {
 			svc.serveUpgrade(w, r, jobnet.ConnectProtocol, callers, svc.serveConnect)
+			return
+		}
+		if r.URL.Path == jobnet.ReleaseFilePath && s.cfg.KeptReleases != nil {
+			svc.serveUpgrade(w, r, jobnet.ReleaseFileProtocol, callers, svc.serveReleaseFile)
 			return
 		}
 		if r.URL.Path != line.Path {

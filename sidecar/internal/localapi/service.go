@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oklog/ulid/v2"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -226,17 +225,11 @@ func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Ke
 }
 
 func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.HoldEvent, error) {
-	if id := r.GetHandOnTo(); id != "" {
-		if _, err := ulid.ParseStrict(id); err != nil {
-			return nil, toStatus(&inputError{"hand_on_to", id, "must be the ULID of a request that waits"})
-		}
-	}
-	result, err := parseJobResult(r)
+	e, err := parseEnding(r)
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	var n node.Notice
-	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait(), Result: result, Crashed: r.GetCrashed()}
 	key, term, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
 		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -56,6 +57,7 @@ type Parts struct {
 	t       T
 	machine Machine
 	cache   *cache.Cache
+	kept    *localapi.KeptReleases
 }
 
 // lockFile is the same at every start, which lets a restarted sidecar resume its session.
@@ -70,9 +72,10 @@ func Open(t T, m Machine) *Parts {
 	require.NoError(t, err)
 	p.Journal, err = journal.Open(journal.Config{Path: filepath.Join(m.Dir, "journal.db"), Clock: cmp.Or(m.EffectClock, m.Clock), Log: m.Log})
 	require.NoError(t, err)
+	p.kept = &localapi.KeptReleases{Folder: keptrelease.In(m.Dir), Effects: p.Journal, Gate: p.Gate, Clock: cmp.Or(m.EffectClock, m.Clock), Log: m.Log}
 	p.Keeper, err = keeper.New(keeper.Config{
 		Node: m.Node, BootID: boot, Budget: m.Budget, Grace: m.Grace, SettleTimeout: m.SettleTimeout, Cache: p.cache, LockFile: lockFile, Gate: p.Gate, Effects: p.Journal,
-		Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(),
+		Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(), KeptReleases: p.kept.Restore,
 		Alive: observe.MayRun, Children: localapi.Children, Kill: localapi.KillCommand, Search: localapi.SearchProcesses, Cleaner: m.Cleaner,
 	}, rand.Text())
 	require.NoError(t, err)
@@ -91,7 +94,7 @@ func (p *Parts) LocalAPI(baseURLs, addresses func(ownership.Key) map[string]stri
 	return localapi.New(localapi.Config{
 		Node: m.Node, Software: "test", MaxPause: m.Grace, Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
 		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log, CountAdmitted: p.Gate.CountAdmitted, Term: p.Gate.Term,
-		AwaitVerdict: p.Gate.AwaitVerdict, ListJobHolds: p.Gate.ListJobHolds,
+		AwaitVerdict: p.Gate.AwaitVerdict, ListJobHolds: p.Gate.ListJobHolds, KeptReleases: p.kept,
 		Tenants: func() []string { return tenants }, Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
 		CheckOwner: func(ctx context.Context, _ []string) (bool, string, error) {
 			if err := m.Authority.Connected(ctx); err != nil {

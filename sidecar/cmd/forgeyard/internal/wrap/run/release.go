@@ -51,7 +51,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
-		unknown, err := h.Release(ctx, append(how, r.withEndOfCommand)...)
+		unknown, err := r.releaseOrKeep(ctx, h, append(how, r.withEndOfCommand))
 		r.status.Unknown = unknown
 		released <- err
 	}()
@@ -111,6 +111,8 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 	switch {
 	case isNotKeptError(err):
 		r.unkept = err
+	case errors.Is(err, errReleaseKept):
+		r.app.Say("%s: %v", r.request, err)
 	case err != nil && over:
 		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
 	case err != nil:

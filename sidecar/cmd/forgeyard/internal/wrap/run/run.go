@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -64,18 +65,19 @@ type scopeRun struct {
 	network        *confine.Network // of the command; nil without a namespace of its own
 	sshFolder      sshmux.Folder
 	status         Status
-	job            ownership.Job   // that it asks for; empty: it has inherited none
-	parent         string          // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket    string          // see wrap.OuterSocket
-	awaited        bool            // the sidecar knows of the command, and waits for its end
-	killed         bool            // the command, because the hold had ended
-	cancelled      bool            // the last command was told to end while it ran
-	crashed        bool            // it has exited by itself as if killed, and could only act through the sidecar
-	wasUnconfirmed bool            // it was told to end, because its lease was about to
-	cancelTimes    []time.Time     // at which it, or a part of it, was told to end
-	result         lease.JobResult // for the history of the scope
-	unkept         error           // why the release has made no keep, if the sidecar has said so
-	releaseErr     error           // of the release
+	job            ownership.Job           // that it asks for; empty: it has inherited none
+	parent         string                  // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket    string                  // see wrap.OuterSocket
+	awaited        bool                    // the sidecar knows of the command, and waits for its end
+	killed         bool                    // the command, because the hold had ended
+	cancelled      bool                    // the last command was told to end while it ran
+	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
+	wasUnconfirmed bool                    // it was told to end, because its lease was about to
+	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
+	result         lease.JobResult         // for the history of the scope
+	unkept         error                   // why the release has made no keep, if the sidecar has said so
+	releaseErr     error                   // of the release
+	releaseFile    atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
 	checker        checker
 	grace          wrap.GraceWait // before the start of the command
 }
@@ -149,6 +151,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 
 // runAndRelease runs the command under a hold, and releases that.
 func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *client.Hold, parts []client.Part, signals <-chan os.Signal) error {
+	r.requestReleaseFile(hold)
 	r.reportScopes(parts)
 	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
 	group, err := r.startCommand(hold, parts, at, signals)

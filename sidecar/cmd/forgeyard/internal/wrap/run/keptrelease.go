@@ -1,0 +1,84 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+)
+
+const (
+	// keepReleaseAfter is how long a release may take before it is kept on disk. A shutdown may kill this
+	// process long before it would give up.
+	keepReleaseAfter = 200 * time.Millisecond
+	// restartTime is how long a cancelled run then waits for a sidecar that is away. The run around it, or the
+	// shutdown, waits for its end.
+	restartTime = 2 * time.Second
+)
+
+var (
+	errReleaseKept   = errors.New("the sidecar is away, so the release is kept for its next start. Until then the next job cannot get the scope")
+	errNoReleaseFile = errors.New("the sidecar has passed no file for the release")
+)
+
+// requestReleaseFile works in the background, so that it delays no command.
+func (r *scopeRun) requestReleaseFile(h *client.Hold) {
+	socket := r.app.Socket
+	go func() {
+		file, _ := jobnet.RequestReleaseFile(h.Context(), socket, h.Key()) // Peer 0.5: it has none
+		r.releaseFile.Store(file)
+	}()
+}
+
+// releaseOrKeep is Hold.Release, and keeps a release that the sidecar may not have. It returns errReleaseKept if
+// that is left to the next sidecar.
+func (r *scopeRun) releaseOrKeep(ctx context.Context, h *client.Hold, how []client.Ending) (unknown int, _ error) {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	keep := sync.OnceValue(func() error { return writeRelease(r.releaseFile.Load(), h, how) })
+	wasCancelled := r.cancelled
+	go func() {
+		if clock.Wait(ctx, r.clock, keepReleaseAfter) != nil || keep() != nil || !wasCancelled {
+			return
+		}
+		if clock.Wait(ctx, r.clock, restartTime) == nil && r.isSidecarAway() {
+			giveUp()
+		}
+	}()
+	unknown, err := h.Release(ctx, how...)
+	hasNoResponse := errors.Is(err, client.ErrUnreachable) || err != nil && ctx.Err() != nil
+	if hasNoResponse && keep() == nil && r.isSidecarAway() {
+		return 0, errReleaseKept
+	}
+	return unknown, err
+}
+
+func writeRelease(file *os.File, h *client.Hold, how []client.Ending) error {
+	if file == nil {
+		return errNoReleaseFile
+	}
+	release := &pb.LocalReleaseRequest{HoldKey: h.Key()}
+	for _, apply := range how {
+		apply(release)
+	}
+	return keptrelease.Write(file, release)
+}
+
+// isSidecarAway is false for a sidecar that is paused, or that waits for the authority.
+func (r *scopeRun) isSidecarAway() bool {
+	conn, err := net.Dial("unix", r.app.Socket)
+	if err == nil {
+		conn.Close()
+	}
+	return err != nil
+}

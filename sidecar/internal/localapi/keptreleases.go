@@ -1,0 +1,136 @@
+package localapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// maxCancelAge is below the 24 hours for which the journal keeps a connection that has ended.
+const maxCancelAge = 23 * time.Hour
+
+var errOldCancel = errors.New("its cancel is so old that the journal may have forgotten the connections of that time")
+
+// CancelJournal is what KeptReleases needs of the journal.
+type CancelJournal interface {
+	streamRetractor
+	Flush(ctx context.Context) error
+}
+
+// KeptReleases takes the releases of runs whose sidecar was away when their command ended.
+type KeptReleases struct {
+	Folder  keptrelease.Folder
+	Effects CancelJournal
+	Gate    *gate.Gate
+	Clock   clock.Clock
+	Log     *zap.Logger
+}
+
+// Restore is keeper.Config.KeptReleases. It returns a release only when the journal has its cancel on disk.
+func (k *KeptReleases) Restore(holds []node.HoldRecord) map[ownership.Key]node.Ending {
+	endings := map[ownership.Key]node.Ending{}
+	for _, h := range holds {
+		key, _ := ownership.ParseKey(h.Key) // no file has the zero key
+		ending, err := k.restoreRelease(key, h, holds)
+		if err != nil {
+			k.Log.Warn("the release that a run has kept is ignored, so its command counts as killed", zap.Stringer("scope", h.Scope), zap.Error(err))
+		}
+		if ending != nil {
+			endings[key] = *ending
+		}
+	}
+	return endings
+}
+
+// restoreRelease returns nil if the hold has none.
+func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) (*node.Ending, error) {
+	release, err := k.Folder.Read(key)
+	if release == nil {
+		return nil, err
+	}
+	if err := ability.Receive(ability.Sidecar, release); err != nil {
+		return nil, err
+	}
+	ending, err := parseEnding(release)
+	if err != nil {
+		return nil, err
+	}
+	isOld := func(at *timestamppb.Timestamp) bool { return k.Clock.Now().Sub(at.AsTime()) > maxCancelAge }
+	if slices.ContainsFunc(release.GetCancelledAt(), isOld) {
+		return nil, errOldCancel
+	}
+	for _, lease := range listJobLeases(h, holds) {
+		retractStreams(k.Effects, lease, release.GetCancelledAt())
+	}
+	if err := k.Effects.Flush(context.Background()); err != nil {
+		return nil, err
+	}
+	return &ending, nil
+}
+
+// listJobLeases returns the leases for which a cancel of h counts: those of its request and of its job.
+func listJobLeases(h node.HoldRecord, holds []node.HoldRecord) (leases []string) {
+	for _, other := range holds {
+		isOfRequest := other.Key == h.Key || h.Set != "" && other.Set == h.Set
+		if isOfRequest || hasMember(h, other) || hasMember(other, h) {
+			leases = append(leases, other.Lease)
+		}
+	}
+	return leases
+}
+
+// hasMember is false for a member that has joined after the record was stored.
+func hasMember(h, member node.HoldRecord) bool {
+	return h.StoredJob != nil && slices.Contains(strings.Fields(h.StoredJob.Members), member.Key)
+}
+
+// removeWithHolds deletes the files of a former sidecar, each when its hold has ended.
+func (k *KeptReleases) removeWithHolds(restored []node.Held) {
+	var keys []ownership.Key
+	for _, h := range restored {
+		keys = append(keys, h.Term.Key)
+		k.removeWithHold(h.Term.Key)
+	}
+	k.Folder.RemoveOthers(keys)
+}
+
+func (k *KeptReleases) removeWithHold(key ownership.Key) {
+	k.Gate.OnForget(key, func() { go k.Folder.Remove(key) }) // the keeper must not wait for the disk
+	if k.Gate.Term(key).State == "" {                        // it was forgotten before
+		k.Folder.Remove(key)
+	}
+}
+
+// serveReleaseFile responds to a failure by closing the connection. The run then keeps nothing.
+func (v *service) serveReleaseFile(ctx context.Context, conn epipeIgnoringConn) {
+	run := &jobnet.Stream{UnixConn: conn.UnixConn}
+	var request jobnet.ReleaseFileRequest
+	if err := run.Receive(&request); err != nil {
+		return
+	}
+	key, term, err := v.findCallerTerm(ctx, request.HoldKey)
+	if err != nil {
+		return
+	}
+	kept := v.s.cfg.KeptReleases
+	file, err := kept.Folder.Open(key)
+	if err != nil {
+		kept.Log.Warn("a run cannot keep its release while the sidecar is away", zap.Stringer("scope", term.Scope), zap.Error(err))
+		return
+	}
+	kept.removeWithHold(key)
+	_ = run.SendSocket(file) // the run may have ended
+}
