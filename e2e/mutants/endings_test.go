@@ -34,8 +34,8 @@ func endingGuards() []mutant {
 		{"a crash of a job that is not fenced blocks", "sidecar/node/releases.go", "if h.ending.Crashed && isFenced && ", "if h.ending.Crashed && (isFenced || true) && ", node + " -run=TestCrash_"},
 		{"a crash after a loss blocks", "sidecar/node/releases.go", " && h.term.State != ownership.Lost {\n\t\tn.work.Crashed", " {\n\t\tn.work.Crashed", node + " -run=TestCrash_"},
 
-		{"a damaged release is none", keptFile, "if sha256.Sum256(message) != [sha256.Size]byte(content) {", "if false {", keptFileTests},
-		{"the release of another hold is none", keptFile, "if release.GetHoldKey() != key.Secret() {", "if false {", keptFileTests},
+		{"a damaged release is none", keptFile, "case !hasValidChecksum(content, key):", "case len(content) < sha256.Size:", keptFileTests},
+		{"the release of another hold is none", keptFile, "append([]byte(holdKey), release...)", "release", keptFileTests},
 		{"the release of another user is none", keptFile, " || owner != os.Geteuid() {", " || owner < 0 {", keptFileTests},
 		{"a kept release has its cancel", keptReleases, "retractStreams(k.Effects, lease, release.GetCancelledAt())", "_ = lease", command + "TestKeptRelease_HasItsCancel"},
 		{"a kept cancel counts for later members", keptReleases, " || hasMember(other, h)", "", keptReleaseTests},

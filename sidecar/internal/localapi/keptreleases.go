@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -57,8 +59,12 @@ func (k *KeptReleases) Restore(holds []node.HoldRecord) map[ownership.Key]node.E
 
 // restoreRelease returns nil if the hold has none.
 func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) (*node.Ending, error) {
-	release, err := k.Folder.Read(key)
-	if release == nil {
+	encoded, err := k.Folder.Read(key)
+	if encoded == nil {
+		return nil, err
+	}
+	release := &pb.LocalReleaseRequest{}
+	if err := proto.Unmarshal(encoded, release); err != nil {
 		return nil, err
 	}
 	if err := ability.Receive(ability.Sidecar, release); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -38,7 +39,9 @@ func keepCancel(t *testing.T, key ownership.Key, ago time.Duration, journal *ret
 	require.NoError(t, err)
 	defer file.Close()
 	cancels := []*timestamppb.Timestamp{timestamppb.New(clock.Now().Add(-ago))}
-	require.NoError(t, keptrelease.Write(file, &pb.LocalReleaseRequest{HoldKey: key.Secret(), CancelledAt: cancels}))
+	release, err := proto.Marshal(&pb.LocalReleaseRequest{CancelledAt: cancels})
+	require.NoError(t, err)
+	require.NoError(t, keptrelease.Write(file, key.Secret(), release))
 	return &localapi.KeptReleases{Folder: folder, Effects: journal, Clock: clock, Log: zaptest.NewLogger(t)}
 }
 

@@ -6,7 +6,7 @@
 //
 // # Guarantees
 //
-//   - Read returns the whole release or none. It rejects a file that is damaged, belongs to another user or names
+//   - Read returns the whole release or none. It rejects a file that is damaged, belongs to another user or is for
 //     another hold (TestRead_RejectsWhatTheRunOfThisHoldHasNotWritten).
 //   - No file outlasts its hold and the next start of the sidecar (e2e/suites/confine: TestShutdown).
 //

@@ -13,9 +13,6 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"google.golang.org/protobuf/proto"
-
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -23,22 +20,22 @@ import (
 const maxFileBytes = 64 << 10
 
 var (
-	errDamaged   = errors.New("it is damaged")
+	errDamaged   = errors.New("it is damaged, or is for another hold")
 	errOtherUser = errors.New("it is not a file of the sidecar's user")
-	errOtherHold = errors.New("it is for another hold")
 )
 
-// Write stores a release in a file of Folder.Open, behind its checksum. It waits for the disk.
-func Write(file *os.File, release *pb.LocalReleaseRequest) error {
-	message, err := proto.Marshal(release)
-	if err != nil {
-		return err
-	}
-	sum := sha256.Sum256(message)
-	if _, err := file.WriteAt(append(sum[:], message...), 0); err != nil {
+// Write stores the encoded release of a hold in a file of Folder.Open. It waits for the disk.
+func Write(file *os.File, holdKey string, release []byte) error {
+	sum := computeChecksum(holdKey, release)
+	if _, err := file.WriteAt(append(sum[:], release...), 0); err != nil {
 		return err
 	}
 	return file.Sync()
+}
+
+// computeChecksum includes the key, so that only who has the hold can write its release.
+func computeChecksum(holdKey string, release []byte) [sha256.Size]byte {
+	return sha256.Sum256(append([]byte(holdKey), release...))
 }
 
 // Folder is the path of the folder with the files.
@@ -62,21 +59,21 @@ func (f Folder) Open(key ownership.Key) (*os.File, error) {
 	return os.OpenFile(f.joinPath(key), os.O_WRONLY|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 }
 
-// Read returns nil if the run of a hold has kept no release.
-func (f Folder) Read(key ownership.Key) (*pb.LocalReleaseRequest, error) {
+// Read returns what Write was given, or nil if the run of a hold has kept no release.
+func (f Folder) Read(key ownership.Key) ([]byte, error) {
 	path := f.joinPath(key)
 	content, err := readOwnFile(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(content) == 0 {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
-	}
-	var release *pb.LocalReleaseRequest
-	if err == nil {
-		release, err = decodeRelease(content, key)
-	}
-	if err != nil {
+	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", path, err)
+	case len(content) == 0:
+		return nil, nil
+	case !hasValidChecksum(content, key):
+		return nil, fmt.Errorf("read %s: %w", path, errDamaged)
 	}
-	return release, nil
+	return content[sha256.Size:], nil
 }
 
 func readOwnFile(path string) ([]byte, error) {
@@ -96,22 +93,11 @@ func readOwnFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, maxFileBytes))
 }
 
-func decodeRelease(content []byte, key ownership.Key) (*pb.LocalReleaseRequest, error) {
+func hasValidChecksum(content []byte, key ownership.Key) bool {
 	if len(content) < sha256.Size {
-		return nil, errDamaged
+		return false
 	}
-	message := content[sha256.Size:]
-	if sha256.Sum256(message) != [sha256.Size]byte(content) {
-		return nil, errDamaged
-	}
-	release := &pb.LocalReleaseRequest{}
-	if err := proto.Unmarshal(message, release); err != nil {
-		return nil, err
-	}
-	if release.GetHoldKey() != key.Secret() {
-		return nil, errOtherHold
-	}
-	return release, nil
+	return computeChecksum(key.Secret(), content[sha256.Size:]) == [sha256.Size]byte(content)
 }
 
 // Remove deletes the file of a hold, if it has one.

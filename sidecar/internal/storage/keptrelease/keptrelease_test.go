@@ -7,50 +7,40 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-func newRelease(key ownership.Key) *pb.LocalReleaseRequest {
-	return &pb.LocalReleaseRequest{HoldKey: key.Secret(), CancelledAt: []*timestamppb.Timestamp{{Seconds: 1}}}
-}
+const release = "cancelled at noon"
 
 func TestRead_ReturnsNothingUntilTheRunWrites(t *testing.T) {
 	t.Parallel()
 	folder, key := keptrelease.In(t.TempDir()), ownership.NewKey()
-	requireRead := func(want *pb.LocalReleaseRequest) {
+	requireRead := func(want string) {
 		got, err := folder.Read(key)
 		require.NoError(t, err)
-		require.True(t, proto.Equal(want, got), got)
+		require.Equal(t, want, string(got))
 	}
-	requireRead(nil)
+	requireRead("")
 	file, err := folder.Open(key)
 	require.NoError(t, err)
 	defer file.Close()
-	requireRead(nil)
-	require.NoError(t, keptrelease.Write(file, newRelease(key)))
+	requireRead("")
+	require.NoError(t, keptrelease.Write(file, key.Secret(), []byte(release)))
 	folder.RemoveOthers([]ownership.Key{key})
-	requireRead(newRelease(key))
+	requireRead(release)
 	folder.RemoveOthers(nil)
-	requireRead(nil)
+	requireRead("")
 }
 
 func TestRead_RejectsWhatTheRunOfThisHoldHasNotWritten(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*testing.T, *os.File) error{
 		"a torn checksum": func(_ *testing.T, file *os.File) error { return file.Truncate(10) },
-		"no cancel": func(t *testing.T, file *os.File) error {
-			info, err := file.Stat()
-			require.NoError(t, err)
-			timeBytes := proto.Size(&pb.LocalReleaseRequest{CancelledAt: newRelease(ownership.Key{}).GetCancelledAt()})
-			return file.Truncate(info.Size() - int64(timeBytes))
-		},
+		"a torn release":  func(_ *testing.T, file *os.File) error { return file.Truncate(40) },
 		"another hold": func(_ *testing.T, file *os.File) error {
-			return keptrelease.Write(file, newRelease(ownership.NewKey()))
+			return keptrelease.Write(file, ownership.NewKey().Secret(), []byte(release))
 		},
 		"a link": func(t *testing.T, file *os.File) error {
 			require.NoError(t, os.Rename(file.Name(), file.Name()+".moved"))
@@ -69,7 +59,7 @@ func TestRead_RejectsWhatTheRunOfThisHoldHasNotWritten(t *testing.T) {
 			file, err := folder.Open(key)
 			require.NoError(t, err)
 			defer file.Close()
-			require.NoError(t, keptrelease.Write(file, newRelease(key)))
+			require.NoError(t, keptrelease.Write(file, key.Secret(), []byte(release)))
 			require.NoError(t, change(t, file))
 			_, err = folder.Read(key)
 			require.Error(t, err)

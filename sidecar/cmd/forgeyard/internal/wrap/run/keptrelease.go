@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -67,11 +69,15 @@ func writeRelease(file *os.File, h *client.Hold, how []client.Ending) error {
 	if file == nil {
 		return errNoReleaseFile
 	}
-	release := &pb.LocalReleaseRequest{HoldKey: h.Key()}
+	release := &pb.LocalReleaseRequest{}
 	for _, apply := range how {
 		apply(release)
 	}
-	return keptrelease.Write(file, release)
+	encoded, err := proto.Marshal(release)
+	if err != nil {
+		return err
+	}
+	return keptrelease.Write(file, h.Key(), encoded)
 }
 
 // isSidecarAway is false for a sidecar that is paused, or that waits for the authority.
