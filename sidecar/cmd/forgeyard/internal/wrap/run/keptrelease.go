@@ -50,7 +50,11 @@ func (r *scopeRun) releaseOrKeep(ctx context.Context, h *client.Hold, how []clie
 	keep := sync.OnceValue(func() error { return writeRelease(r.releaseFile.Load(), h, how) })
 	wasCancelled := r.cancelled
 	go func() {
-		if clock.Wait(ctx, r.clock, keepReleaseAfter) != nil || keep() != nil || !wasCancelled {
+		if clock.Wait(ctx, r.clock, keepReleaseAfter) != nil {
+			return
+		}
+		keepErr := keep()
+		if keepErr != nil || !wasCancelled {
 			return
 		}
 		if clock.Wait(ctx, r.clock, restartTime) == nil && r.isSidecarAway() {
@@ -58,8 +62,12 @@ func (r *scopeRun) releaseOrKeep(ctx context.Context, h *client.Hold, how []clie
 		}
 	}()
 	unknown, err := h.Release(ctx, how...)
-	hasNoResponse := errors.Is(err, client.ErrUnreachable) || err != nil && ctx.Err() != nil
-	if hasNoResponse && keep() == nil && r.isSidecarAway() {
+	hasNoResponse := errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil
+	if err == nil || !hasNoResponse {
+		return unknown, err
+	}
+	keepErr := keep()
+	if keepErr == nil && r.isSidecarAway() {
 		return 0, errReleaseKept
 	}
 	return unknown, err
