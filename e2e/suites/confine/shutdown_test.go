@@ -55,9 +55,9 @@ func TestShutdown(t *testing.T) {
 			jobs[i].requireNextJobExits(scope, exitBlocked)
 		}
 	}
-	m.waitUntil("no file of a release is left", func() bool {
+	m.waitUntil("only the file of the lost hold is left, which the sidecar remembers", func() bool {
 		files, err := os.ReadDir(releaseFiles)
-		return err == nil && len(files) == 0
+		return err == nil && len(files) == 1
 	})
 }
 
