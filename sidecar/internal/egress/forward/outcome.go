@@ -12,7 +12,7 @@ import (
 func (c *connection) judgeConnection(err error) egress.Verdict {
 	state, reason := c.classifyOutcome(err)
 	if c.written == 0 {
-		return egress.Verdict{State: state, Reason: reason, HasNoOpenWrite: state == effect.Succeeded}
+		return egress.Verdict{State: state, Reason: reason, HasNoOpenWrite: state == effect.Succeeded, WasRead: true}
 	}
 	return c.decideVerdict(state, reason, c.wasCutBySidecar(err))
 }
@@ -21,8 +21,9 @@ func (c *connection) judgeConnection(err error) egress.Verdict {
 // still in use belongs to another part of the job.
 func (c *connection) judgeSoFar() egress.Verdict {
 	state, reason := c.classifySoFar()
-	if state == effect.Failed || !egress.HasPeerClosed(c.loadCaller()) {
-		return egress.Verdict{State: state, Reason: reason}
+	isInUse := state == effect.Succeeded && !egress.HasPeerClosed(c.loadCaller())
+	if state == effect.Failed || isInUse {
+		return egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
 	}
 	return c.decideVerdict(state, reason, false)
 }
@@ -31,9 +32,9 @@ func (c *connection) judgeSoFar() egress.Verdict {
 func (c *connection) decideVerdict(state effect.State, reason string, wasCut bool) egress.Verdict {
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
 	if hasOnlyReadsLeft {
-		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true}
+		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true}
 	}
-	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(unansweredWrite != "")}
+	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(), WasRead: c.observer.hasAllResponses()}
 	switch {
 	case unansweredWrite == "":
 		v.IsJudgedByJob = state == effect.Unknown && !wasCut
@@ -43,11 +44,12 @@ func (c *connection) decideVerdict(state effect.State, reason string, wasCut boo
 	return v
 }
 
-func (c *connection) findUnknownCause(hasUnansweredWrite bool) effect.UnknownCause {
+// findUnknownCause is also for a connection that has succeeded, because a cancel can still make that unknown.
+func (c *connection) findUnknownCause() effect.UnknownCause {
 	switch {
 	case c.stopped.Load():
 		return effect.CauseSidecarStop
-	case hasUnansweredWrite:
+	case c.observer.lacksResponseToWrite():
 		return effect.CauseConnectionWrite
 	}
 	return ""
@@ -107,6 +109,10 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
 	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
 		return effect.Succeeded, ""
+	case c.releasedSSH.Load():
+		return effect.Unknown, "the ssh session was still open at the release; its command may go on"
+	case c.observer.isSSHEndedByProvider() && (err == nil || isEndedByProvider):
+		return effect.Unknown, sshEndedReason
 	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
 		return effect.Succeeded, ""
 	case errors.Is(err, egress.ErrClosedWithoutResponse) || c.observer.isDropped():
@@ -119,7 +125,10 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
 }
 
-const givenUpReason = "the job closed it without a response to its last request"
+const (
+	givenUpReason  = "the job closed it without a response to its last request"
+	sshEndedReason = "the server or the network ended the ssh session; its command may go on"
+)
 
 // classifySoFar is classifyOutcome for a connection that has not ended.
 func (c *connection) classifySoFar() (effect.State, string) {
@@ -129,6 +138,8 @@ func (c *connection) classifySoFar() (effect.State, string) {
 		return effect.Failed, "not-sent: released"
 	case c.isAttached.Load():
 		return effect.Succeeded, ""
+	case c.observer.isSSHEndedByProvider():
+		return effect.Unknown, sshEndedReason
 	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
 		return effect.Unknown, givenUpReason
 	case egress.HasPeerClosed(caller) && !c.isDelivered():

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -50,7 +51,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
-		unknown, err := h.Release(ctx, append(how, r.withCancelTimes, wrap.WithResult(r.result))...)
+		unknown, err := r.releaseOrKeep(ctx, h, append(how, r.withEndOfCommand))
 		r.status.Unknown = unknown
 		released <- err
 	}()
@@ -83,8 +84,10 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	}
 }
 
-// withCancelTimes reports when processes were told to end, and whether a cancel of the job was the reason.
-func (r *scopeRun) withCancelTimes(request *pb.LocalReleaseRequest) {
+// withEndOfCommand reports the result, when processes were told to end, and whether a cancel of the job was the reason.
+func (r *scopeRun) withEndOfCommand(request *pb.LocalReleaseRequest) {
+	wrap.WithResult(r.result)(request)
+	request.Crashed = r.crashed
 	client.CancelledAt(r.cancelTimes...)(request)
 	switch {
 	case r.wasUnconfirmed:
@@ -108,6 +111,8 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 	switch {
 	case isNotKeptError(err):
 		r.unkept = err
+	case errors.Is(err, errReleaseKept):
+		r.app.Say("%s: %v", r.request, err)
 	case err != nil && over:
 		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
 	case err != nil:
@@ -255,6 +260,16 @@ func judgeCommand(verdict error, code int, wasCancelled bool) lease.JobResult {
 		return lease.JobResult{}
 	}
 	return lease.JobResult{Status: lease.JobSucceeded}
+}
+
+// hasSentNothing reports whether the sidecar knows that it has admitted no request under the leases of h.
+func hasSentNothing(c *client.Client, h *client.Hold) bool {
+	status, _ := c.API().Status(h.Context(), &pb.StatusRequest{}) // after an error no lease is known
+	unused := map[string]bool{}
+	for _, listed := range status.GetHolds() {
+		unused[listed.GetLease()] = listed.FencedRequests != nil && listed.GetFencedRequests() == 0
+	}
+	return !slices.ContainsFunc(h.Parts(), func(p client.Part) bool { return !unused[p.Lease()] })
 }
 
 // earlyReportTimeout is how long a sidecar that does not respond may delay a signal to the command.

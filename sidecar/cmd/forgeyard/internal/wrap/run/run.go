@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -64,17 +65,19 @@ type scopeRun struct {
 	network        *confine.Network // of the command; nil without a namespace of its own
 	sshFolder      sshmux.Folder
 	status         Status
-	job            ownership.Job   // that it asks for; empty: it has inherited none
-	parent         string          // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket    string          // see wrap.OuterSocket
-	awaited        bool            // the sidecar knows of the command, and waits for its end
-	killed         bool            // the command, because the hold had ended
-	cancelled      bool            // the last command was told to end while it ran
-	wasUnconfirmed bool            // it was told to end, because its lease was about to
-	cancelTimes    []time.Time     // at which it, or a part of it, was told to end
-	result         lease.JobResult // for the history of the scope
-	unkept         error           // why the release has made no keep, if the sidecar has said so
-	releaseErr     error           // of the release
+	job            ownership.Job           // that it asks for; empty: it has inherited none
+	parent         string                  // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket    string                  // see wrap.OuterSocket
+	awaited        bool                    // the sidecar knows of the command, and waits for its end
+	killed         bool                    // the command, because the hold had ended
+	cancelled      bool                    // the last command was told to end while it ran
+	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
+	wasUnconfirmed bool                    // it was told to end, because its lease was about to
+	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
+	result         lease.JobResult         // for the history of the scope
+	unkept         error                   // why the release has made no keep, if the sidecar has said so
+	releaseErr     error                   // of the release
+	releaseFile    atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
 	checker        checker
 	grace          wrap.GraceWait // before the start of the command
 }
@@ -148,6 +151,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 
 // runAndRelease runs the command under a hold, and releases that.
 func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *client.Hold, parts []client.Part, signals <-chan os.Signal) error {
+	r.requestReleaseFile(hold)
 	r.reportScopes(parts)
 	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
 	group, err := r.startCommand(hold, parts, at, signals)
@@ -170,8 +174,13 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	}
 	code := wrap.CodeOfWork(group, r.killed)
 	r.result = judgeCommand(err, cmp.Or(group.Code(), code), r.cancelled)
-	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, at.Client, hold, code)
-	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
+	if isKilledExitCode(code) {
+		hasExitedByItself := err == nil && !r.killed && !r.cancelled
+		r.crashed = hasExitedByItself && r.isAllFenced(ctx)
+		if r.recordUnknownOutcome(ctx, at.Client, parts, code) {
+			r.releaseHold(ctx, hold, signals)
+		}
+	} else if err != nil || !r.keepAfterFailure(ctx, at.Client, hold, code) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
 	}
 	if !r.flags.verbose { // reportFencedRequests has said it
@@ -199,12 +208,14 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: at.events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
+	w.AbortsFromLeaves = cijob.IsJenkins(r.app.Process)
 	w.Hold.Awaited = r.awaited
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
 	}
 	w.Hold.ReportCancel = func(when time.Time) { reportCancelEarly(at.Client, h, when) }
 	w.Watch()
+	w.AwaitLateAbort(func() bool { return hasSentNothing(at.Client, h) })
 	r.drainNetwork(h)
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()

@@ -1,0 +1,50 @@
+package mutants_test
+
+import "testing"
+
+// endingGuards decide whether the end of a job leaves its scope free.
+func endingGuards() []mutant {
+	const (
+		forward, wrap      = "sidecar/internal/egress/forward/", "sidecar/cmd/forgeyard/internal/wrap/"
+		forwarder, command = "./sidecar/internal/egress/forward -run=", "./sidecar/cmd/forgeyard -run="
+
+		keptFile, keptFileTests        = "sidecar/internal/storage/keptrelease/keptrelease.go", "./sidecar/internal/storage/keptrelease -run=TestRead_"
+		keptReleases, keptReleaseTests = "sidecar/internal/localapi/keptreleases.go", "./sidecar/internal/localapi -run=TestKeptReleases_"
+	)
+	return []mutant{
+		{"an ssh session that its server ends is unknown", forward + "observed.go", " || isEndOfSSH {", " || isEndOfSSH && false {", forwarder + "TestSSH_IsDone"},
+		{"an ssh session that the release ends is unknown", forward + "outcome.go", "case c.releasedSSH.Load():", "case false:", forwarder + "TestSSH_IsDone"},
+		{"an inner lease learns that the server has ended ssh", forward + "outcome.go", "case c.observer.isSSHEndedByProvider():", "case false:", forwarder + "TestSSH_ThatTheServer"},
+		{"a write without a response is no mere connection", forward + "outcome.go", "case c.observer.lacksResponseToWrite():", "case false:", forwarder + "TestCancel_Names"},
+		{"a response after the job has left changes no cause", forward + "observed.go", "o.calls.hasLeftWrite || ", "", forwarder + "TestCancel_DoesNotTrust"},
+		{"a cancelled stream is reported with its final cause", "sidecar/journal/retract.go", "case wasOpen && e.Open():", "case false:", forwarder + "TestCancel_Names"},
+		{"a cancelled stream ends unknown", "sidecar/journal/journal.go", `case retraction != "" && state != effect.Failed:`, `case retraction != "" && false:`, command + "TestCancel_Makes"},
+		{"no success settles a cancelled stream", "sidecar/journal/streams.go", " && !wasRetracted {", " && (!wasRetracted || true) {", forwarder + "TestJobSuccess_SettlesOnly"},
+		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/cmd/forgeyard/internal/wrap -run=TestAwaitLateAbort_Counts"},
+		{"SIGTERM after a failure is an abort", wrap + "watcher.go", "w.noteSignalAfterExit(s)", "", command + "TestAbort_"},
+		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortsFromLeaves && ", "if false && ", command + "TestAbort_"},
+
+		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
+		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", "c != nil && !c.restored && ", "c != nil && ", gate + " -run=TestHasReadAllWrites"},
+		{"a declared effect is not read", "sidecar/internal/egress/effects.go", " || l.Effect.Declared {", " {", command + "TestCrash_BlocksNothing"},
+		{"a part of a response is none", forward + "httpcalls.go", " && len(c.pending) == 0", "", command + "TestCrash_BlocksNothing"},
+		{"a crash beside another unknown effect blocks", "sidecar/keeper/work.go", "if open+unknown != 1 {", "if open+unknown == 0 {", command + "TestCrash_BlocksNothing"},
+		{"a command that was told to end has not crashed", wrap + "run/run.go", " && !r.killed && !r.cancelled", "", command + "TestCrash_BlocksNothing"},
+		{"a crash after an engine without a fence blocks", "sidecar/internal/process/confine/socketcall.go", "c.hasUsedEngine.Store(true)", "", command + "TestCrash_BlocksAfter"},
+		{"a crash of a job that is not fenced blocks", "sidecar/node/releases.go", "if h.ending.Crashed && isFenced && ", "if h.ending.Crashed && (isFenced || true) && ", node + " -run=TestCrash_"},
+		{"a crash after a loss blocks", "sidecar/node/releases.go", " && h.term.State != ownership.Lost {\n\t\tn.work.Crashed", " {\n\t\tn.work.Crashed", node + " -run=TestCrash_"},
+
+		{"a damaged release is none", keptFile, "case !hasValidChecksum(content, key):", "case len(content) < sha256.Size:", keptFileTests},
+		{"the release of another hold is none", keptFile, "append([]byte(holdKey), release...)", "release", keptFileTests},
+		{"the release of another user is none", keptFile, " || owner != os.Geteuid() {", " || owner < 0 {", keptFileTests},
+		{"a kept release has its cancel", keptReleases, "retractStreams(k.Effects, lease, release.GetCancelledAt())", "_ = lease", command + "TestKeptRelease_HasItsCancel"},
+		{"a kept cancel counts for later members", keptReleases, " || hasMember(other, h)", "", keptReleaseTests},
+		{"a kept cancel counts for earlier members", keptReleases, " || hasMember(h, other)", "", keptReleaseTests},
+		{"a cancel that the journal may have forgotten blocks", keptReleases, "> maxCancelAge }", "> 2*maxCancelAge }", keptReleaseTests},
+		{"a kept cancel is on disk before its release", keptReleases, "k.Effects.Flush(context.Background()); err != nil {", "k.Effects.Flush(context.Background()); err != nil && false {", keptReleaseTests},
+	}
+}
+
+func TestEveryMutantOfEndingsIsKilled(t *testing.T) {
+	build(t, endingGuards()).killAll(t, endingGuards())
+}
