@@ -35,5 +35,7 @@
 //
 // leaders_test.go has the guards that keep the work of a controller from a later hold.
 //
+// latewriters_test.go has the guards that notice a connection or an open port which outlasts its hold.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

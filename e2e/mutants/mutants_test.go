@@ -48,6 +48,7 @@ func everyMutant() []mutant {
 		all(), core(), featureGuards(), graceGuards(), gatedGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(),
+		lateWriterGuards(),
 	)
 }
 
