@@ -238,10 +238,15 @@ clients: build bin/demo ## kubectl, aws, git, npm, others and deploy/jobs agains
 	@$(if $(LONG),GO="$(GO)" deploy/clients built && cd e2e/suites/clients/libraries && $(GO) vet . && $(GO) mod tidy -diff)
 	@FORGEYARD_BIN=$(BIN) GO="$(GO)" TEST_FLAGS="-parallel=3 -timeout=30m $(if $(UPDATE),-args -update)" .ci/test ./e2e/suites/clients
 
+# The test of each load. Only scripts can run without --confine.
+LOAD                ?= $(if $(filter confine,$(WITHOUT)),scripts,controllers)
+TORTURE_controllers := TestTorture
+TORTURE_scripts     := TestTortureOfScripts
+TORTURE              = $(or $(TORTURE_$(LOAD)),$(error LOAD=$(LOAD) is no load. Use controllers or scripts))
 .PHONY: chaos
-chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is the long form; WITHOUT=cut-pause removes a guard, and the run must fail)
+chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is the long form; LOAD=scripts runs confined scripts, and WITHOUT=confine their control; WITHOUT=cut-pause removes a guard, and the run must fail)
 	@deploy/deps install e2e
-	@FORGEYARD_BIN=$(BIN) SEED=$(or $(SEED),1) FOR=$(or $(FOR),60s) WITHOUT="$(WITHOUT)" FORMAT=standard-verbose GO="$(GO)" TEST_FLAGS="-timeout=60m -run=TestTorture" \
+	@FORGEYARD_BIN=$(BIN) SEED=$(or $(SEED),1) FOR=$(or $(FOR),60s) WITHOUT="$(WITHOUT)" FORMAT=standard-verbose GO="$(GO)" TEST_FLAGS="-timeout=60m -run=^$(TORTURE)\$$" \
 		.ci/test ./e2e/suites/chaos
 
 .PHONY: chaos-sites

@@ -176,7 +176,8 @@ func formatPercentiles(all []time.Duration) string {
 
 // inOwnNamespaces runs the test again in a process with a network and mounts
 // of its own, and reports whether this is that process. It calls prepare before.
-func inOwnNamespaces(t *testing.T, prepare func(*testing.T)) bool {
+// wrapper is a command that starts the process.
+func inOwnNamespaces(t *testing.T, prepare func(*testing.T), wrapper ...string) bool {
 	const mark = "FORGEYARD_OWN_NAMESPACES"
 	if os.Getenv(mark) != "" {
 		out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput()
@@ -186,7 +187,8 @@ func inOwnNamespaces(t *testing.T, prepare func(*testing.T)) bool {
 	}
 	exectest.NeedRoot(t, "for network namespaces")
 	prepare(t)
-	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=60m")
+	args := slices.Concat(wrapper, []string{os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=60m"})
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), mark+"=1")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}

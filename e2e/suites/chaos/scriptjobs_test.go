@@ -1,0 +1,224 @@
+package chaos_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+)
+
+// The scopes that each runner asks for all the time. The policy of a workflow group is `free`.
+const (
+	prodScope    = "acme/environment:prod"
+	stagingScope = "acme/environment:staging"
+	freeScope    = "acme/workflow-group:docs"
+)
+
+// jobShape says how a job holds its scope.
+type jobShape string
+
+const (
+	plainJob     jobShape = "plain"
+	nestedJob    jobShape = "nested"     // inside a run with a scope of its own
+	twoScopesJob jobShape = "two-scopes" // together with a workflow group
+	freeJob      jobShape = "free"
+)
+
+// The ways of testdata/deploy.sh. Over ssh, a process on web1 writes the records.
+const sshCommand = "ssh-command"
+
+var (
+	directWays = []string{"tcp", "one-way", "http", "https"}
+	sshWays    = []string{"ssh-input", sshCommand}
+)
+
+const exitBlocked = 118
+
+// jobSpec is what a job is asked to do.
+type jobSpec struct {
+	name    string
+	runner  string
+	scope   string
+	shape   jobShape
+	way     string
+	records int
+}
+
+// drawJob gives a free scope no ssh, because that policy accepts remote work beside the next job.
+func drawJob(rng *rand.Rand, name, runner, scope string) jobSpec {
+	spec := jobSpec{name: name, runner: runner, scope: scope, records: 4 + rng.IntN(9)}
+	ways := slices.Concat(directWays, sshWays)
+	switch scope {
+	case prodScope:
+		spec.shape = pick(rng, []jobShape{plainJob, plainJob, nestedJob})
+	case stagingScope:
+		spec.shape = twoScopesJob
+	case freeScope:
+		spec.shape = freeJob
+		ways = directWays
+	}
+	spec.way = pick(rng, ways)
+	return spec
+}
+
+func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
+
+func (s jobSpec) commandLine(isConfined bool) []string {
+	run := []string{"forgeyard", "run", "--by", s.name, "--wait", "10m"}
+	outer := slices.Clone(run)
+	if isConfined {
+		outer = append(outer, "--confine")
+	}
+	switch s.shape {
+	case nestedJob:
+		outer = slices.Concat(outer, []string{"--scope", "acme/environment:around-" + s.name, "--"}, run)
+	case twoScopesJob:
+		outer = append(outer, "--scope", s.scope, "--scope", "acme/workflow-group:staging", "--")
+		return append(outer, s.script()...)
+	case plainJob, freeJob:
+	}
+	return slices.Concat(outer, []string{"--scope", s.scope, "--"}, s.script())
+}
+
+func (s jobSpec) script() []string {
+	return []string{"/run/bin/deploy.sh", s.name, s.way, strconv.Itoa(s.records)}
+}
+
+// runningJob is a job whose `forgeyard run` has not ended.
+type runningJob struct {
+	jobSpec
+	machine *runner
+	run     *cluster.Process
+}
+
+// scriptStart is what a script prints first.
+type scriptStart struct {
+	pid   int
+	epoch uint64
+	at    time.Time
+}
+
+func (j *runningJob) readStart() (start scriptStart, hasStarted bool) {
+	for line := range strings.Lines(poll.ReadText(j.run.Log)) {
+		var seconds float64
+		_, err := fmt.Sscanf(line, "started %d %d %f\n", &start.pid, &start.epoch, &seconds)
+		if err == nil {
+			start.at = time.UnixMicro(int64(seconds * 1e6))
+			return start, true
+		}
+	}
+	return scriptStart{}, false
+}
+
+// scriptLoad keeps one job of each runner at each scope.
+type scriptLoad struct {
+	team    *team
+	workers sync.WaitGroup
+
+	mu      sync.Mutex
+	count   int
+	running []*runningJob
+	ended   []jobResult
+}
+
+// startLoad starts no further job after the end of ctx.
+func (tm *team) startLoad(ctx context.Context) *scriptLoad {
+	l := &scriptLoad{team: tm}
+	seeds := rand.New(rand.NewPCG(tm.settings.seed, 2))
+	for _, r := range tm.runners {
+		for _, scope := range []string{prodScope, stagingScope, freeScope} {
+			rng := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+			l.workers.Go(func() { l.runJobs(ctx, rng, r, scope) })
+		}
+	}
+	return l
+}
+
+func (l *scriptLoad) runJobs(ctx context.Context, rng *rand.Rand, r *runner, scope string) {
+	for ctx.Err() == nil {
+		exitCode, err := l.runJob(r, drawJob(rng, l.newJobName(), r.name, scope))
+		if !assert.NoError(l.team.t, err) {
+			return
+		}
+		if exitCode != 0 {
+			sleep(ctx, 2*time.Second) // the next one may fail at once
+		}
+	}
+}
+
+func (l *scriptLoad) newJobName() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.count++
+	return fmt.Sprint("job-", l.count)
+}
+
+func (l *scriptLoad) runJob(r *runner, spec jobSpec) (exitCode int, _ error) {
+	result := jobResult{jobSpec: spec, asked: time.Now()}
+	args := append([]string{"FORGEYARD_SOCKET=" + r.socket()}, spec.commandLine(l.team.settings.isConfined)...)
+	run, err := cluster.Start(l.team.newCommandOn(r, spec.name, args...))
+	if err != nil {
+		return 0, err
+	}
+	j := &runningJob{jobSpec: spec, machine: r, run: run}
+	l.mu.Lock()
+	l.running = append(l.running, j)
+	l.mu.Unlock()
+
+	<-run.Gone()
+	start, _ := j.readStart()
+	result.started = start.at
+	result.ended = time.Now()
+	result.exitCode = exitCodeOf(run)
+	output := strings.TrimSpace(run.Tail())
+	result.lastLine = output[strings.LastIndexByte(output, '\n')+1:]
+	l.team.events.Printf("%s has ended", result)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running = slices.DeleteFunc(l.running, func(other *runningJob) bool { return other == j })
+	l.ended = append(l.ended, result)
+	return result.exitCode, nil
+}
+
+// exitCodeOf returns the code that a shell shows.
+func exitCodeOf(p *cluster.Process) int {
+	exit, hasFailed := errors.AsType[*exec.ExitError](p.Err())
+	if !hasFailed {
+		return 0
+	}
+	status := exit.Sys().(syscall.WaitStatus)
+	if status.Signaled() {
+		return 128 + int(status.Signal())
+	}
+	return status.ExitStatus()
+}
+
+func (l *scriptLoad) listRunning() []*runningJob {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.running)
+}
+
+// finish waits for the last jobs. It kills those that hang, and fails the test for each.
+func (l *scriptLoad) finish() []jobResult {
+	poll.Until(teamTimeout, pollInterval, func() bool { return len(l.listRunning()) == 0 })
+	for _, j := range l.listRunning() {
+		l.team.t.Errorf("%s still runs %s after the last fault:\n%s", j.name, teamTimeout, j.run.Tail())
+		assert.NoError(l.team.t, j.run.Kill())
+	}
+	l.workers.Wait()
+	return l.ended
+}

@@ -1,0 +1,155 @@
+package chaos_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
+)
+
+const (
+	// checkTime is how long the operator looks at web1. A remote command that was sent has begun by then.
+	checkTime = 2 * time.Second
+	// patience is how long the operator waits for the reports of nodes. It is longer than any fault.
+	patience = time.Minute
+
+	causeDataLoss = "history-cut"
+)
+
+// block is a scope that the operator has found closed.
+type block struct {
+	scope string
+	epoch uint64
+	job   string // that has left it closed; empty after a restore
+	cause string // of the scope, with those of its unknown effects
+
+	firstSeen      time.Time
+	neededOperator bool
+}
+
+// teamOperator reopens with the command line what does not reopen by itself, after web1 has ended the work.
+type teamOperator struct {
+	team   *team
+	blocks []block
+}
+
+// watchBlocks returns the blocks that it has seen until the end of ctx.
+func (tm *team) watchBlocks(ctx context.Context) []block {
+	o := &teamOperator{team: tm}
+	for ; ctx.Err() == nil; sleep(ctx, 700*time.Millisecond) {
+		if err := o.reopenScopes(); err != nil { // the authority is down, or a block has changed
+			tm.events.Printf("operator: %v", err)
+		}
+	}
+	return o.blocks
+}
+
+func (o *teamOperator) reopenScopes() error {
+	blocked := &pb.ListBlockedResponse{}
+	if err := o.query("blocked", blocked); err != nil {
+		return err
+	}
+	for _, s := range blocked.GetScopes() {
+		b := o.noteBlock(s)
+		isChecked := time.Since(b.firstSeen) > checkTime && !hasRemoteCommand(b.scope)
+		if !isChecked || o.mayEndByItself(s, b) {
+			continue
+		}
+		if _, err := o.team.run(formatReopen(s)...); err != nil {
+			o.team.events.Printf("operator: %v", err)
+			continue
+		}
+		b.neededOperator = true
+		o.team.events.Printf("operator: reopened %s: %s", b.scope, s.GetReason())
+	}
+	if slices.ContainsFunc(blocked.GetScopes(), (*pb.ClosedState).GetForgotten) {
+		return o.endRecovery()
+	}
+	return nil
+}
+
+func (o *teamOperator) query(command string, into proto.Message) error {
+	out, err := o.team.run("forgeyard", command, "-o", "json")
+	if err != nil {
+		return err
+	}
+	return protojson.Unmarshal([]byte(out), into)
+}
+
+// noteBlock returns the entry of a block, with its present cause.
+func (o *teamOperator) noteBlock(s *pb.ClosedState) *block {
+	isSame := func(b block) bool { return b.scope == s.GetScope() && b.epoch == s.GetEpoch() && !b.neededOperator }
+	if !slices.ContainsFunc(o.blocks, isSame) {
+		o.blocks = append(o.blocks, block{scope: s.GetScope(), epoch: s.GetEpoch(), firstSeen: time.Now()})
+	}
+	b := &o.blocks[slices.IndexFunc(o.blocks, isSame)]
+	b.cause = formatCause(s.GetClosure())
+	if !s.GetForgotten() {
+		b.job = s.GetClosure().GetLast().GetOrigin().GetBy()
+	}
+	return b
+}
+
+// mayEndByItself is true for a timed block, and while a report is missing that can begin the time. Without
+// reopen_after the operator waits for no report, so that the next job also runs beside a paused machine.
+func (o *teamOperator) mayEndByItself(s *pb.ClosedState, b *block) bool {
+	c := s.GetClosure()
+	if time.Since(b.firstSeen) > patience {
+		return false
+	}
+	opensAfterRecovery := s.GetForgotten() && len(c.GetCalls()) == 0
+	awaitsReport := o.team.settings.reopenAfter > 0 && len(c.GetUnreportedNodes()) > 0
+	return opensAfterRecovery || awaitsReport
+}
+
+func formatReopen(s *pb.ClosedState) []string {
+	line := []string{"forgeyard", "reopen", s.GetScope(), "--epoch", fmt.Sprint(s.GetEpoch()), "--seen", "nothing runs on web1"}
+	for _, e := range s.GetClosure().GetCalls() {
+		line = append(line, "--effect", e.GetId(), "--outcome", "unknown")
+	}
+	if silent := s.GetClosure().GetSilentNodes(); len(silent) > 0 {
+		line = append(line, "--without", strings.Join(silent, ","))
+	}
+	return line
+}
+
+// formatCause returns the codes of a block, such as "unknown-outcome: connection, killed-command".
+func formatCause(c *pb.Closure) string {
+	var causes []string
+	for _, e := range c.GetCalls() {
+		if e.GetProvider() == effect.CommandProvider {
+			causes = append(causes, "killed-command")
+		} else {
+			causes = append(causes, e.GetUnknownCause())
+		}
+	}
+	if len(causes) == 0 {
+		return c.GetCause()
+	}
+	slices.Sort(causes)
+	return c.GetCause() + ": " + strings.Join(slices.Compact(causes), ", ")
+}
+
+// endRecovery counts as one block of all scopes.
+func (o *teamOperator) endRecovery() error {
+	status := &pb.GetStatusResponse{}
+	if err := o.query("status", status); err != nil {
+		return err
+	}
+	if !status.GetRecoveryNeedsOperator() || hasRemoteCommand("acme/") {
+		return nil
+	}
+	if _, err := o.team.run("forgeyard", "reopen", "--end-recovery", "--seen", "nothing runs on web1"); err != nil {
+		return err
+	}
+	o.team.events.Print("operator: ended the recovery")
+	o.blocks = append(o.blocks, block{scope: "acme/*", cause: causeDataLoss, neededOperator: true})
+	return nil
+}

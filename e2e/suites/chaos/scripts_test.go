@@ -1,0 +1,183 @@
+package chaos_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/promise"
+)
+
+// withoutConfine is the value of WITHOUT for the control.
+const withoutConfine = "confine"
+
+// defaultReopenAfter is well above the longest remote command, which sleeps for 3.6 s.
+const defaultReopenAfter = "0s"
+
+// scriptSettings come from the variables of `make chaos`.
+type scriptSettings struct {
+	seed        uint64
+	length      time.Duration
+	reopenAfter time.Duration // 0: the policy has no such key
+	isConfined  bool
+}
+
+func readScriptSettings(t *testing.T) scriptSettings {
+	s := scriptSettings{isConfined: os.Getenv("WITHOUT") != withoutConfine}
+	s.seed, s.length = readSettings(t)
+	var err error
+	s.reopenAfter, err = time.ParseDuration(cmp.Or(os.Getenv("REOPEN_AFTER"), defaultReopenAfter))
+	require.NoError(t, err, "REOPEN_AFTER")
+	return s
+}
+
+// TestTortureOfScripts is one run of a team's deploy scripts under random faults. README.md describes it.
+func TestTortureOfScripts(t *testing.T) {
+	if os.Getenv("FOR") == "" {
+		t.Skip("`make chaos LOAD=scripts SEED=1 FOR=60s` runs it")
+	}
+	settings := readScriptSettings(t)
+	plan := newFaultPlan(settings.seed, os.Getenv("ONLY"))
+	require.NotEmpty(t, plan.kinds, "ONLY=%s names no fault", os.Getenv("ONLY"))
+	prepare := func(t *testing.T) {
+		if settings.isConfined {
+			removeGuard(t)
+		}
+	}
+	if !inOwnNamespaces(t, prepare, withOwnProcesses...) {
+		return
+	}
+	h := startTeam(t, settings).runScripts(plan)
+	t.Logf("seed %d for %s, --confine %t, reopen_after %s\n%s", settings.seed, settings.length, settings.isConfined, settings.reopenAfter, h.summarize())
+
+	stale, holders := h.findStaleRecords()
+	if !settings.isConfined {
+		require.NotEmpty(t, stale, "the control has found no stale record, so this test may be blind")
+		return
+	}
+	_, harmed := h.listJobs(metNoFault)
+	assert.Empty(t, harmed, "jobs were harmed that met no fault")
+	assert.Empty(t, h.findJobsWithLostRecords(), "jobs have exited with 0 and lost a record")
+	assert.NotEmpty(t, h.faults, "FOR is too short for a fault")
+	assert.GreaterOrEqual(t, holders, int(settings.length/(10*time.Second)), "too few jobs have written")
+	if settings.length >= longRun {
+		assert.Empty(t, h.listMissingKinds(plan.kinds), "kinds of faults that did not occur")
+	}
+	if len(stale) > 0 {
+		t.Fail() // keeps the logs
+		promise.Kept(t, fmt.Errorf("%d records have arrived after those of a later holder", len(stale)))
+	}
+}
+
+// runScripts returns when all jobs and their remote commands have ended.
+func (tm *team) runScripts(plan *faultPlan) (h scriptHistory) {
+	watching, stopWatching := context.WithCancel(tm.t.Context())
+	defer stopWatching()
+	blocks := make(chan []block, 1)
+	go func() { blocks <- tm.watchBlocks(watching) }()
+
+	loading, stopLoad := context.WithCancel(tm.t.Context())
+	defer stopLoad()
+	load := tm.startLoad(loading)
+	injecting, stopFaults := context.WithTimeout(tm.t.Context(), tm.settings.length)
+	defer stopFaults()
+	h.faults = tm.injectFaults(injecting, plan, load)
+	stopLoad()
+	h.jobs = load.finish()
+
+	isQuiet := func() bool { return !hasRemoteCommand("acme/") && tm.web.isIdle() }
+	assert.True(tm.t, poll.Until(teamTimeout, pollInterval, isQuiet), "web1 still has a remote command or a connection")
+	h.records = tm.web.listRecords()
+	stopWatching()
+	h.blocks = <-blocks
+	return h
+}
+
+func (h scriptHistory) countFaults(kind faultKind) (n int) {
+	for _, f := range h.faults {
+		if f.kind.name == kind.name {
+			n++
+		}
+	}
+	return n
+}
+
+func (h scriptHistory) listMissingKinds(kinds []faultKind) (missing []string) {
+	for _, kind := range kinds {
+		if h.countFaults(kind) == 0 {
+			missing = append(missing, kind.name)
+		}
+	}
+	return missing
+}
+
+func (h scriptHistory) summarize() string {
+	lines := slices.Concat(h.summarizeLoad(), h.summarizeRecords(), h.summarizeHarm(), h.summarizeBlocks())
+	return strings.Join(lines, "\n")
+}
+
+func (h scriptHistory) summarizeLoad() []string {
+	var kinds []string
+	for _, kind := range faultKinds {
+		if n := h.countFaults(kind); n > 0 {
+			kinds = append(kinds, fmt.Sprintf("%s %d", kind.name, n))
+		}
+	}
+	neverStarted := func(j jobResult) bool { return j.started.IsZero() }
+	started := slices.DeleteFunc(slices.Clone(h.jobs), neverStarted)
+	return []string{
+		fmt.Sprintf("faults %d: %s", len(h.faults), strings.Join(kinds, ", ")),
+		fmt.Sprintf("jobs %d, of which %d started their script", len(h.jobs), len(started)),
+	}
+}
+
+func (h scriptHistory) summarizeRecords() []string {
+	stale, holders := h.findStaleRecords()
+	lines := []string{fmt.Sprintf("records %d of %d holders, stale %d", len(h.records), holders, len(stale))}
+	described := map[string]bool{}
+	for _, r := range stale {
+		if !described[r.job] {
+			lines = append(lines, fmt.Sprintf("  at %s, first record %d of %s", r.arrived.Format(time.TimeOnly), r.number, h.describeJob(r.job)))
+		}
+		described[r.job] = true
+	}
+	lost := h.findJobsWithLostRecords()
+	lines = append(lines, fmt.Sprintf("jobs that exited with 0 and lost a record %d", len(lost)))
+	return append(lines, h.describeJobs(lost)...)
+}
+
+func (h scriptHistory) summarizeHarm() (lines []string) {
+	calm, harmedCalm := h.listJobs(metNoFault)
+	lines = append(lines, fmt.Sprintf("jobs that met no fault %d, harmed %d", len(calm), len(harmedCalm)))
+	lines = append(lines, h.describeJobs(harmedCalm)...)
+	disturbed, harmedDisturbed := h.listJobs(metMildFaults)
+	lines = append(lines, fmt.Sprintf("jobs that met only mild faults %d, harmed %d", len(disturbed), len(harmedDisturbed)))
+	return append(lines, h.describeJobs(harmedDisturbed)...)
+}
+
+func (h scriptHistory) describeJobs(jobs []jobResult) (lines []string) {
+	for _, j := range jobs {
+		lines = append(lines, fmt.Sprintf("  %s: %.200q", h.describeJob(j.name), j.lastLine))
+	}
+	return lines
+}
+
+func (h scriptHistory) summarizeBlocks() []string {
+	var reopened []string
+	for _, b := range h.blocks {
+		if b.neededOperator {
+			reopened = append(reopened, fmt.Sprintf("  %s (%s) %s", b.scope, b.cause, h.describeJob(b.job)))
+		}
+	}
+	head := fmt.Sprintf("blocks %d, of which %d needed an operator", len(h.blocks), len(reopened))
+	return append([]string{head}, reopened...)
+}
