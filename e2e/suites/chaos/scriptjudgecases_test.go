@@ -59,15 +59,15 @@ func TestScriptJudge_FindsHarmWithoutAFault(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		job      jobResult
-		blocks   []block
+		blocks   []*block
 		isHarmed bool
 	}{
 		"success":                  {job: jobResult{started: atSecond(1)}},
-		"turned away":              {job: jobResult{exitCode: exitBlocked}, blocks: []block{{job: "b"}}},
+		"turned away":              {job: jobResult{exitCode: exitBlocked}, blocks: []*block{{job: "b"}}},
 		"failure":                  {job: jobResult{started: atSecond(1), exitCode: 255}, isHarmed: true},
 		"failure in the queue":     {job: jobResult{exitCode: 117}, isHarmed: true},
 		"118 after its start":      {job: jobResult{started: atSecond(1), exitCode: exitBlocked}, isHarmed: true},
-		"success that has blocked": {job: jobResult{started: atSecond(1)}, blocks: []block{{job: "a"}}, isHarmed: true},
+		"success that has blocked": {job: jobResult{started: atSecond(1)}, blocks: []*block{{job: "a"}}, isHarmed: true},
 	} {
 		c.job.name = "a"
 		_, harmed := scriptHistory{jobs: []jobResult{c.job}, blocks: c.blocks}.listJobs(metNoFault)

@@ -35,7 +35,7 @@ type scriptHistory struct {
 	records []record
 	jobs    []jobResult
 	faults  []faultResult
-	blocks  []block
+	blocks  []*block
 }
 
 // findStaleRecords returns the records that have arrived after one of a later holder of their scope, and those
@@ -129,7 +129,7 @@ func (h scriptHistory) isHarmed(j jobResult) bool {
 }
 
 func (h scriptHistory) hasBlocked(j jobResult) bool {
-	return slices.ContainsFunc(h.blocks, func(b block) bool { return b.job == j.name })
+	return slices.ContainsFunc(h.blocks, func(b *block) bool { return b.job == j.name })
 }
 
 // listJobs returns the jobs with an exposure, and those of them that were harmed.

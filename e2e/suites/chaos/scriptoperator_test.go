@@ -15,6 +15,7 @@ import (
 )
 
 const (
+	watchInterval = 700 * time.Millisecond
 	// checkTime is how long the operator looks at web1. A remote command that was sent has begun by then.
 	checkTime = 2 * time.Second
 	// patience is how long the operator waits for the reports of nodes. It is longer than any fault.
@@ -36,14 +37,15 @@ type block struct {
 
 // teamOperator reopens with the command line what does not reopen by itself, after web1 has ended the work.
 type teamOperator struct {
-	team   *team
-	blocks []block
+	team    *team
+	blocks  []*block
+	present map[string]*block // those of the last list, by scope
 }
 
 // watchBlocks returns the blocks that it has seen until the end of ctx.
-func (tm *team) watchBlocks(ctx context.Context) []block {
+func (tm *team) watchBlocks(ctx context.Context) []*block {
 	o := &teamOperator{team: tm}
-	for ; ctx.Err() == nil; sleep(ctx, 700*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep(ctx, watchInterval) {
 		if err := o.reopenScopes(); err != nil { // the authority is down, or a block has changed
 			tm.events.Printf("operator: %v", err)
 		}
@@ -53,60 +55,82 @@ func (tm *team) watchBlocks(ctx context.Context) []block {
 
 func (o *teamOperator) reopenScopes() error {
 	blocked := &pb.ListBlockedResponse{}
-	if err := o.query("blocked", blocked); err != nil {
+	if err := o.team.query("blocked", blocked); err != nil {
 		return err
 	}
+	o.noteBlocks(blocked.GetScopes())
 	for _, s := range blocked.GetScopes() {
-		b := o.noteBlock(s)
-		isChecked := time.Since(b.firstSeen) > checkTime && !hasRemoteCommand(b.scope)
-		if !isChecked || o.mayEndByItself(s, b) {
-			continue
-		}
-		if _, err := o.team.run(formatReopen(s)...); err != nil {
-			o.team.events.Printf("operator: %v", err)
-			continue
-		}
-		b.neededOperator = true
-		o.team.events.Printf("operator: reopened %s: %s", b.scope, s.GetReason())
+		o.reopenIfNeeded(s)
 	}
-	if slices.ContainsFunc(blocked.GetScopes(), (*pb.ClosedState).GetForgotten) {
+	if slices.ContainsFunc(blocked.GetScopes(), followsDataLoss) {
 		return o.endRecovery()
 	}
 	return nil
 }
 
-func (o *teamOperator) query(command string, into proto.Message) error {
-	out, err := o.team.run("forgeyard", command, "-o", "json")
+func followsDataLoss(s *pb.ClosedState) bool { return s.GetClosure().GetCause() == causeDataLoss }
+
+func (o *teamOperator) reopenIfNeeded(s *pb.ClosedState) {
+	b := o.present[s.GetScope()]
+	if time.Since(b.firstSeen) < checkTime || o.mayEndByItself(s, b) || hasRemoteCommand(b.scope) {
+		return
+	}
+	if _, err := o.team.run(formatReopen(s)...); err != nil {
+		o.team.events.Printf("operator: %v", err)
+		return
+	}
+	b.neededOperator = true
+	o.team.events.Printf("operator: reopened %s", b.scope)
+}
+
+func (tm *team) isEveryScopeOpen() bool {
+	blocked := &pb.ListBlockedResponse{}
+	err := tm.query("blocked", blocked)
+	return err == nil && len(blocked.GetScopes()) == 0
+}
+
+func (tm *team) query(command string, into proto.Message) error {
+	out, err := tm.run("forgeyard", command, "-o", "json")
 	if err != nil {
 		return err
 	}
 	return protojson.Unmarshal([]byte(out), into)
 }
 
-// noteBlock returns the entry of a block, with its present cause.
-func (o *teamOperator) noteBlock(s *pb.ClosedState) *block {
-	isSame := func(b block) bool { return b.scope == s.GetScope() && b.epoch == s.GetEpoch() && !b.neededOperator }
-	if !slices.ContainsFunc(o.blocks, isSame) {
-		o.blocks = append(o.blocks, block{scope: s.GetScope(), epoch: s.GetEpoch(), firstSeen: time.Now()})
+func (o *teamOperator) noteBlocks(scopes []*pb.ClosedState) {
+	former := o.present
+	o.present = map[string]*block{}
+	for _, s := range scopes {
+		b := former[s.GetScope()]
+		if b == nil || b.epoch != s.GetEpoch() {
+			b = &block{scope: s.GetScope(), epoch: s.GetEpoch(), firstSeen: time.Now()}
+			o.blocks = append(o.blocks, b)
+		}
+		o.present[b.scope] = b
+		cause := formatCause(s.GetClosure())
+		if cause != b.cause {
+			o.team.events.Printf("operator: %s is blocked (%s): %s", b.scope, cause, s.GetReason())
+		}
+		b.cause = cause
+		if !followsDataLoss(s) {
+			b.job = s.GetClosure().GetLast().GetOrigin().GetBy()
+		}
 	}
-	b := &o.blocks[slices.IndexFunc(o.blocks, isSame)]
-	b.cause = formatCause(s.GetClosure())
-	if !s.GetForgotten() {
-		b.job = s.GetClosure().GetLast().GetOrigin().GetBy()
-	}
-	return b
 }
 
-// mayEndByItself is true for a timed block, and while a report is missing that can begin the time. Without
-// reopen_after the operator waits for no report, so that the next job also runs beside a paused machine.
+// mayEndByItself is true for a timed block, for one that the end of a recovery opens, and while the report of a
+// node is missing. Without reopen_after the operator waits for no such node, so that the next job also runs beside
+// a paused machine.
 func (o *teamOperator) mayEndByItself(s *pb.ClosedState, b *block) bool {
 	c := s.GetClosure()
 	if time.Since(b.firstSeen) > patience {
 		return false
 	}
-	opensAfterRecovery := s.GetForgotten() && len(c.GetCalls()) == 0
-	awaitsReport := o.team.settings.reopenAfter > 0 && len(c.GetUnreportedNodes()) > 0
-	return opensAfterRecovery || awaitsReport
+	lacksReport := len(c.GetUnreportedNodes()) > 0
+	if followsDataLoss(s) {
+		return lacksReport || len(c.GetCalls()) == 0
+	}
+	return lacksReport && o.team.settings.reopenAfter > 0
 }
 
 func formatReopen(s *pb.ClosedState) []string {
@@ -140,7 +164,7 @@ func formatCause(c *pb.Closure) string {
 // endRecovery counts as one block of all scopes.
 func (o *teamOperator) endRecovery() error {
 	status := &pb.GetStatusResponse{}
-	if err := o.query("status", status); err != nil {
+	if err := o.team.query("status", status); err != nil {
 		return err
 	}
 	if !status.GetRecoveryNeedsOperator() || hasRemoteCommand("acme/") {
@@ -150,6 +174,6 @@ func (o *teamOperator) endRecovery() error {
 		return err
 	}
 	o.team.events.Print("operator: ended the recovery")
-	o.blocks = append(o.blocks, block{scope: "acme/*", cause: causeDataLoss, neededOperator: true})
+	o.blocks = append(o.blocks, &block{scope: "acme/*", cause: causeDataLoss, neededOperator: true})
 	return nil
 }

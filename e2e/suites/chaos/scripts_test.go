@@ -78,11 +78,11 @@ func TestTortureOfScripts(t *testing.T) {
 	}
 }
 
-// runScripts returns when all jobs and their remote commands have ended.
+// runScripts returns when all jobs, their remote commands and their blocks have ended.
 func (tm *team) runScripts(plan *faultPlan) (h scriptHistory) {
 	watching, stopWatching := context.WithCancel(tm.t.Context())
 	defer stopWatching()
-	blocks := make(chan []block, 1)
+	blocks := make(chan []*block, 1)
 	go func() { blocks <- tm.watchBlocks(watching) }()
 
 	loading, stopLoad := context.WithCancel(tm.t.Context())
@@ -97,6 +97,7 @@ func (tm *team) runScripts(plan *faultPlan) (h scriptHistory) {
 	isQuiet := func() bool { return !hasRemoteCommand("acme/") && tm.web.isIdle() }
 	assert.True(tm.t, poll.Until(teamTimeout, pollInterval, isQuiet), "web1 still has a remote command or a connection")
 	h.records = tm.web.listRecords()
+	assert.True(tm.t, poll.Until(teamTimeout, watchInterval, tm.isEveryScopeOpen), "a scope stays blocked")
 	stopWatching()
 	h.blocks = <-blocks
 	return h
