@@ -18,6 +18,10 @@
 //     release, a successor, a restore or the end of the grace (TestOneFence_HeldConnection).
 //   - Each ending of endingrows_test.go leaves its scope open or blocked, as its row says (TestEndings_OfScripts,
 //     TestEndings_OfDocker).
+//   - With reopen_after, a cancel of a deploy script needs no operator, and the next job waits out remote work
+//     (TestCancels_NeedNoOperatorWithReopenAfter). Without it, a cancel during remote work blocks the scope, and an
+//     ordinary failure does not (TestCancels_BlockDuringRemoteWorkWithoutReopenAfter,
+//     TestOrdinaryEndings_OfReleaseScriptsBlockNothing).
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).

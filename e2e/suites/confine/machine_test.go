@@ -62,6 +62,16 @@ type machine struct {
 // gets the provider of the guide, and further ones as NAME=URL.
 func enterMachine(t *testing.T, programs []string, providers ...string) *machine {
 	t.Helper()
+	m := enterBareMachine(t, programs)
+	if m != nil {
+		m.startForgeyard(providers)
+	}
+	return m
+}
+
+// enterBareMachine is enterMachine without an authority and a sidecar.
+func enterBareMachine(t *testing.T, programs []string) *machine {
+	t.Helper()
 	t.Parallel()
 	for _, program := range append(programs, "ip", "setpriv", "useradd", "sudo", "dnsmasq", "sshd", "ssh", "psql", "curl", "python3") {
 		requireProgram(t, program)
@@ -77,7 +87,6 @@ func enterMachine(t *testing.T, programs []string, providers ...string) *machine
 	m.startOnServers("sshd", "Server listening", "/usr/sbin/sshd", "-D", "-e", "-f", "/run/sshd.conf")
 	m.startOnServers("postgres", "ready to accept", "setpriv", "--reuid=postgres", "--pdeathsig=QUIT", "/run/postgres-server", "-D", "/run/postgres/data")
 	m.servers = startServers(m)
-	m.startForgeyard(providers)
 	return m
 }
 
@@ -101,6 +110,10 @@ func (m *machine) startForgeyard(providers []string) {
 	m.run("forgeyard-authority", "init", "--user", "root")
 	m.run("sed", "-i", "s|rules: .*|rules: "+policyRules+"|", authorityConfig)
 	m.startAuthority()
+	m.joinSidecar(providers)
+}
+
+func (m *machine) joinSidecar(providers []string) {
 	initSidecar := []string{"sh", "-ec", `forgeyard token create --tenant acme | forgeyard-sidecar init "$@"`, "sh"}
 	for _, provider := range append(providers, "all=connect://*") {
 		initSidecar = append(initSidecar, "--provider", provider)
