@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 const (
@@ -123,6 +124,9 @@ func (o *teamOperator) noteBlocks(scopes []*pb.ClosedState) {
 // a paused machine.
 func (o *teamOperator) mayEndByItself(s *pb.ClosedState, b *block) bool {
 	c := s.GetClosure()
+	if isTimed(s) {
+		return true
+	}
 	if time.Since(b.firstSeen) > patience {
 		return false
 	}
@@ -131,6 +135,13 @@ func (o *teamOperator) mayEndByItself(s *pb.ClosedState, b *block) bool {
 		return lacksReport || len(c.GetCalls()) == 0
 	}
 	return lacksReport && o.team.settings.reopenAfter > 0
+}
+
+// isTimed reports whether reopen_after ends a block. Here only a data loss cancels the time, because nobody claims
+// a scope.
+func isTimed(s *pb.ClosedState) bool {
+	last, err := wire.FromLease(s.GetClosure().GetLast())
+	return err == nil && last.IsReopenScheduled() && !followsDataLoss(s)
 }
 
 func formatReopen(s *pb.ClosedState) []string {

@@ -21,7 +21,7 @@ import (
 const withoutConfine = "confine"
 
 // defaultReopenAfter is well above the longest remote command, which sleeps for 3.6 s.
-const defaultReopenAfter = "0s"
+const defaultReopenAfter = "12s"
 
 // scriptSettings come from the variables of `make chaos`.
 type scriptSettings struct {
