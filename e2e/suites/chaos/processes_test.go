@@ -51,8 +51,10 @@ func abortAsJenkins(root int) {
 	deadline := time.Now().Add(5 * time.Second)
 	for _, pid := range listChildrenFirst(root) {
 		signalAll(syscall.SIGTERM, pid)
-		for pause := 10 * time.Millisecond; processExists(pid) && time.Now().Before(deadline); pause = min(2*pause, time.Second) {
+		pause := 10 * time.Millisecond
+		for processExists(pid) && time.Now().Before(deadline) {
 			<-time.After(pause)
+			pause = min(2*pause, time.Second)
 		}
 	}
 }

@@ -54,7 +54,7 @@ var faultKinds = []faultKind{
 	{name: "jenkins-abort", weight: 4, reach: oneJob, inject: (*injection).abortRun},
 	{name: "run-kill", weight: 2, reach: oneJob, inject: (*injection).killRun},
 	{name: "command-kill", weight: 1, reach: oneJob, inject: (*injection).killCommand},
-	{name: "force-release", weight: 3, reach: oneJob, inject: (*injection).forceRelease},
+	{name: "force-release", weight: 3, reach: oneJob, inject: withForce((*injection).changeNothing)},
 	{name: "run-pause", weight: 1, reach: oneJob, lasts: shortOutage, inject: (*injection).pauseRun},
 	{name: "run-pause+force", weight: 2, reach: oneJob, lasts: pastExpiry, inject: withForce((*injection).pauseRun)},
 
@@ -90,15 +90,20 @@ func withForce(inject func(*injection) error) func(*injection) error {
 func (in *injection) letLast() {
 	over := time.After(in.duration)
 	if in.forces {
-		_ = in.forceRelease() // it does not fail
+		in.forceRelease()
 	}
 	<-over
 }
 
 // forceRelease is rejected if the lease has ended meanwhile, or the authority is down.
-func (in *injection) forceRelease() error {
+func (in *injection) forceRelease() {
 	out, err := in.team.run("forgeyard", "force-release", in.victim.scope, "--epoch", fmt.Sprint(in.start.epoch), "--reason", "a test")
 	in.team.events.Printf("force release of %s: %q, error: %v", in.victim.name, out, err)
+}
+
+// changeNothing is for a force release without another fault.
+func (in *injection) changeNothing() error {
+	in.letLast()
 	return nil
 }
 

@@ -77,23 +77,19 @@ func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] 
 
 func (s jobSpec) commandLine(isConfined bool) []string {
 	run := []string{"forgeyard", "run", "--by", s.name, "--wait", "10m"}
-	outer := slices.Clone(run)
+	line := slices.Clone(run)
 	if isConfined {
-		outer = append(outer, "--confine")
+		line = append(line, "--confine")
 	}
-	switch s.shape {
-	case nestedJob:
-		outer = slices.Concat(outer, []string{"--scope", "acme/environment:around-" + s.name, "--"}, run)
-	case twoScopesJob:
-		outer = append(outer, "--scope", s.scope, "--scope", "acme/workflow-group:staging", "--")
-		return append(outer, s.script()...)
-	case plainJob, freeJob:
+	if s.shape == nestedJob {
+		line = append(line, "--scope", "acme/environment:around-"+s.name, "--")
+		line = append(line, run...)
 	}
-	return slices.Concat(outer, []string{"--scope", s.scope, "--"}, s.script())
-}
-
-func (s jobSpec) script() []string {
-	return []string{"/run/bin/deploy.sh", s.name, s.way, strconv.Itoa(s.records)}
+	line = append(line, "--scope", s.scope)
+	if s.shape == twoScopesJob {
+		line = append(line, "--scope", "acme/workflow-group:staging")
+	}
+	return append(line, "--", "/run/bin/deploy.sh", s.name, s.way, strconv.Itoa(s.records))
 }
 
 // runningJob is a job whose `forgeyard run` has not ended.

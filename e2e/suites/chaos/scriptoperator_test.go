@@ -46,10 +46,11 @@ type teamOperator struct {
 // watchBlocks returns the blocks that it has seen until the end of ctx.
 func (tm *team) watchBlocks(ctx context.Context) []*block {
 	o := &teamOperator{team: tm}
-	for ; ctx.Err() == nil; sleep(ctx, watchInterval) {
-		if err := o.reopenScopes(); err != nil { // the authority is down, or a block has changed
+	for ctx.Err() == nil {
+		if err := o.reopenScopes(); err != nil { // the authority may be down
 			tm.events.Printf("operator: %v", err)
 		}
+		sleep(ctx, watchInterval)
 	}
 	return o.blocks
 }

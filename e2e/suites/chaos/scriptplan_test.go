@@ -99,11 +99,13 @@ func (tm *team) injectFaults(ctx context.Context, plan *faultPlan, load *scriptL
 
 func (i *injector) injectWhenDue(ctx context.Context, f plannedFault) {
 	in := &injection{plannedFault: f, team: i.team, rng: rand.New(rand.NewPCG(f.seed, 0))}
-	for sleep(ctx, f.delay); ctx.Err() == nil; sleep(ctx, 2*pollInterval) {
+	sleep(ctx, f.delay)
+	for ctx.Err() == nil {
 		if i.claimVictim(in) {
 			i.inject(in)
 			return
 		}
+		sleep(ctx, 2*pollInterval)
 	}
 }
 

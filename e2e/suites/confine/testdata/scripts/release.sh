@@ -14,7 +14,7 @@ head -c 200000 /dev/urandom >site/shop.bin
 
 # call_api STEP CURL-OPTION... is a step at a server for HTTPS.
 call_api() {
-    local path=done
+    local path='done'
     if grep -qsx "$1" hold-at; then path=hang; fi
     if grep -qsx "$1" fail-at; then path=missing; fi
     curl -fsS -H "Started-File: $PWD/started" "${@:2}" "https://api.shop.test:8001/$path"
