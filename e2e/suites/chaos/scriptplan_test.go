@@ -82,12 +82,16 @@ type injector struct {
 	done []faultResult
 }
 
-// injectFaults begins no fault after the end of ctx, and returns when the last one is over.
+// injectFaults returns when the last fault is over. After the end of ctx only the first fault of a lane may still
+// begin, so that a short run has its faults on a slow machine too.
 func (tm *team) injectFaults(ctx context.Context, plan *faultPlan, load *scriptLoad) []faultResult {
 	i := &injector{team: tm, load: load, busy: map[string]bool{}}
+	firstFaults, cancel := context.WithTimeout(tm.t.Context(), teamTimeout)
+	defer cancel()
 	var lanes sync.WaitGroup
 	for range faultsAtOnce {
 		lanes.Go(func() {
+			i.injectWhenDue(firstFaults, plan.next())
 			for ctx.Err() == nil {
 				i.injectWhenDue(ctx, plan.next())
 			}

@@ -67,7 +67,7 @@ func TestTortureOfScripts(t *testing.T) {
 	_, harmed := h.listJobs(metNoFault)
 	assert.Empty(t, harmed, "jobs were harmed that met no fault")
 	assert.Empty(t, h.findJobsWithLostRecords(), "jobs have exited with 0 and lost a record")
-	assert.NotEmpty(t, h.faults, "FOR is too short for a fault")
+	assert.NotEmpty(t, h.faults, "no fault has found a victim")
 	assert.GreaterOrEqual(t, holders, int(settings.length/(10*time.Second)), "too few jobs have written")
 	if settings.length >= longRun {
 		assert.Empty(t, h.listMissingKinds(plan.kinds), "kinds of faults that did not occur")
