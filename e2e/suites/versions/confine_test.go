@@ -14,10 +14,15 @@ import (
 )
 
 // A machine has a new command and an old sidecar until that is restarted, and an image may have an old command.
+// If one of them is of 0.4, the run copies the data of each connection.
 func TestConfine_ReachesProvidersWithEitherRelease(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
-	old, current := buildVersions(t, previousRelease(t))
+	withPreviousAnd(t, "0.4.0", testConfineReachesProviders)
+}
+
+func testConfineReachesProviders(t *testing.T, from release) {
+	old, current := buildVersions(t, from)
 	startServer := func() string {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintln(w, r.URL.Path, "token:", r.Header.Get("Fencing-Token") != "")

@@ -8,7 +8,8 @@
 // were lost. One story runs with every pair of authority, sidecar and the command `forgeyard`. The
 // command contains the Go client of its version, so it stands for Go programs too. Other tests go
 // back to the old programs, fail over in the middle of an upgrade, and make sites of installations.
-// The tests TestMove_ move the embedded store of every release to Postgres.
+// The tests TestMove_ move the embedded store of every release to Postgres. A test that is about the
+// behaviour of one older release names it.
 //
 // Not guaranteed: anything else about the releases between the first and the previous one.
 package versions

@@ -135,7 +135,7 @@ func TestMove_ResumesAJobThatWasPausedBeyondItsTTL(t *testing.T) {
 }
 
 // changingField matches the fields that are computed for each read.
-var changingField = regexp.MustCompile(`^"(expires_in|\w+_remaining|total|position)":`)
+var changingField = regexp.MustCompile(`^"(expires_in|ends_in|\w+_remaining|total|position)":`)
 
 // readRecords returns the lines that each read command prints.
 func readRecords(u user) map[string][]string {

@@ -14,12 +14,16 @@ import (
 // A sidecar of 0.3 rejects a release with a field that it does not know, such as the result.
 func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
 	t.Parallel()
+	withPreviousAnd(t, "0.3.0", testPythonClientAtAnOldSidecar)
+}
+
+func testPythonClientAtAnOldSidecar(t *testing.T, from release) {
 	python, err := exec.LookPath("python3")
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip("python3 is missing: `make deps` installs it")
 	}
 	require.NoError(t, err)
-	old, new := buildVersions(t, previousRelease(t))
+	old, new := buildVersions(t, from)
 	dir := shortdir.NewForLogs(t)
 	operator := user{t: t, command: new, authority: startDev(t, new, dir)}
 	config := cluster.SidecarConfig{Node: "old", Session: cluster.LongSession()}

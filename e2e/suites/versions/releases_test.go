@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 
@@ -57,10 +58,25 @@ func previousRelease(t *testing.T) release {
 	return all[len(all)-1]
 }
 
+// withPreviousAnd runs a test with the previous release, and with an older one whose behaviour it is about.
+func withPreviousAnd(t *testing.T, older string, test func(*testing.T, release)) {
+	t.Helper()
+	all, err := releases()
+	require.NoError(t, err)
+	index := slices.IndexFunc(all, func(r release) bool { return r.version == older })
+	require.NotEqual(t, -1, index, "the list has no release %s", older)
+	runWithEach(t, map[string]release{"previous": previousRelease(t), older: all[index]}, test)
+}
+
 // withBothReleases runs a test as the subtests "previous" and "first".
 func withBothReleases(t *testing.T, test func(*testing.T, release)) {
 	t.Helper()
-	for name, r := range map[string]release{"previous": previousRelease(t), "first": firstRelease(t)} {
+	runWithEach(t, map[string]release{"previous": previousRelease(t), "first": firstRelease(t)}, test)
+}
+
+func runWithEach(t *testing.T, byName map[string]release, test func(*testing.T, release)) {
+	t.Helper()
+	for name, r := range byName {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

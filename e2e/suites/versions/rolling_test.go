@@ -109,7 +109,7 @@ func (u *rollingUpgrade) restartReplica(i int) {
 	require.NoError(u.t, u.replicas[i].Restart(u.t.Context())) // after `migrate`
 }
 
-// requireOldNodesShown: the new replica names the release of a node that reports only a commit.
+// requireOldNodesShown: the new replica names the release of the older programs.
 func (u *rollingUpgrade) requireOldNodesShown(from release) {
 	u.t.Helper()
 	require.Contains(u.t, u.userWith(u.new).mustRun("nodes"), "forgeyard-sidecar/v"+from.version+" (")
