@@ -121,6 +121,31 @@ func TestI2_ARunningReplicaNoticesThatItsGenerationWasIssuedAgain(t *testing.T) 
 	require.Greater(t, st.Generation, used.Generation)
 }
 
+// Replicas know a decision by its time, so a late one would take the new decision for the lost one.
+func TestChangeNode_RepeatsNoLostTimeWhileTheClockIsBehind(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t)
+	s := r.open()
+	revoke := store.NodeChange{Name: "runner-1", Tenants: []string{"acme"}, To: store.NodeRevoked, By: "kim", Reason: "stolen"}
+	require.NoError(t, s.ChangeNode(t.Context(), revoke))
+	revoke.From = store.NodeAdmitted
+	backedUpAt := time.Now().Add(time.Hour).Truncate(time.Second)
+
+	restoreAndRevoke := func() time.Time {
+		_, err := r.conn.Exec(t.Context(), `UPDATE node SET state = $1, changed_at = $2`, string(store.NodeAdmitted), backedUpAt)
+		require.NoError(t, err)
+		require.NoError(t, s.ChangeNode(t.Context(), revoke))
+		nodes, err := s.Named(t.Context(), revoke.Name)
+		require.NoError(t, err)
+		require.Len(t, nodes, 1)
+		require.Greater(t, nodes[0].ChangedAt, backedUpAt, "it must be later than the decision that it replaces")
+		return nodes[0].ChangedAt
+	}
+	lost := restoreAndRevoke()
+	repeated := restoreAndRevoke()
+	require.NotEqual(t, lost, repeated) // two random steps are equal once in a million runs
+}
+
 // Every process has ended, and the next one starts where one of them was.
 func TestFC97_AStartComparesTheDatabaseWithTheOutsideMemory(t *testing.T) {
 	t.Parallel()
