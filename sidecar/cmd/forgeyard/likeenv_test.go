@@ -97,8 +97,8 @@ func commandLines() []commandLine {
 		{name: "environment", line: `env 'odd name=1' 'f%%=() { :; }' EMPTY= "BYTES=$(printf '\377')" "$@" env | grep -aEv '` + documented + `' | ` + withoutSSHFolder + ` | sort`, shows: "odd name=1"},
 		{name: "limits", line: `ulimit -Sn 200; ulimit -Ss 4000; ulimit -Sc 0; "$@" cat /proc/self/limits`, shows: " 200 "},
 		{name: "umask, directory", line: `umask 027; cd link; "$@" sh -c 'umask; pwd; pwd -P'`, shows: "0027\n"},
-		// A large step would starve the run on a busy machine.
-		{name: "niceness", line: `nice -n 1 "$@" nice`, shows: "\nexit 0"},
+		// A large step would starve the run on a busy machine. The test itself may run under nice.
+		{name: "niceness", line: `before=$(nice); after=$(nice -n 1 "$@" nice); echo "raised by $((after - before))"`, shows: "raised by 1\n"},
 		{name: "nohup", line: `nohup "$@"` + masks, shows: "1\nexit 0"},
 		{name: "& in a script", line: `"$@"` + masks + ` & wait`, shows: "6\nexit 0"},
 		{name: "a blocked signal", line: `env --block-signal=USR1 "$@"` + masks, shows: "200\n"},
