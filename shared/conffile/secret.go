@@ -70,7 +70,8 @@ func hideMisplacedSecrets(value any, dir string) {
 }
 
 // looksLikeSecret is true for a private key as PEM, and for a long word with a digit or a capital letter that
-// has neither a directory nor an extension.
+// has neither a directory nor an extension. It tells a secret from the name of a file. The rule of
+// effect.MaskSecrets would also match names such as Deploy-2027-01-02.pem, whose file may appear later.
 func looksLikeSecret(text string) bool {
 	if strings.Contains(text, "PRIVATE KEY-----") {
 		return true
