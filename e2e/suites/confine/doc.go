@@ -24,6 +24,8 @@
 //   - A container in the foreground ends with its lease or blocks the scope, and ordinary uses of Docker leave it
 //     free (TestForeground_EndsWithTheLeaseOrBlocksTheScope, TestForeground_OrdinaryUsesLeaveTheScopeFree).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
+//   - With the recipe of docs/guides/remote-work.md, Postgres ends the statement of a cancelled job
+//     (TestPostgresRecipe_EndsTheStatementOfACancelledJob, TestPostgresRecipe_EndsTheStatementAfterANetworkFailure).
 //
 // # Not guaranteed
 //
