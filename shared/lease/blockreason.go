@@ -291,23 +291,14 @@ func AdviseAtProbe(open []effect.Effect) string {
 		moment.Format(last.UTC())
 }
 
-// ReopenCommand is the next step at a blocked scope for an operator. open are its effects without an
-// outcome, and silent the nodes that have not reported since a data loss. The epoch keeps a command
-// that is run late from reopening a later block. The ids keep an outcome from going to an effect that a
-// node reports later, under the same epoch.
-//
-// The command needs no quotes: the names of scopes and nodes, and the ids of effects, have no character
-// that a shell interprets. If OUTCOME is not replaced, the command fails and names the allowed values.
+// ReopenCommand is Checklist.Command for a caller that has no checklist. It names each of open, the effects
+// without an outcome. silent are the nodes that have not reported since a data loss.
 func ReopenCommand(r Record, open []effect.Effect, silent []string) string {
-	line := fmt.Sprintf("forgeyard reopen %s --epoch %d", r.Scope, r.Epoch)
-	byID := func(a, b effect.Effect) int { return strings.Compare(a.ID, b.ID) }
-	for _, e := range slices.SortedFunc(slices.Values(open), byID) {
-		line += " --effect " + e.ID + " --outcome OUTCOME"
+	list := Checklist{Unreported: silent}
+	for _, e := range open {
+		list.NeedOutcome = append(list.NeedOutcome, e.ID)
 	}
-	if len(silent) > 0 {
-		line += " --without " + strings.Join(silent, ",")
-	}
-	return line + " --seen TEXT"
+	return list.Command(r)
 }
 
 // UnresolvedEffects returns the effects of the evidence that have no outcome.

@@ -24,8 +24,8 @@
 //     TestFC10_ReleaseOfAnOldLeaseLeavesTheNewOne).
 //   - I6: an end without a receipt of the holder, or with unknown effects, closes the scope
 //     where the policy says so (TestI6_UncleanEndsCloseTheScopeWhereThePolicySaysSo). The
-//     scope opens again when the node has settled everything, when a reconciler has resolved
-//     every effect, or when an operator opens it by force. Nothing else opens it
+//     scope opens again when the node has settled everything, when a reconciler has answered
+//     its Checklist, or when an operator opens it by force. Nothing else opens it
 //     (TestI6_RandomStepsNeverGrantOverWhatNobodySettled).
 //   - With the policy clean, a holder that did not release the scope leaves it closed until a
 //     reset hook has run under a new epoch. An account of its node does not replace the reset

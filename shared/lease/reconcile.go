@@ -123,10 +123,16 @@ type ResolveRequest struct {
 	Without     []string
 	Reason      string // for Without
 	ForgottenAt time.Time
+
+	// NamesAllEffects is set by a caller that has seen no final Checklist. The scope then stays closed
+	// unless every effect is resolved, also one that needs no outcome.
+	NamesAllEffects bool
+	// isOneStep is true for a part of a ReopenRequest, whose caller has checked the scope without a claim.
+	isOneStep bool
 }
 
 // Resolve records observations, and reopens the scope when the reconciler says
-// so and no reported effect is left (DESIGN 5.9; I6). Nothing is recorded
+// so and has named what its Checklist requires (DESIGN 5.9; I6). Nothing is recorded
 // unless everything of the request can be. Reopening ends an operator's lease;
 // a controller releases its own.
 func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
@@ -150,6 +156,7 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 	if refused != nil {
 		return ch, *refused
 	}
+	found = found.merge(f.resolveLeftOut(c, l, r, by))
 	ch = ch.merge(found)
 	c = c.Apply(found)
 	if !r.Reopen {
@@ -338,6 +345,7 @@ func (r ReopenRequest) Claim() ReconcileRequest {
 // Resolution returns the second of the two steps.
 func (r ReopenRequest) Resolution() ResolveRequest {
 	r.Finding.Reopen = true
+	r.Finding.isOneStep = true
 	return r.Finding
 }
 

@@ -410,13 +410,17 @@ func (p *Person) reconcileScope(ctx context.Context, r *Replica, s scope.Scope) 
 	if err != nil || left.Holder == nil || left.Holder.Holder.Kind != lease.HolderPerson {
 		return
 	}
-	var open []string
+	var open, withKey []string
 	for _, e := range left.Effects {
 		if e.Unresolved() {
 			open = append(open, e.Effect.ID)
 		}
+		if e.Unresolved() && e.Effect.Key != "" {
+			withKey = append(withKey, e.Effect.ID)
+		}
 	}
-	if p.hasty && len(open) > 0 && p.reopenScope(ctx, r, left, nil, open) {
+	// A hasty person checks the killed commands but no call, and names no effect.
+	if p.hasty && len(open) > 0 && p.reopenScope(ctx, r, left, nil, withKey) {
 		return
 	}
 	p.reopenScope(ctx, r, left, open, nil)
