@@ -69,7 +69,7 @@ type Actors string
 // The kinds of actors.
 const (
 	Everybody Actors = ""
-	People    Actors = "people" // operators, and jobs that override a freeze because an operator told them to
+	People    Actors = "people" // operators, jobs that override a freeze, and whoever reopens a scope on a node
 	Nodes     Actors = "nodes"  // all others, the authority too
 )
 
@@ -118,14 +118,20 @@ func (f AuditFilter) Matches(a lease.Audit) bool {
 	on := func(pattern string) bool {
 		return a.Scope != "" && scope.Match(pattern, a.Scope) && (WholeTenants(pattern) || !strings.Contains(a.Scope, " "))
 	}
-	byOperator := strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == FreezeOverridden
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(f.Text)) }
 	return (f.On == nil || *f.On == a.Scope) &&
 		!slices.ContainsFunc(f.Within, func(patterns []string) bool { return !slices.ContainsFunc(patterns, on) }) &&
 		!a.At.Before(f.Since) && (f.Until.IsZero() || a.At.Before(f.Until)) &&
-		(f.By == Everybody || byOperator == (f.By == People)) && (f.Actor == "" || f.Actor == a.Actor) &&
+		(f.By == Everybody || isDecision(a) == (f.By == People)) && (f.Actor == "" || f.Actor == a.Actor) &&
 		(len(f.Actions) == 0 || slices.Contains(f.Actions, a.Action)) && (f.Node == "" || f.Node == a.Node) &&
 		(has(a.Scope) || has(a.Node) || has(a.Actor))
+}
+
+// isDecision reports whether People selects a. A user, a check or a controller that reopens a scope is named
+// with its node. A scope that reopens by itself has the authority or the node alone as its actor.
+func isDecision(a lease.Audit) bool {
+	isReopenedOnNode := a.Action == "scope-reopened" && strings.Contains(a.Actor, " on node ")
+	return strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == FreezeOverridden || isReopenedOnNode
 }
 
 // Webhooks keeps, for each webhook, a cursor in the audit log. Every store of this module implements

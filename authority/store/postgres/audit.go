@@ -30,8 +30,9 @@ func boundTime(_ int, c sqlread.Column[sqlread.AuditRow]) string {
 	return c.Name
 }
 
-// byOperator is the predicate of the index audit_people.
-const byOperator = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + store.FreezeOverridden + `')`
+// isDecision is the predicate of the index audit_decisions.
+const isDecision = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + store.FreezeOverridden + `'
+	OR (action = 'scope-reopened' AND strpos(actor, ' on node ') > 0))`
 
 // auditSearch is the condition of a query, with its arguments.
 type auditSearch struct {
@@ -62,10 +63,10 @@ func newAuditSearch(f store.AuditFilter) *auditSearch {
 		q.addCondition(`at < ` + q.addArg(f.Until))
 	}
 	if f.OfPeople() {
-		q.addCondition(byOperator)
+		q.addCondition(isDecision)
 	}
 	if f.By == store.Nodes {
-		q.addCondition(`NOT ` + byOperator)
+		q.addCondition(`NOT ` + isDecision)
 	}
 	if f.Actor != "" {
 		q.addCondition(`actor = ` + q.addArg(f.Actor))

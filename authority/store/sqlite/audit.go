@@ -18,9 +18,10 @@ import (
 
 const lineColumns = sqlread.AuditColumns + `, seq`
 
-// byOperator is the predicate of the index audit_people. SQLite uses a partial index for a query
+// isDecision is the predicate of the index audit_decisions. SQLite uses a partial index for a query
 // that repeats its predicate (https://www.sqlite.org/partialindex.html).
-const byOperator = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + store.FreezeOverridden + `')`
+const isDecision = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + store.FreezeOverridden + `'
+	OR (action = 'scope-reopened' AND instr(actor, ' on node ') > 0))`
 
 // auditSearch is the end of a query from its FROM on, with its arguments.
 type auditSearch struct {
@@ -37,7 +38,7 @@ func (q *auditSearch) addCondition(condition string, args ...any) {
 func newAuditSearch(f store.AuditFilter) *auditSearch {
 	q := &auditSearch{from: ` FROM audit INDEXED BY audit_at WHERE true`}
 	if f.OfPeople() {
-		q.from = ` FROM audit INDEXED BY audit_people WHERE ` + byOperator
+		q.from = ` FROM audit INDEXED BY audit_decisions WHERE ` + isDecision
 	} else if f.BySeq() {
 		q.from = ` FROM audit INDEXED BY audit_scope WHERE true`
 	}
@@ -54,7 +55,7 @@ func newAuditSearch(f store.AuditFilter) *auditSearch {
 		q.addCondition(`at < ?`, toMicros(f.Until))
 	}
 	if f.By == store.Nodes {
-		q.addCondition(`NOT ` + byOperator)
+		q.addCondition(`NOT ` + isDecision)
 	}
 	if f.Actor != "" {
 		q.addCondition(`actor = ?`, f.Actor)

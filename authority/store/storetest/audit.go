@@ -16,6 +16,7 @@ import (
 func auditCases() []Case {
 	return []Case{
 		{"audit/every filter, page by page, with a count", testAuditFiltersAndPages},
+		{"audit/a reopening on a node is a decision, and one by itself is not", testAuditReopeningIsADecision},
 		{"audit/a link is stored only after the head that it was made for", testAuditLinkNeedsItsHead},
 		{"audit/links outlive their lines, and no number is reused", testAuditLinksOutliveLines},
 	}
@@ -74,6 +75,19 @@ func testAuditFiltersAndPages(t *testing.T, b *Bench) {
 		require.NoError(t, err, name)
 		require.Equal(t, min(len(want), 5), n, name)
 	}
+}
+
+func testAuditReopeningIsADecision(t *testing.T, b *Bench) {
+	const prod, user = "acme/environment:prod", "run:reopen on node n1 as user ci (uid 1001)"
+	at := b.Start.Now.Truncate(time.Second)
+	all := b.writeAuditLines(t,
+		lease.Audit{At: at, Actor: user, Action: "scope-reopened", Scope: prod},
+		lease.Audit{At: at, Actor: user, Action: "effect-resolved", Scope: prod},
+		lease.Audit{At: at, Actor: "node n1", Action: "scope-reopened", Scope: prod},
+		lease.Audit{At: at, Actor: lease.Authority, Action: "scope-reopened", Scope: prod},
+	)
+	require.Equal(t, all[:1], b.readAllAuditPages(t, store.AuditFilter{By: store.People}))
+	require.ElementsMatch(t, all[1:], b.readAllAuditPages(t, store.AuditFilter{By: store.Nodes}))
 }
 
 func (b *Bench) readAllAuditPages(t testing.TB, f store.AuditFilter) (out []store.AuditLine) {
