@@ -86,3 +86,43 @@ func FromEffects(all []*pb.Effect) ([]effect.Effect, error) {
 	}
 	return out, nil
 }
+
+// ToChecklist converts; nil stays nil.
+func ToChecklist(k *lease.Checklist) *pb.Checklist {
+	if k == nil {
+		return nil
+	}
+	return &pb.Checklist{NeedOutcome: k.NeedOutcome, NeedNoOutcome: k.NeedNoOutcome, IsFinal: k.IsFinal, UnreportedNodes: k.Unreported}
+}
+
+// FromChecklist converts; nil stays nil.
+func FromChecklist(m *pb.Checklist) *lease.Checklist {
+	if m == nil {
+		return nil
+	}
+	return &lease.Checklist{
+		NeedOutcome: m.GetNeedOutcome(), NeedNoOutcome: m.GetNeedNoOutcome(), IsFinal: m.GetIsFinal(), Unreported: m.GetUnreportedNodes(),
+	}
+}
+
+// ToReportedEffects is ToReported for a list.
+func ToReportedEffects(all []lease.Evidence) []*pb.ReportedEffect {
+	var out []*pb.ReportedEffect
+	for _, e := range all {
+		out = append(out, ToReported(e))
+	}
+	return out
+}
+
+// FromReportedEffects is FromReported for a list.
+func FromReportedEffects(all []*pb.ReportedEffect) ([]lease.Evidence, error) {
+	var out []lease.Evidence
+	for _, m := range all {
+		e, err := FromReported(m)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, e)
+	}
+	return out, nil
+}

@@ -51,6 +51,10 @@ type Left struct {
 	MayCheck  bool             // the check of a job may reopen the scope
 
 	ReopenDenied bool // the node that has asked may not reopen the scope
+
+	// These fields are set only for a closed scope.
+	Finished  []lease.Evidence // the effects that have succeeded or failed, also those of earlier jobs
+	Checklist *lease.Checklist
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -71,29 +75,30 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	if l.Effects, err = c.cfg.Store.Effects(ctx, view.Record.Scope, input.MaxEffects); err != nil {
 		return Left{}, fmt.Errorf("read effects: %w", err)
 	}
-	if l.Record.State != lease.Open {
-		l.Effects = dropFinishedWrites(l.Effects, l.Unsettled)
-	}
 	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
+	}
+	if l.Record.State == lease.Blocked || l.Record.State == lease.Quarantined {
+		l.Effects, l.Finished = splitFinished(l.Effects, l.Unsettled)
+		l.Checklist = new(lease.NewChecklist(l.Record, l.Unsettled, lease.UnresolvedEffects(l.Effects), l.Silent))
 	}
 	l.MayCheck = c.Facts(c.cfg.Engine.StoreNow()).MayCheck(c.cfg.Policies.Find(l.Record.Scope).Policy, l.Record, l.Unsettled, len(l.Silent) > 0)
 	return l, nil
 }
 
-// dropFinishedWrites removes the writes that have succeeded or failed. Every job reports its last ones, which
-// would bury the cause of a block, and a reconciler cannot resolve them. Those of an unsettled lease stay if they
-// are all that is known of its job, or if its policy has recorded each write. So do those with an idempotency key,
-// because they decide what a retry does.
-func dropFinishedWrites(evidence []lease.Evidence, unsettled []lease.Lease) []lease.Evidence {
-	keepsAll := make(map[string]bool, len(unsettled))
-	for _, l := range unsettled {
-		keepsAll[l.ID] = l.Confirm || !l.Accounted
-	}
-	return slices.DeleteFunc(evidence, func(e lease.Evidence) bool {
+// splitFinished keeps the effects that have succeeded or failed apart, because a released reconciler resolves
+// all the others.
+func splitFinished(evidence []lease.Evidence, unsettled []lease.Lease) (others, finished []lease.Evidence) {
+	for _, e := range evidence {
 		isFinished := e.Effect.State == effect.Succeeded || e.Effect.State == effect.Failed
-		return isFinished && e.Effect.Key == "" && !keepsAll[e.Effect.Lease]
-	})
+		if isFinished {
+			finished = append(finished, e)
+		}
+		if !isFinished || isLegacyEvidence(e.Effect, unsettled) {
+			others = append(others, e)
+		}
+	}
+	return others, finished
 }
 
 // CheckFinding refuses a finding that is empty or malformed.

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-func TestDropFinishedWrites_KeepsWhatAnOperatorNeeds(t *testing.T) {
+func TestSplitFinished_DropsNothingAndKeepsTheReleasedList(t *testing.T) {
 	t.Parallel()
 	unsettled := []lease.Lease{
 		{ID: "released", Accounted: true},
@@ -17,27 +17,21 @@ func TestDropFinishedWrites_KeepsWhatAnOperatorNeeds(t *testing.T) {
 		{ID: "with confirm: per-effect", Accounted: true, Confirm: true},
 	}
 	for _, c := range []struct {
-		lease  string
-		state  effect.State
-		isKept bool
+		effect               effect.Effect
+		isListed, isFinished bool
 	}{
-		{"released", effect.Unknown, true},
-		{"released", effect.Reconciled, true},
-		{"released", effect.Succeeded, false},
-		{"released", effect.Failed, false},
-		{"of a vanished node", effect.Succeeded, true},
-		{"with confirm: per-effect", effect.Succeeded, true},
-		{"of an earlier job", effect.Succeeded, false},
-		{"of an earlier job", effect.Reconciled, true},
+		{effect: effect.Effect{Lease: "released", State: effect.Unknown}, isListed: true},
+		{effect: effect.Effect{Lease: "released", State: effect.Reconciled}, isListed: true},
+		{effect: effect.Effect{Lease: "released", State: effect.Succeeded}, isFinished: true},
+		{effect: effect.Effect{Lease: "released", State: effect.Failed}, isFinished: true},
+		{effect: effect.Effect{Lease: "of a vanished node", State: effect.Succeeded}, isListed: true, isFinished: true},
+		{effect: effect.Effect{Lease: "with confirm: per-effect", State: effect.Succeeded}, isListed: true, isFinished: true},
+		{effect: effect.Effect{Lease: "of an earlier job", State: effect.Succeeded}, isFinished: true},
+		{effect: effect.Effect{Lease: "of an earlier job", State: effect.Succeeded, Key: "v1.2"}, isListed: true, isFinished: true},
+		{effect: effect.Effect{Lease: "of an earlier job", State: effect.Reconciled}, isListed: true},
 	} {
-		evidence := []lease.Evidence{{Effect: effect.Effect{Lease: c.lease, State: c.state}}}
-		kept := dropFinishedWrites(evidence, unsettled)
-		require.Equal(t, c.isKept, len(kept) == 1, "a write that is %s, under the lease %s", c.state, c.lease)
+		listed, finished := splitFinished([]lease.Evidence{{Effect: c.effect}}, unsettled)
+		require.Equal(t, c.isListed, len(listed) == 1, "a write that is %s, under the lease %s", c.effect.State, c.effect.Lease)
+		require.Equal(t, c.isFinished, len(finished) == 1, "a write that is %s, under the lease %s", c.effect.State, c.effect.Lease)
 	}
-}
-
-func TestDropFinishedWrites_KeepsThoseWithAKey(t *testing.T) {
-	t.Parallel()
-	published := lease.Evidence{Effect: effect.Effect{Lease: "of an earlier job", State: effect.Succeeded, Key: "v1.2"}}
-	require.Equal(t, []lease.Evidence{published}, dropFinishedWrites([]lease.Evidence{published}, nil))
 }

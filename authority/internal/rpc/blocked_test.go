@@ -86,6 +86,31 @@ func TestI6_OneDecisionOpensOnlyWhatWasSeenAndHasNoUnknownCall(t *testing.T) {
 	require.Greater(t, next.GetEpoch(), seen[prod].GetEpoch()+1, "the person had an epoch between the two holders")
 }
 
+func TestI6_AReopeningFromBeforeTheReportLeavesOutNoEffect(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	held := b.join("node-a", "acme").hold(prod)
+	b.expire()
+	before := b.listBlocked("")[prod]
+	require.False(t, before.GetChecklist().GetIsFinal())
+	require.Equal(t, []string{"node-a"}, before.GetChecklist().GetUnreportedNodes())
+
+	call := effectUnder(held, "unknown")
+	account := &pb.Account{Lease: ref(held), UnknownEffects: 1, Left: []*pb.Effect{call}}
+	returned := b.join("node-a", "acme")
+	require.Equal(t, "done", returned.command(&pb.Command{Action: &pb.Command_Account{Account: account}}).GetAnswer().GetCode())
+	namesAll := checked(before)
+	namesAll.NamesAllEffects = true
+	require.Equal(t, []string{"unresolved"}, b.reopen("sre", reopening(namesAll)))
+	without := reopening(checked(before))
+	without.WithoutNodes = []string{"node-a"}
+	require.Equal(t, []string{"unresolved"}, b.reopen("sre", without))
+
+	after := b.listBlocked("")[prod]
+	require.Equal(t, []string{call.GetId()}, after.GetChecklist().GetNeedNoOutcome())
+	require.Equal(t, []string{"open"}, b.reopen("sre", reopening(checked(after))))
+}
+
 func TestFC51_OneDecisionMustNameTheNodesThatHaveNotReported(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -36,14 +36,14 @@ func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
 func ToEvidence(l coordinator.Left, now time.Time) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(l.Record), Complete: l.Complete(), SilentNodes: l.Silent, MayCheck: l.MayCheck}
 	out.Scope.ReopenDenied = l.ReopenDenied
+	out.Scope.Checklist = wire.ToChecklist(l.Checklist)
 	if l.Holder != nil {
 		out.Holder = wire.ToLease(*l.Holder, now)
 	}
 	for _, u := range l.Unsettled {
 		out.Unsettled = append(out.Unsettled, wire.ToLease(u, now))
 	}
-	for _, e := range l.Effects {
-		out.Effects = append(out.Effects, wire.ToReported(e))
-	}
+	out.Effects = wire.ToReportedEffects(l.Effects)
+	out.Finished = wire.ToReportedEffects(l.Finished)
 	return out
 }

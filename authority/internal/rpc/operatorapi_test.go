@@ -210,7 +210,7 @@ func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	require.NotContains(t, advice, "forgeyard", "a reader may run none of the commands")
 	asOperator, err := b.as("sre").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: prod})
 	require.NoError(t, err)
-	require.Contains(t, asOperator.GetAdvice(), fmt.Sprintf("Check the provider, then: forgeyard reopen %s --epoch %d --seen TEXT", prod, got.GetEpoch()))
+	require.Contains(t, asOperator.GetAdvice(), fmt.Sprintf("Check the provider, then: forgeyard reopen %s --epoch %d --without node-a --seen TEXT", prod, got.GetEpoch()))
 	require.Equal(t, "expired", got.GetRecent()[0].GetEndReason())
 	require.NotEmpty(t, got.GetAudit())
 

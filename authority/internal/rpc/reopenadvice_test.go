@@ -23,7 +23,7 @@ func (b *bench) reopenAsAdvised(who, scope string) {
 	b.t.Helper()
 	advice := b.readAdvice(who, scope)
 	require.NotRegexp(b.t, "concurrency (reconcile|force-release)", advice)
-	found := regexp.MustCompile(`forgeyard reopen (\S+) --epoch (\d+) --seen TEXT`).FindStringSubmatch(advice)
+	found := regexp.MustCompile(`forgeyard reopen (\S+) --epoch (\d+)(?: --without \S+)? --seen TEXT`).FindStringSubmatch(advice)
 	require.NotNil(b.t, found, advice)
 	epoch, err := strconv.ParseUint(found[2], 10, 64)
 	require.NoError(b.t, err)

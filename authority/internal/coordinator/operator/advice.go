@@ -291,6 +291,12 @@ func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view st
 		return err
 	}
 	x.OpenEffects = lease.UnresolvedEffects(left.Effects)
+	x.Checklist = *left.Checklist
+	for _, e := range left.Finished {
+		if slices.ContainsFunc(left.Unsettled, func(l lease.Lease) bool { return l.ID == e.Effect.Lease }) {
+			x.Finished = append(x.Finished, e)
+		}
+	}
 	return nil
 }
 
@@ -326,7 +332,13 @@ func adviseBlocked(x Explanation) []string {
 	if advice := lease.AdviseAtProbe(x.OpenEffects); advice != "" {
 		out = append(out, advice+".")
 	}
+	if len(x.OpenEffects) > 1 { // the reason names only the first
+		out = append(out, "These have an unknown outcome: "+describeDestinations(x.OpenEffects)+".")
+	}
 	out = append(out, adviseReopen(x, "Check the provider"))
+	if outcome := x.Checklist.DescribeOutcome(x.OpenEffects); outcome != "" && x.MayReopen {
+		out = append(out, outcome+".")
+	}
 	if prevention := lease.BlockPrevention(x.OpenEffects); prevention != "" {
 		out = append(out, prevention+".")
 	}
@@ -364,7 +376,7 @@ func adviseReopen(x Explanation, first string) string {
 
 func reopenCommandLine(x Explanation) string {
 	record := lease.Record{Scope: x.Scope, Epoch: x.Epoch}
-	return lease.ReopenCommand(record, x.OpenEffects, x.Silent)
+	return x.Checklist.Command(record)
 }
 
 // adviseCleaning is for a scope whose reset hook is running.

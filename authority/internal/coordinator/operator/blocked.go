@@ -83,10 +83,13 @@ func (c Closure) ProviderCalls() []lease.Evidence {
 	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return e.Effect.IsKilledCommand() })
 }
 
-// ReopenCommand returns the command with which an operator reopens the scope.
-func (c Closure) ReopenCommand() string {
-	return lease.ReopenCommand(c.Record, lease.UnresolvedEffects(c.Calls), c.Silent)
+// Checklist returns what a reopening has to name.
+func (c Closure) Checklist() lease.Checklist {
+	return lease.NewChecklist(c.Record, c.Unsettled, lease.UnresolvedEffects(c.Calls), c.Silent)
 }
+
+// ReopenCommand returns the command with which an operator reopens the scope.
+func (c Closure) ReopenCommand() string { return c.Checklist().Command(c.Record) }
 
 // ProbeAdvice says until when the block needs no operator. It is empty unless each call has a scheduled probe.
 func (c Closure) ProbeAdvice() string { return lease.AdviseAtProbe(lease.UnresolvedEffects(c.Calls)) }

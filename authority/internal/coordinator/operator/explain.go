@@ -70,6 +70,8 @@ type Explanation struct {
 	// Of a blocked or quarantined scope:
 	OpenEffects []effect.Effect // without an outcome
 	MayReopen   bool            // the reader has the role for it
+	Checklist   lease.Checklist
+	Finished    []lease.Evidence // the effects of Unsettled that have succeeded or failed
 }
 
 // Drain says why a lease is ending and when it must have ended.

@@ -129,7 +129,9 @@ type Reopening struct {
 type Checked struct {
 	Scope       string
 	Epoch       epoch.Epoch
-	Resolutions []lease.Resolution // for all of its effects without an outcome
+	Resolutions []lease.Resolution // for the effects that its checklist requires
+
+	NamesAllEffects bool // the user has seen no final checklist
 }
 
 // Reopened is the response for one scope.
@@ -214,6 +216,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: lease.NotBlocked, Detail: "the scope was never used"}, nil
 	}
 	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}
+	found.NamesAllEffects = one.NamesAllEffects || len(r.Without) > 0 // Peer 0.5: its command sends only --without.
 	if found.Silent, err = silent.silentNodes(ctx, c.core, view.Record); len(found.Silent) > 0 {
 		found.Without, found.Reason = r.Without, "they are not waited for"
 	}

@@ -279,20 +279,21 @@ func (f *facts) adviseReopen(found *finding, r lease.Record, open []effect.Effec
 		silent, areNodesKnown = f.silentNodes[dataLossOf(r)]
 	}
 	isClosed := r.State == lease.Blocked || r.State == lease.Quarantined
-	isTooLong := len(open)+len(silent) > maxAdvisedNames
+	list := lease.NewChecklist(r, f.unsettled[r.Scope], open, silent)
+	isTooLong := len(list.ListRequired(nil))+len(list.Unreported) > maxAdvisedNames
 	switch {
 	case len(silent) > 0 && f.history.Pause > 0: // every node counts as silent during the pause
 		found.setAdvice("Wait until the nodes have reported their unfinished requests. Then see what the scope still needs.", explainCommand(found.scope))
 	case !isClosed || !areNodesKnown || isTooLong:
 		found.setAdvice("Show what the holder left behind, then reopen the scope.", evidenceCommand(found.scope))
 	default:
-		found.setAdvice(f.describeReopening(r, open), lease.ReopenCommand(r, open, silent))
+		found.setAdvice(f.describeReopening(r, open, list), list.Command(r))
 		found.toReopen = &r
 	}
 }
 
 // describeReopening says what an operator does before the command, and which setting prevents a repeat.
-func (f *facts) describeReopening(r lease.Record, open []effect.Effect) string {
+func (f *facts) describeReopening(r lease.Record, open []effect.Effect, list lease.Checklist) string {
 	switch {
 	case r.State == lease.Quarantined:
 		return "Repair it, then reopen the scope."
@@ -300,6 +301,9 @@ func (f *facts) describeReopening(r lease.Record, open []effect.Effect) string {
 		return "Check the nodes that have its reset hook. Or reset it by hand, then reopen the scope."
 	}
 	advice := "Check the provider, then reopen the scope."
+	if outcome := list.DescribeOutcome(open); outcome != "" {
+		advice += " " + outcome + "."
+	}
 	if prevention := lease.BlockPrevention(open); prevention != "" {
 		advice += " " + prevention + "."
 	}

@@ -28,12 +28,15 @@ func (s *Sender) addNextStep(ctx context.Context, m *message, ev *event, view st
 		return err
 	}
 	open := lease.UnresolvedEffects(left.Effects)
-	command := lease.ReopenCommand(r, open, nil)
+	command := left.Checklist.Command(r)
 	if s.cfg.Core.FindPolicyInForce(r).OnUncleanEnd == lease.CleanAfter {
 		m.NextStep = "An operator resets it by hand, then runs: " + command
 		return nil
 	}
 	m.NextStep = "An operator checks the provider, then runs: " + command
+	if outcome := left.Checklist.DescribeOutcome(open); outcome != "" {
+		m.NextStep = outcome + ". " + m.NextStep
+	}
 	m.Prevention = lease.BlockPrevention(open)
 	return nil
 }

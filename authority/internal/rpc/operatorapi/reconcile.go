@@ -35,6 +35,7 @@ func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedR
 	for _, c := range closed.Rows {
 		row := wire.ToClosed(c.Record)
 		row.Closure = toClosure(c, now)
+		row.Checklist = wire.ToChecklist(new(c.Checklist()))
 		row.ReopenDenied = !operator.MayReopen(p, c.Record)
 		out.Scopes = append(out.Scopes, row)
 	}
@@ -78,6 +79,7 @@ func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesReq
 	for _, c := range r.GetScopes() {
 		decision.Scopes = append(decision.Scopes, operator.Checked{
 			Scope: c.GetScope(), Epoch: epoch.Epoch(c.GetEpoch()), Resolutions: wire.FromResolutions(c.GetResolutions()),
+			NamesAllEffects: c.GetNamesAllEffects(),
 		})
 	}
 	if r.GetEndRecovery() {

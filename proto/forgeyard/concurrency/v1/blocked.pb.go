@@ -105,10 +105,14 @@ type CheckedScope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Scope string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	// The epoch from the list of blocked scopes. The scope is refused if it has another one now.
-	Epoch         uint64        `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Resolutions   []*Resolution `protobuf:"bytes,3,rep,name=resolutions,proto3" json:"resolutions,omitempty"` // One for each of its effects without an outcome.
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// One for each of its effects without an outcome. If its checklist is final, those of need_outcome are enough.
+	Resolutions []*Resolution `protobuf:"bytes,3,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
+	// Set it unless the checklist that the person saw was final. The scope is then refused if a node has reported
+	// a further effect since, also one that needs no outcome.
+	NamesAllEffects bool `protobuf:"varint,1000,opt,name=names_all_effects,json=namesAllEffects,proto3" json:"names_all_effects,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CheckedScope) Reset() {
@@ -160,6 +164,13 @@ func (x *CheckedScope) GetResolutions() []*Resolution {
 		return x.Resolutions
 	}
 	return nil
+}
+
+func (x *CheckedScope) GetNamesAllEffects() bool {
+	if x != nil {
+		return x.NamesAllEffects
+	}
+	return false
 }
 
 type ReopenScopesResponse struct {
@@ -416,11 +427,12 @@ const file_forgeyard_concurrency_v1_blocked_proto_rawDesc = "" +
 	"\x06scopes\x18\x02 \x03(\v2&.forgeyard.concurrency.v1.CheckedScopeR\x06scopes\x12\x12\n" +
 	"\x04seen\x18\x03 \x01(\tR\x04seen\x12#\n" +
 	"\rwithout_nodes\x18\x04 \x03(\tR\fwithoutNodes\x12\"\n" +
-	"\fend_recovery\x18\xe8\a \x01(\bR\vendRecovery\"\x82\x01\n" +
+	"\fend_recovery\x18\xe8\a \x01(\bR\vendRecovery\"\xaf\x01\n" +
 	"\fCheckedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12F\n" +
-	"\vresolutions\x18\x03 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\"\xa2\x01\n" +
+	"\vresolutions\x18\x03 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\x12+\n" +
+	"\x11names_all_effects\x18\xe8\a \x01(\bR\x0fnamesAllEffects\"\xa2\x01\n" +
 	"\x14ReopenScopesResponse\x12?\n" +
 	"\x06scopes\x18\x01 \x03(\v2'.forgeyard.concurrency.v1.ReopenedScopeR\x06scopes\x12I\n" +
 	"\frecovery_end\x18\xe8\a \x01(\v2%.forgeyard.concurrency.v1.RecoveryEndR\vrecoveryEnd\"\x93\x02\n" +

@@ -1468,7 +1468,10 @@ type Evidence struct {
 	SilentNodes []string               `protobuf:"bytes,6,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // The nodes that have not reported since a failover or a restore.
 	// True if the check of a job may reopen the scope: its policy allows that, it is blocked, and no
 	// node may still act.
-	MayCheck      bool `protobuf:"varint,7,opt,name=may_check,json=mayCheck,proto3" json:"may_check,omitempty"`
+	MayCheck bool `protobuf:"varint,7,opt,name=may_check,json=mayCheck,proto3" json:"may_check,omitempty"`
+	// Of a closed scope: the effects that have succeeded or failed, the newest first. They show how far a job
+	// got, and cannot be resolved. Those of earlier jobs are included, and some are in effects too.
+	Finished      []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1552,6 +1555,13 @@ func (x *Evidence) GetMayCheck() bool {
 	return false
 }
 
+func (x *Evidence) GetFinished() []*ReportedEffect {
+	if x != nil {
+		return x.Finished
+	}
+	return nil
+}
+
 // ClosedState is the stored state of a scope.
 type ClosedState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1564,7 +1574,10 @@ type ClosedState struct {
 	Forgotten bool     `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	Closure   *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"` // Only ListBlocked sets it.
 	// True if the caller may not reopen the scope. Only ListBlocked and the calls for evidence set it.
-	ReopenDenied  bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
+	ReopenDenied bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
+	// What a reopening has to name. Only ListBlocked and the calls for evidence set it, for a closed scope. If it
+	// is absent there, an authority or a sidecar before 0.6 has responded: name every effect without an outcome.
+	Checklist     *Checklist `protobuf:"bytes,1000,opt,name=checklist,proto3" json:"checklist,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1648,6 +1661,86 @@ func (x *ClosedState) GetReopenDenied() bool {
 	return false
 }
 
+func (x *ClosedState) GetChecklist() *Checklist {
+	if x != nil {
+		return x.Checklist
+	}
+	return nil
+}
+
+// Checklist says what the reopening of a closed scope has to name.
+type Checklist struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ids of the unknown effects whose outcome decides something: those with an idempotency key, and a killed
+	// command with an ordinal.
+	NeedOutcome   []string `protobuf:"bytes,1,rep,name=need_outcome,json=needOutcome,proto3" json:"need_outcome,omitempty"`
+	NeedNoOutcome []string `protobuf:"bytes,2,rep,name=need_no_outcome,json=needNoOutcome,proto3" json:"need_no_outcome,omitempty"` // The ids of the other unknown effects.
+	// True if no report can add an effect while the scope keeps its epoch. Only then may a reopening leave out
+	// need_no_outcome. Those effects then get the outcome unknown.
+	IsFinal         bool     `protobuf:"varint,3,opt,name=is_final,json=isFinal,proto3" json:"is_final,omitempty"`
+	UnreportedNodes []string `protobuf:"bytes,4,rep,name=unreported_nodes,json=unreportedNodes,proto3" json:"unreported_nodes,omitempty"` // The nodes whose reports are missing.
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Checklist) Reset() {
+	*x = Checklist{}
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Checklist) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Checklist) ProtoMessage() {}
+
+func (x *Checklist) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Checklist.ProtoReflect.Descriptor instead.
+func (*Checklist) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Checklist) GetNeedOutcome() []string {
+	if x != nil {
+		return x.NeedOutcome
+	}
+	return nil
+}
+
+func (x *Checklist) GetNeedNoOutcome() []string {
+	if x != nil {
+		return x.NeedNoOutcome
+	}
+	return nil
+}
+
+func (x *Checklist) GetIsFinal() bool {
+	if x != nil {
+		return x.IsFinal
+	}
+	return false
+}
+
+func (x *Checklist) GetUnreportedNodes() []string {
+	if x != nil {
+		return x.UnreportedNodes
+	}
+	return nil
+}
+
 // Closure is what a person needs to decide about a scope that is not open.
 type Closure struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1669,7 +1762,7 @@ type Closure struct {
 
 func (x *Closure) Reset() {
 	*x = Closure{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +1774,7 @@ func (x *Closure) String() string {
 func (*Closure) ProtoMessage() {}
 
 func (x *Closure) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +1787,7 @@ func (x *Closure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Closure.ProtoReflect.Descriptor instead.
 func (*Closure) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Closure) GetCause() string {
@@ -1795,7 +1888,7 @@ type ReportedEffect struct {
 
 func (x *ReportedEffect) Reset() {
 	*x = ReportedEffect{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1900,7 @@ func (x *ReportedEffect) String() string {
 func (*ReportedEffect) ProtoMessage() {}
 
 func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1913,7 @@ func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedEffect.ProtoReflect.Descriptor instead.
 func (*ReportedEffect) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportedEffect) GetEffect() *Effect {
@@ -2024,7 +2117,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
-	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xdf\x02\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xa6\x03\n" +
 	"\bEvidence\x12;\n" +
 	"\x05scope\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ClosedStateR\x05scope\x127\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06holder\x12=\n" +
@@ -2032,7 +2125,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\aeffects\x18\x04 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12!\n" +
 	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\x12\x1b\n" +
-	"\tmay_check\x18\a \x01(\bR\bmayCheck\"\xe7\x01\n" +
+	"\tmay_check\x18\a \x01(\bR\bmayCheck\x12E\n" +
+	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\"\xab\x02\n" +
 	"\vClosedState\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -2040,7 +2134,13 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1c\n" +
 	"\tforgotten\x18\x05 \x01(\bR\tforgotten\x12;\n" +
 	"\aclosure\x18\x06 \x01(\v2!.forgeyard.concurrency.v1.ClosureR\aclosure\x12#\n" +
-	"\rreopen_denied\x18\a \x01(\bR\freopenDenied\"\xd9\x03\n" +
+	"\rreopen_denied\x18\a \x01(\bR\freopenDenied\x12B\n" +
+	"\tchecklist\x18\xe8\a \x01(\v2#.forgeyard.concurrency.v1.ChecklistR\tchecklist\"\x9c\x01\n" +
+	"\tChecklist\x12!\n" +
+	"\fneed_outcome\x18\x01 \x03(\tR\vneedOutcome\x12&\n" +
+	"\x0fneed_no_outcome\x18\x02 \x03(\tR\rneedNoOutcome\x12\x19\n" +
+	"\bis_final\x18\x03 \x01(\bR\aisFinal\x12)\n" +
+	"\x10unreported_nodes\x18\x04 \x03(\tR\x0funreportedNodes\"\xd9\x03\n" +
 	"\aClosure\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x123\n" +
@@ -2080,7 +2180,7 @@ func file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Holder)(nil),                // 0: forgeyard.concurrency.v1.Holder
 	(*Origin)(nil),                // 1: forgeyard.concurrency.v1.Origin
@@ -2096,73 +2196,76 @@ var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Resolution)(nil),            // 11: forgeyard.concurrency.v1.Resolution
 	(*Evidence)(nil),              // 12: forgeyard.concurrency.v1.Evidence
 	(*ClosedState)(nil),           // 13: forgeyard.concurrency.v1.ClosedState
-	(*Closure)(nil),               // 14: forgeyard.concurrency.v1.Closure
-	(*ReportedEffect)(nil),        // 15: forgeyard.concurrency.v1.ReportedEffect
-	nil,                           // 16: forgeyard.concurrency.v1.Lease.LabelsEntry
-	nil,                           // 17: forgeyard.concurrency.v1.Lease.MarksEntry
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
-	(*Reservation)(nil),           // 20: forgeyard.concurrency.v1.Reservation
-	(*Taker)(nil),                 // 21: forgeyard.concurrency.v1.Taker
+	(*Checklist)(nil),             // 14: forgeyard.concurrency.v1.Checklist
+	(*Closure)(nil),               // 15: forgeyard.concurrency.v1.Closure
+	(*ReportedEffect)(nil),        // 16: forgeyard.concurrency.v1.ReportedEffect
+	nil,                           // 17: forgeyard.concurrency.v1.Lease.LabelsEntry
+	nil,                           // 18: forgeyard.concurrency.v1.Lease.MarksEntry
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
+	(*Reservation)(nil),           // 21: forgeyard.concurrency.v1.Reservation
+	(*Taker)(nil),                 // 22: forgeyard.concurrency.v1.Taker
 }
 var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 0: forgeyard.concurrency.v1.Lease.holder:type_name -> forgeyard.concurrency.v1.Holder
-	18, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
-	18, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
-	19, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
-	18, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
-	19, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
+	19, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
+	19, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
+	20, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
+	19, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
+	20, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
 	0,  // 6: forgeyard.concurrency.v1.Lease.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	1,  // 7: forgeyard.concurrency.v1.Lease.origin:type_name -> forgeyard.concurrency.v1.Origin
-	18, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
-	16, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
-	17, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
-	18, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
+	19, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
+	17, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
+	18, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
+	19, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
 	0,  // 12: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	18, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	19, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	19, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	20, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
 	1,  // 15: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	18, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	19, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
 	4,  // 17: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
 	3,  // 18: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
 	5,  // 19: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	19, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	19, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	20, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	20, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
 	4,  // 22: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	20, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	21, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	19, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
-	18, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	19, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	21, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	22, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	20, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
+	19, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	20, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
 	0,  // 28: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
 	8,  // 29: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
 	5,  // 30: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	19, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	20, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
 	1,  // 32: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
 	0,  // 33: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	18, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	19, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
 	1,  // 35: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	18, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	18, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	18, // 38: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
+	19, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	19, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	19, // 38: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
 	13, // 39: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
 	4,  // 40: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
 	4,  // 41: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	14, // 43: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	18, // 44: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 45: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 46: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 47: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	10, // 48: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	18, // 49: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 50: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	18, // 51: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	16, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	16, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	15, // 44: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	14, // 45: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
+	19, // 46: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 47: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 48: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 49: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	10, // 50: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	19, // 51: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 52: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	19, // 53: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
@@ -2180,7 +2283,7 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_lease_proto_rawDesc), len(file_forgeyard_concurrency_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
