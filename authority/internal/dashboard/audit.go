@@ -138,6 +138,12 @@ type auditRow struct {
 	Key    string   // instead of Scopes
 }
 
+// IsActorLong reports whether the name of the actor needs more than one line in a table.
+func (row auditRow) IsActorLong() bool {
+	const maxOnOneLine = 30
+	return len(actorDisplayName(row.Actor)) > maxOnOneLine
+}
+
 // buildAuditRows takes lines, the newest first. It leaves out those that only repeat a user's decision.
 func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
 	decided := reasonsByStep(lines)

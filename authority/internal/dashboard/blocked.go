@@ -157,7 +157,7 @@ func (d *Dashboard) submitReopen(r *request) (view, error) {
 		if err != nil {
 			return view{}, err
 		}
-		scopes = append(scopes, operator.Checked{Scope: name, Epoch: e})
+		scopes = append(scopes, operator.Checked{Scope: name, Epoch: e, NamesAllEffects: true})
 	}
 	if len(scopes) == 0 {
 		return view{}, errNothingTicked()

@@ -188,7 +188,7 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 
 func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error) {
 	c := s.Closure
-	if len(c.KilledCommands()) > 0 {
+	if len(c.Calls) > 0 {
 		if s.Calls, err = d.Operator.CallsOf(r.Context(), c.Last); err != nil {
 			return view{}, err
 		}
@@ -196,7 +196,7 @@ func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error
 	if r.Person.MayOn(s.Role(), s.Scope.String()) == nil {
 		s.Reopening, err = d.Operator.ForecastReopen(r.Context(), r.Person, []operator.Closure{*c})
 	}
-	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID)
+	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID, c.Checklist().IsFinal)
 	nav := "blocked"
 	if c.Cause == operator.CauseResetting {
 		nav = "leases"
@@ -206,6 +206,29 @@ func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error
 
 // LastCalls returns the latest calls of Calls that got a response.
 func (s *scopeData) LastCalls() []effect.Effect { return firstN(s.Calls.Answered, shownCalls) }
+
+// Questions returns the effects whose outcome the form asks for.
+func (s *scopeData) Questions() []lease.Evidence {
+	needed := s.Closure.Checklist().NeedOutcome
+	return filterRows(s.Closure.Calls, func(e lease.Evidence) bool { return slices.Contains(needed, e.Effect.ID) })
+}
+
+// Destinations returns where the raw connections with an unknown outcome have led.
+func (s *scopeData) Destinations() []operator.Destination {
+	connections := filterRows(s.Closure.ProviderCalls(), isRawConnection)
+	return operator.GroupByDestination(lease.UnresolvedEffects(connections))
+}
+
+// Writes returns the other calls with an unknown outcome.
+func (s *scopeData) Writes() []lease.Evidence {
+	return slices.DeleteFunc(s.Closure.ProviderCalls(), isRawConnection)
+}
+
+// isRawConnection reports whether e is a connection of which only the destination is known.
+func isRawConnection(e lease.Evidence) bool {
+	verb, _, _ := strings.Cut(e.Effect.Operation, " ")
+	return verb == effect.ConnectOperation && e.Effect.UnknownCause != effect.CauseConnectionWrite
+}
 
 // HasOnlyProxiedWrites reports whether each unknown write is known to have gone through the HTTP proxy, which
 // adds the fencing token. Only the proxy records a status, or a missing response.
@@ -221,7 +244,7 @@ func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	checked := operator.Checked{Scope: r.Value("s"), Epoch: e}
+	checked := operator.Checked{Scope: r.Value("s"), Epoch: e, NamesAllEffects: r.Value("final") == ""}
 	for _, id := range r.PostForm["call"] {
 		checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: id, Outcome: effect.State(r.Value("outcome-" + id)), Seen: r.Value("seen")})
 	}

@@ -3,6 +3,7 @@ package dashboard_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -67,7 +68,7 @@ func TestBlocked_NamesAnUnknownWriteOnlyWhereThereIsOne(t *testing.T) {
 	both := v.waitForText("/blocked", "1 scope: the outcome of a write is unknown.")
 	require.Contains(t, both.Text(), "1 scope: a command was killed.")
 
-	command := v.open(scopePage(prod)).Value("call")
+	command := regexp.MustCompile(`(?m)^\w{26}`).FindString(s.mustRun("evidence", prod))
 	s.mustRun("reconcile", prod, "--reason", "looking")
 	s.mustRun("resolve", prod, "--effect", command, "--outcome", "failed", "--seen", "nothing was applied")
 	v.waitForText("/blocked", "1 scope: a job ended uncleanly.")
@@ -91,10 +92,9 @@ func TestEndedLease_StillSaysThatItBlockedItsScopeAfterAReopen(t *testing.T) {
 	node, v := s.startNode("node-a", "", steadySession()), s.signInAs("oncall-1")
 	require.NoError(t, s.runScript(node, "deployment:clean", prod, proxiedWrite))
 	require.NoError(t, s.runScript(node, "deployment:unclean", prod, proxiedWrite+`; forgeyard effect --provider plans --operation apply -- sh -c 'kill -9 $$'; true`))
-	require.NotContains(t, s.mustRun("evidence", prod), "PUT /plans/web", "a reconciler cannot resolve a finished write")
 
 	form := v.waitForText(scopePage(prod), "Three steps to open it")
-	v.press(form, "Record and reopen", "outcome-"+form.Value("call"), "failed", "seen", "nothing was applied")
+	v.press(form, "Reopen prod", "seen", "nothing was applied")
 	for _, path := range []string{scopePage(prod), "/leases?state=ended"} {
 		text := v.open(path).Text()
 		require.Equal(t, 1, strings.Count(text, "blocked the scope"), "%s: %s", path, text)

@@ -91,7 +91,7 @@ func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	v := s.signInAs("oncall-1")
 	form := v.followLinks("1 scope is closed because node node-a went silent", "Check and reopen")
 	require.Contains(t, form.Text(), "PUT /plans/prod")
-	done := v.press(form, "Record and reopen", "outcome-"+form.Value("call"), "succeeded", "seen", "plan 2 is there")
+	done := v.press(form, "Reopen prod", "seen", "plan 2 is there")
 	require.Contains(t, done.Text(), "1 scope is open again.")
 	require.NotContains(t, s.mustRun("blocked"), "acme/")
 }

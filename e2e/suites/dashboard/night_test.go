@@ -60,7 +60,7 @@ func (n *incidentStack) causeIncidents() {
 	_ = s.newCommand(n.east, append([]string{"once", "--operation", "acme/release.publish", "--subject", "shop-1.4.2", "--key", "build-4471"}, dies...)...).Run()
 	require.NoError(s.t, s.newCommand(n.east, "once", "--operation", "acme/release.publish", "--subject", "shop-1.4.1", "--key", "build-4466", "--", "true").Run())
 	_ = s.newCommand(n.east, append([]string{"run", "--scope", billing, "--holder", "infrastructure-apply:billing-118", "--",
-		"forgeyard", "effect", "--provider", "plans", "--operation", "apply"}, dies...)...).Run()
+		"forgeyard", "effect", "--provider", "plans", "--operation", "apply", "--key", "plan-7"}, dies...)...).Run()
 	s.waitForOutput("blocked", "explain", billing)
 	s.startJob(n.east, "deployment:billing-api-77", billing, "--patient")
 }

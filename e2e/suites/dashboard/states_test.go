@@ -201,7 +201,7 @@ func TestEveryLinkOfEveryStateAnswersAlsoWhenMistyped(t *testing.T) {
 	admin.mistypeForm(admin.click(admin.open("/calls"), "Resolve: 1"), "Resolve the key", "outcome", "failed")
 	admin.mistypeForm(admin.open("/priority?id="+admin.open("/find?q=set").URL.Query().Get("id")), "Move", "priority", "3", "reason", long)
 	closed := admin.open(scopePage(billing))
-	admin.mistypeForm(closed, "Record and reopen", "outcome-"+closed.Value("call"), "maybe", "seen", long, "without", "node-a")
+	admin.mistypeForm(closed, "Reopen billing", "call", "E1", "outcome-E1", "maybe", "seen", long, "without", "node-a")
 	admin.mistypeForm(admin.open("/open-unchecked?s="+billing), "without a check", "accept", "on", "name", "billing", "reason", long)
 	admin.mistypeForm(admin.open("/force-release?s="+prod), "End one-unit", "holder", "one-unit", "reason", long)
 }
