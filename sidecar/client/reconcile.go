@@ -16,6 +16,10 @@ type Evidence struct {
 	Unsettled []lease.Lease    // leases that ended uncleanly
 	Effects   []lease.Evidence // open and unknown ones first
 	Complete  bool             // if false, there may be effects that no node has reported
+
+	// These fields are set only for a closed scope, and not by a sidecar or an authority before 0.6.
+	Finished  []lease.Evidence // effects that have succeeded or failed, which cannot be resolved
+	Checklist *lease.Checklist // which effects Reopen needs an outcome for
 }
 
 // Evidence returns the evidence about a scope from the authority. Errors: ErrUnreachable,
@@ -33,7 +37,7 @@ func (c *Client) Evidence(ctx context.Context, s scope.Scope) (Evidence, error) 
 }
 
 func fromEvidence(m *pb.Evidence) (Evidence, error) {
-	out := Evidence{Complete: m.GetComplete()}
+	out := Evidence{Complete: m.GetComplete(), Checklist: wire.FromChecklist(m.GetScope().GetChecklist())}
 	var err error
 	if out.Record, err = wire.FromClosed(m.GetScope()); err != nil {
 		return out, err
@@ -45,14 +49,12 @@ func fromEvidence(m *pb.Evidence) (Evidence, error) {
 		}
 		out.Unsettled = append(out.Unsettled, l)
 	}
-	for _, r := range m.GetEffects() {
-		e, err := wire.FromReported(r)
-		if err != nil {
-			return out, err
-		}
-		out.Effects = append(out.Effects, e)
+	out.Effects, err = wire.FromReportedEffects(m.GetEffects())
+	if err != nil {
+		return out, err
 	}
-	return out, nil
+	out.Finished, err = wire.FromReportedEffects(m.GetFinished())
+	return out, err
 }
 
 // WatchBlocked calls f with all blocked scopes of these kinds, at once and after every
@@ -103,7 +105,9 @@ func (h *Hold) Resolve(ctx context.Context, seen ...lease.Resolution) error {
 }
 
 // Reopen opens the scope. seen describes the state that was found, because the evidence may
-// be incomplete. Reopen is refused while an effect is not resolved. Call Release afterwards.
+// be incomplete. Reopen is refused while an effect that Evidence.Checklist requires is not resolved,
+// or one that was reported after the hold was granted. The others get the outcome unknown, so call
+// it only if the work of every effect has ended. Call Release afterwards.
 // Errors: *RefusedError, ErrUnreachable, ctx's.
 func (h *Hold) Reopen(ctx context.Context, seen string) error {
 	_, err := h.c.api.Resolve(ctx, &pb.LocalResolveRequest{HoldKey: h.Key(), Reopen: true, Seen: seen})

@@ -44,6 +44,39 @@ func TestI6_AReconcilerResolvesAndReopens(t *testing.T) {
 	require.Equal(t, lease.Open, left.Record.State)
 }
 
+func TestReopen_NeedsNoOutcomeThatDecidesNothing(t *testing.T) {
+	t.Parallel()
+	c := dial(t, sidecartest.Start(t, slow()))
+	job, err := c.Acquire(within(t), prod(t))
+	require.NoError(t, err)
+	push, err := c.BeginUnder(within(t), job.Key(), client.Undertaking{Provider: "git", Operation: "push"})
+	require.NoError(t, err)
+	require.NoError(t, push.Finish(within(t), effect.Unknown, "git was killed"))
+	_, err = job.Release(within(t))
+	require.NoError(t, err)
+
+	h, err := c.Acquire(within(t), prod(t), client.ToReconcile())
+	require.NoError(t, err)
+	left, err := c.Evidence(within(t), prod(t))
+	require.NoError(t, err)
+	require.Equal(t, &lease.Checklist{NeedNoOutcome: []string{left.Effects[0].Effect.ID}, IsFinal: true}, left.Checklist)
+	require.NoError(t, h.Reopen(within(t), "no push is running"))
+	left, err = c.Evidence(within(t), prod(t))
+	require.NoError(t, err)
+	require.Equal(t, lease.Open, left.Record.State)
+}
+
+func TestEvidence_HasTheFinishedSteps(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	step := effect.Effect{ID: "01JF8Z6M0000000000000EFF00", Provider: "tracker", Operation: "PUT /first", State: effect.Succeeded}
+	s.Authority.Block(prod(t), step, lostCall)
+	left, err := dial(t, s).Evidence(within(t), prod(t))
+	require.NoError(t, err)
+	require.Len(t, left.Finished, 1)
+	require.Equal(t, "PUT /first", left.Finished[0].Effect.Operation)
+}
+
 // errSeen ends a watch.
 var errSeen = errors.New("seen")
 

@@ -86,6 +86,10 @@ type Evidence struct {
 	MayCheck  bool             // the check of a job may reopen the scope
 
 	ReopenDenied bool // this node may not reopen the scope
+
+	// These fields are set only for a closed scope.
+	Finished  []lease.Evidence // the effects that have succeeded or failed
+	Checklist *lease.Checklist
 }
 
 // Beat is a heartbeat with what changed among the effects of this node.

@@ -45,15 +45,15 @@ func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.Evid
 func toEvidence(e node.Evidence) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete, MayCheck: e.MayCheck}
 	out.Scope.ReopenDenied = e.ReopenDenied
+	out.Scope.Checklist = wire.ToChecklist(e.Checklist)
 	if e.Holder != nil {
 		out.Holder = wire.ToLease(*e.Holder, time.Time{})
 	}
 	for _, l := range e.Unsettled {
 		out.Unsettled = append(out.Unsettled, wire.ToLease(l, time.Time{}))
 	}
-	for _, one := range e.Effects {
-		out.Effects = append(out.Effects, wire.ToReported(one))
-	}
+	out.Effects = wire.ToReportedEffects(e.Effects)
+	out.Finished = wire.ToReportedEffects(e.Finished)
 	return out
 }
 

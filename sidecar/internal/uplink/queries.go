@@ -168,12 +168,14 @@ func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 		}
 		out.Unsettled = append(out.Unsettled, l)
 	}
-	for _, r := range m.GetEffects() {
-		e, err := wire.FromReported(r)
-		if err != nil {
-			return out, fmt.Errorf("read evidence: %w", err)
-		}
-		out.Effects = append(out.Effects, e)
+	out.Checklist = wire.FromChecklist(m.GetScope().GetChecklist())
+	out.Effects, err = wire.FromReportedEffects(m.GetEffects())
+	if err != nil {
+		return out, fmt.Errorf("read evidence: %w", err)
+	}
+	out.Finished, err = wire.FromReportedEffects(m.GetFinished())
+	if err != nil {
+		return out, fmt.Errorf("read evidence: %w", err)
 	}
 	return out, nil
 }

@@ -49,6 +49,8 @@ func (c *Conn) Evidence(ctx context.Context, scope string) (node.Evidence, error
 		Effects:   left.Effects,
 		Complete:  left.Complete(),
 		MayCheck:  left.MayCheck,
+		Finished:  left.Finished,
+		Checklist: left.Checklist,
 	}
 	if left.Holder != nil {
 		holder := roundTripLease(*left.Holder)

@@ -58,7 +58,7 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&f.since, "since", "", "only entries from this time on: "+moment.LastHelp)
 	cmd.Flags().StringVar(&f.until, "until", "", "only entries before this time")
-	cmd.Flags().BoolVar(&f.onlyOperators, "people", false, "only the decisions of operators, and overridden freezes")
+	cmd.Flags().BoolVar(&f.onlyOperators, "people", false, "only the decisions of operators, overridden freezes, and scopes that were reopened on a node")
 	cmd.Flags().StringVar(&f.actor, "actor", "", "only this actor: the name of a user, or the text in the column ACTOR")
 	cmd.Flags().StringSliceVar(&f.actions, "action", nil, "only this `action`, such as force-released; can be repeated")
 	cmd.Flags().StringVar(&f.node, "node", "", "only this node")

@@ -206,11 +206,12 @@ func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []stri
 	if err != nil {
 		return nil
 	}
-	step := "check the provider, then: " + lease.ReopenCommand(record, open, silent)
+	list := readChecklist(s, calls, silent)
+	steps := []string{"check the provider, then: " + list.Command(record), list.DescribeOutcome(open)}
 	if s.GetReopenDenied() {
-		step = lease.AskOperator
+		steps = []string{lease.AskOperator}
 	}
-	lines := []string{lease.AdviseAtProbe(open), step, lease.BlockPrevention(open)}
+	lines := slices.Concat([]string{lease.AdviseAtProbe(open)}, steps, []string{lease.BlockPrevention(open)})
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }
 

@@ -95,6 +95,7 @@ func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
 }
 
 func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
+	writeFinishedSteps(g, r.GetFinished())
 	if queue := slices.Concat(r.GetQueue(), r.GetQueueByLabel()); len(queue) > 0 {
 		g.Line("\nqueue (%d):", r.GetQueued()+r.GetQueuedByLabel())
 		writeWaiterRows(g, queue, false)

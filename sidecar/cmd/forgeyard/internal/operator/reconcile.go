@@ -99,7 +99,7 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 		Long: "First claim the scope with `forgeyard reconcile`. Then give --effect ID,\n" +
 			"--outcome succeeded|failed and --seen TEXT once for each effect, in this order.\n" +
 			"--reopen TEXT describes the state that you found, and opens the scope. It is\n" +
-			"rejected while an effect is not resolved. After a failover of the database it is\n" +
+			"rejected while an effect that needs an outcome has none. After a failover it is\n" +
 			"also rejected while a node has not reported its effects. If a node will never\n" +
 			"report, name it with --without NODE --reason TEXT.\n\n" +
 			"Without a claim, use `forgeyard reopen`.",
@@ -185,13 +185,20 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 		g.Line("\nnodes that have not reported since the data loss: %s", strings.Join(e.GetSilentNodes(), ", "))
 	}
 	note := show.Yes(e.GetComplete(), "", " (may be incomplete: effects that began after the last report of a node are missing)")
-	if len(e.GetEffects()) == 0 {
-		g.Line("\neffects reported%s: none", note)
+	writeFinishedEvidence(g, e)
+	title := show.Yes(len(e.GetFinished()) > 0, "other effects reported", "effects reported")
+	effects := listUnfinished(e)
+	if len(effects) == 0 {
+		g.Line("\n%s%s: none", title, note)
 		return
 	}
-	g.Line("\neffects reported%s:", note)
+	g.Line("\n%s%s:", title, note)
+	writeReportedEffects(g, effects)
+}
+
+func writeReportedEffects(g *show.Grid, effects []*pb.ReportedEffect) {
 	g.Row("EFFECT", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "STARTED", "RESOLUTION", "STATUS")
-	for _, r := range e.GetEffects() {
+	for _, r := range effects {
 		f := r.GetEffect()
 		note := r.GetResolution().GetSeen()
 		if note != "" {
@@ -224,16 +231,12 @@ func writeUnsettledLeases(g *show.Grid, unsettled []*pb.Lease) {
 
 // writeReconcileNextSteps prints the commands that follow a claim.
 func writeReconcileNextSteps(g *show.Grid, e *pb.Evidence) {
-	open := 0
-	for _, r := range e.GetEffects() {
-		switch r.GetEffect().GetState() {
-		case "planned", "started", "unknown":
-			open++
-		}
-	}
+	list := readChecklist(e.GetScope(), listUnknownEffects(e), nil)
+	required := list.ListRequired(nil)
 	g.Line("\nCheck the provider. Then:")
-	if open > 0 {
-		g.Line("  forgeyard resolve %s --effect ID --outcome OUTCOME --seen TEXT   (%d to resolve)", e.GetScope().GetScope(), open)
+	if len(required) > 0 {
+		which := show.Yes(list.IsFinal, ": "+strings.Join(required, ", "), "")
+		g.Line("  forgeyard resolve %s --effect ID --outcome OUTCOME --seen TEXT   (%d to resolve%s)", e.GetScope().GetScope(), len(required), which)
 	}
 	g.Line("  forgeyard resolve %s --reopen TEXT", e.GetScope().GetScope())
 }

@@ -16,9 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -36,7 +34,7 @@ type reopenRun struct {
 	resolutions []*pb.Resolution
 
 	listed  []*pb.ClosedState // the closed scopes that the arguments match
-	chosen  *pb.Effect        // gets the outcome if --effect is omitted
+	chosen  []*pb.Effect      // get the outcome if --effect is omitted
 	checked []*pb.CheckedScope
 	skipped map[string]bool // match a pattern, and must be checked one by one
 	silent  []string        // nodes whose reports the checked scopes wait for
@@ -47,17 +45,19 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked",
 		Long: "Record what you have checked, and reopen blocked scopes.\n\n" +
-			"If one effect of the scope has an unknown outcome, give --outcome. Give --effect and --outcome\n" +
-			"for each effect if there are several, if the lease expired or was revoked, or if the scope admits\n" +
-			"several holders. `forgeyard blocked` prints that command. Add --epoch if the scope may have been\n" +
-			"reopened and blocked again since your check.\n\n" +
+			"`forgeyard explain` prints the command that a scope needs. Its --epoch keeps it from opening a\n" +
+			"later block. Give --outcome for a write with an idempotency key, and for a killed command with an\n" +
+			"ordinal. If there are several, give --effect and --outcome for each. The other effects stay unknown.\n\n" +
+			"Every effect needs --effect and --outcome if a node has not reported, if the scope admits several\n" +
+			"holders, after a data loss, and in a quarantine.\n\n" +
 			"A pattern matches only scopes that had no request in flight, and devices that a failed reset has\n" +
 			"quarantined. Each scope succeeds or fails separately.\n" +
 			"The exit code is 118 if one of them stays closed.\n\n" +
 			"After a restore of the authority, every scope whose policy is not free is blocked. Reopen those\n" +
 			"that you need first. When you have checked the others, give --end-recovery and no scope.\n\n" +
-			sidecarHelp + "\nThe policy `reopen: operators` forbids that. --without and --end-recovery need an operator.",
-		Example: "  forgeyard reopen acme/environment:prod --outcome failed --seen 'no deployment 42 at the provider'\n" +
+			sidecarHelp + "\nThe policy `reopen: operators` forbids that. A report that is missing after a data loss, and\n" +
+			"--end-recovery, need an operator.",
+		Example: "  forgeyard reopen acme/environment:prod --seen 'nothing runs on web1 and web2 any more'\n" +
 			"  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if r.endsRecovery && len(args) > 0 {
@@ -84,7 +84,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cli.CompleteWords(cmd, "outcome", effect.Succeeded, effect.Failed, effect.Unknown)
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
-	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a data loss, do not wait for the report of these `nodes`, with * as a wildcard")
+	cmd.Flags().StringSliceVar(&r.without, "without", nil, "do not wait for the report of these `nodes`; after a data loss, * is a wildcard")
 	cmd.Flags().BoolVar(&r.endsRecovery, "end-recovery", false, "after a restore or recover, let all other scopes open without an operator, and list them")
 	_ = cmd.MarkFlagRequired("seen")
 	for _, other := range []string{"effect", "outcome", "epoch", "closed-before", "without"} {
@@ -104,9 +104,6 @@ func (r *reopenRun) reopenAtAuthorityOrSidecar(ctx context.Context, a *cli.App, 
 			return r.reopenScopes(ctx, a, pb.NewConcurrencyServiceClient(conn), pb.NewBlockedServiceClient(conn), args)
 		},
 		func(conn grpc.ClientConnInterface) error {
-			if len(r.without) > 0 {
-				return cmdline.Usagef("--without: only an operator can do without the report of a node; name an operator's file with --config")
-			}
 			c := newSidecarClient(conn)
 			return r.reopenScopes(ctx, a, c, c, args)
 		})
@@ -117,8 +114,14 @@ func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, c pb.Concurren
 	if err != nil {
 		return err
 	}
+	if _, isAtSidecar := c.(sidecarClient); isAtSidecar && r.waivesReportAfterDataLoss() {
+		return cmdline.Usagef("--without: after a data loss, only an operator can do without the report of a node; name an operator's file with --config")
+	}
+	if r.hasSeenFinalChecklist(args) {
+		r.checked[0].NamesAllEffects = false
+	}
 	if r.omitsEffectID() {
-		if err := r.chooseOnlyEffect(a, args); err != nil {
+		if err := r.chooseEffects(a, args); err != nil {
 			return err
 		}
 	}
@@ -131,6 +134,19 @@ func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, c pb.Concurren
 		return err
 	}
 	return errors.Join(err, r.printResults(a, got))
+}
+
+func (r *reopenRun) waivesReportAfterDataLoss() bool {
+	return len(r.without) > 0 && slices.ContainsFunc(r.listed, (*pb.ClosedState).GetForgotten)
+}
+
+// hasSeenFinalChecklist reports whether the effects that need no outcome may be left out. The user of a pattern
+// has checked no effect. A command with --without was printed while a report was missing.
+func (r *reopenRun) hasSeenFinalChecklist(args []string) bool {
+	if !namesOneScope(args) || len(r.listed) != 1 || len(r.checked) != 1 {
+		return false
+	}
+	return r.listed[0].GetChecklist().GetIsFinal() && len(r.without) == 0
 }
 
 // checkArguments reads arguments and flags, before the authority is asked.
@@ -215,7 +231,7 @@ func (r *reopenRun) addScope(scope string, epoch uint64) {
 		epoch = r.seenEpoch
 	}
 	if !slices.ContainsFunc(r.checked, func(c *pb.CheckedScope) bool { return c.GetScope() == scope }) {
-		r.checked = append(r.checked, &pb.CheckedScope{Scope: scope, Epoch: epoch, Resolutions: r.resolutions})
+		r.checked = append(r.checked, &pb.CheckedScope{Scope: scope, Epoch: epoch, Resolutions: r.resolutions, NamesAllEffects: true})
 	}
 }
 
@@ -261,147 +277,5 @@ func formatReopenDetail(a *pb.Answer) string {
 	return a.GetDetail()
 }
 
-// omitsEffectID reports whether --outcome is given without --effect.
-func (r *reopenRun) omitsEffectID() bool { return len(r.outcomes) > 0 && len(r.effects) == 0 }
-
 // namesOneScope reports whether the arguments are one scope, and no pattern.
 func namesOneScope(args []string) bool { return len(args) == 1 && !strings.Contains(args[0], "*") }
-
-// chooseOnlyEffect gives --outcome to the only effect without an outcome. The id and the epoch come
-// from one response, so the authority rejects the request if either has changed since.
-func (r *reopenRun) chooseOnlyEffect(a *cli.App, args []string) error {
-	if !namesOneScope(args) {
-		r.printCommandsPerScope(a)
-		return cmdline.Usagef("--outcome belongs to one scope, so nothing was changed: name only that scope, without *")
-	}
-	if len(r.checked) == 0 { // --closed-before has left it out
-		return nil
-	}
-	if len(r.listed) == 0 { // the authority says whether it is open, or unknown
-		a.Say("%s is not in the list of blocked scopes, so --outcome is not recorded", args[0])
-		return nil
-	}
-	s := r.listed[0]
-	effects := s.GetClosure().GetCalls()
-	switch {
-	case len(effects) == 0:
-		a.Say("%s has no reported effect that needs --outcome, so nothing was changed", s.GetScope())
-	case len(effects) > 1:
-		a.Say("%s has %d effects without an outcome, so nothing was changed: each needs --effect and --outcome", s.GetScope(), len(effects))
-	case len(r.outcomes) > 1:
-		a.Say("%s has one effect without an outcome, but --outcome is given %d times, so nothing was changed", s.GetScope(), len(r.outcomes))
-	case isShared(s.GetClosure()):
-		a.Say("%s needs --effect, so nothing was changed: another holder can have added an effect since you checked", s.GetScope())
-	case mayEffectsHaveChanged(s.GetClosure()):
-		a.Say("%s needs --effect, so nothing was changed: a node can report other effects than those that you have checked", s.GetScope())
-	default:
-		r.chosen = effects[0]
-		r.checked[0].Resolutions = []*pb.Resolution{{Effect: r.chosen.GetId(), Outcome: r.outcomes[0], Seen: r.seen}}
-		return nil
-	}
-	r.printEffectsAndCommand(a, s)
-	return &cli.ExitError{Code: cli.ExitBlocked}
-}
-
-// mayEffectsHaveChanged reports whether the only effect of c may be another one than the operator has seen
-// under the same epoch. A release, also for a process that is gone, lists all effects of its lease at
-// once. After any other end, the node reports them later.
-func mayEffectsHaveChanged(c *pb.Closure) bool {
-	last := c.GetLast()
-	isOfLastLease := c.GetCalls()[0].GetLease() == last.GetId()
-	end := lease.EndReason(last.GetEndReason())
-	wasReleased := end == lease.Released || end == lease.CallerGone
-	hasAllReports := wasReleased && len(c.GetUnreportedNodes()) == 0
-	return !isOfLastLease || !hasAllReports
-}
-
-// isShared reports whether the last lease of c allowed other holders beside it.
-func isShared(c *pb.Closure) bool { return c.GetLast() != nil && !c.GetLast().GetExclusive() }
-
-// printEffectResult names the effect that got the outcome, because the operator has not named it.
-// If the scope stays closed for lack of an outcome, it prints the command that gives one.
-func (r *reopenRun) printEffectResult(a *cli.App, got *pb.ReopenScopesResponse) {
-	if len(got.GetScopes()) != 1 || len(r.listed) != 1 {
-		return
-	}
-	answer := got.GetScopes()[0].GetAnswer()
-	isRecorded := r.chosen != nil && answer.GetCode() == string(lease.Done)
-	lacksOutcome := len(r.outcomes) == 0 && len(r.listed[0].GetClosure().GetCalls()) > 0
-	switch {
-	case isRecorded:
-		a.Say("recorded the outcome %s for %s (effect %s)", r.outcomes[0], formatEffectName(r.chosen), r.chosen.GetId())
-	case lacksOutcome && answer.GetReason() == string(lease.Unresolved):
-		r.printEffectsAndCommand(a, r.listed[0])
-	}
-}
-
-// printCommandsPerScope prints the effects and the command of each listed scope that has effects.
-func (r *reopenRun) printCommandsPerScope(a *cli.App) {
-	scopes := slices.DeleteFunc(slices.Clone(r.listed), func(s *pb.ClosedState) bool { return len(s.GetClosure().GetCalls()) == 0 })
-	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
-		a.Say("%s has these effects without an outcome:", s.GetScope())
-		r.printEffectsAndCommand(a, s)
-	}
-	if more := len(scopes) - maxAdvisedScopes; more > 0 {
-		a.Say("further scopes with such effects: %d. See `forgeyard blocked`", more)
-	}
-}
-
-// printEffectsAndCommand lists the effects without an outcome on standard error, and the command
-// that reopens their scope.
-func (r *reopenRun) printEffectsAndCommand(a *cli.App, s *pb.ClosedState) {
-	g := &show.Grid{}
-	effects := s.GetClosure().GetCalls()
-	if len(effects) == 0 {
-		g.Line("To reopen it without an outcome, run:")
-	} else {
-		g.Row("EFFECT", "OPERATION", "PROVIDER", "STATUS", "STARTED")
-		for _, e := range effects {
-			status := show.Yes(e.GetStatus() != 0, fmt.Sprint(e.GetStatus()), "")
-			g.Row(e.GetId(), e.GetOperation(), e.GetProvider(), status, show.When(e.GetStartedAt()))
-		}
-		g.Line("Check what happened. Then run this, with succeeded, failed or unknown for OUTCOME:")
-	}
-	g.Line("  %s", r.formatCommand(s))
-	_ = g.Write(a.Err) // there is no other place to report a failure of standard error
-}
-
-// formatCommand returns the command that reopens s as it was listed, with OUTCOME for each outcome.
-func (r *reopenRun) formatCommand(s *pb.ClosedState) string {
-	words := []string{"forgeyard", "reopen", s.GetScope(), "--epoch", fmt.Sprint(s.GetEpoch())}
-	for _, e := range s.GetClosure().GetCalls() {
-		words = append(words, "--effect", e.GetId(), "--outcome", "OUTCOME")
-	}
-	if len(r.without) > 0 {
-		words = append(words, "--without", strings.Join(r.without, ","))
-	}
-	return joinShellWords(append(words, "--seen", r.seen))
-}
-
-// joinShellWords quotes each word that a shell would not take literally.
-func joinShellWords(words []string) string {
-	quoted := slices.Clone(words)
-	for i, word := range words {
-		if word == "" || strings.ContainsFunc(word, needsShellQuotes) {
-			quoted[i] = show.QuoteForShell(word)
-		}
-	}
-	return strings.Join(quoted, " ")
-}
-
-func needsShellQuotes(r rune) bool {
-	isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
-	isDigit := '0' <= r && r <= '9'
-	return !isLetter && !isDigit && !strings.ContainsRune("_/:.,@+-", r)
-}
-
-func formatEffectName(m *pb.Effect) string {
-	e, err := wire.FromEffect(m)
-	switch {
-	case err != nil:
-		return m.GetOperation() + " at " + m.GetProvider()
-	case e.IsKilledCommand():
-		return fmt.Sprintf("the killed command `%s`", e.Operation)
-	}
-	return e.Name()
-}

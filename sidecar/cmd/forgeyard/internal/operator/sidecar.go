@@ -210,6 +210,7 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 		x.Advice = append(x.Advice, describeUnknownEffect(unknown))
 	}
 	x.Advice = append(x.Advice, adviseAtClosedScope(e)...)
+	x.Finished, _ = splitFinishedSteps(e)
 	return a.Print(x, func(g *show.Grid) { writeScopeExplanation(g, x) })
 }
 

@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -53,9 +54,22 @@ func (c sidecarClient) reopenScope(ctx context.Context, checked *pb.CheckedScope
 	if hold.GetState() != string(ownership.Owned) {
 		return newRejection(lease.Reason(hold.GetCause()), hold.GetDetail()), nil
 	}
-	key := hold.GetHoldKey()
+	answer, err := c.reopenUnderHold(ctx, hold.GetHoldKey(), checked, seen)
+	_, _ = c.local.Release(ctx, &pb.LocalReleaseRequest{HoldKey: hold.GetHoldKey()})
+	return answer, err
+}
+
+// reopenUnderHold reads the evidence again, because a node may have reported just before the grant. The
+// authority refuses to leave out an effect that is reported after the grant.
+func (c sidecarClient) reopenUnderHold(ctx context.Context, key string, checked *pb.CheckedScope, seen string) (*pb.Answer, error) {
+	e, err := c.readEvidence(ctx, checked.GetScope())
+	if err != nil {
+		return nil, err
+	}
+	if refused := checkNamedEffects(e, checked); refused != nil && isClosed(e) {
+		return refused, nil
+	}
 	resolved, err := c.local.Resolve(ctx, &pb.LocalResolveRequest{HoldKey: key, Resolutions: checked.GetResolutions(), Reopen: true, Seen: seen})
-	_, _ = c.local.Release(ctx, &pb.LocalReleaseRequest{HoldKey: key})
 	if status.Code(err) == codes.FailedPrecondition {
 		return newRejection(lease.NoReason, status.Convert(err).Message()), nil
 	}
@@ -66,15 +80,6 @@ func (c sidecarClient) reopenScope(ctx context.Context, checked *pb.CheckedScope
 // mistake would otherwise outdate the command that the user was advised to run. The authority checks all of it again.
 func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 	s := e.GetScope()
-	var unknown, named []string
-	for _, one := range listUnknownEffects(e) {
-		unknown = append(unknown, one.GetId())
-	}
-	for _, said := range checked.GetResolutions() {
-		named = append(named, said.GetEffect())
-	}
-	slices.Sort(unknown)
-	slices.Sort(named)
 	switch {
 	case !isClosed(e) && s.GetEpoch() == 0:
 		return newRejection(lease.NotBlocked, "no job has used this scope; check its name")
@@ -86,10 +91,26 @@ func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 		return newRejection(lease.WrongEpoch, fmt.Sprintf("the scope has epoch %d now, not %d, so check it again", s.GetEpoch(), checked.GetEpoch()))
 	case e.GetHolder().GetExclusive():
 		return newRejection(lease.NoReason, describeLeaseHolder(e.GetHolder())+" holds it")
-	case !slices.Equal(unknown, named):
-		return newRejection(lease.Unresolved, fmt.Sprintf("give an outcome for exactly these effects: %v", unknown))
 	}
-	return nil
+	return checkNamedEffects(e, checked)
+}
+
+// checkNamedEffects refuses a reopening that does not name exactly the effects that the checklist requires.
+func checkNamedEffects(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
+	list := readChecklist(e.GetScope(), listUnknownEffects(e), nil)
+	if checked.GetNamesAllEffects() {
+		list.IsFinal = false
+	}
+	required := list.ListRequired(wire.FromResolutions(checked.GetResolutions()))
+	var named []string
+	for _, said := range checked.GetResolutions() {
+		named = append(named, said.GetEffect())
+	}
+	slices.Sort(named)
+	if slices.Equal(required, named) {
+		return nil
+	}
+	return newRejection(lease.Unresolved, fmt.Sprintf("give an outcome for exactly these effects: %v", required))
 }
 
 // acquireToReconcile returns the event that grants or refuses the scope. The hold ends with ctx.
