@@ -31,6 +31,8 @@
 //
 // checks_test.go has the guards of `forgeyard run --check`.
 //
+// checklist_test.go has the guards of a reopening that leaves out effects.
+//
 // leaders_test.go has the guards that keep the work of a controller from a later hold.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.

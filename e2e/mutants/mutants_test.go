@@ -47,6 +47,7 @@ func everyMutant() []mutant {
 	return slices.Concat(
 		all(), core(), featureGuards(), graceGuards(), gatedGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
+		checklistGuards(),
 	)
 }
 

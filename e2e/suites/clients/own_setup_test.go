@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -100,7 +101,7 @@ func (p *project) forceRelease(scope string) {
 func (p *project) reopenScope() {
 	p.t.Helper()
 	advice := p.runShell("forgeyard concurrency blocked")
-	command := regexp.MustCompile(`forgeyard reopen .* --outcome`).FindString(advice)
+	command := regexp.MustCompile(`forgeyard reopen .* --seen`).FindString(advice)
 	require.NotEmpty(p.t, command, advice)
-	p.runShell(command + ` failed --seen "the job has ended"`)
+	p.runShell(strings.ReplaceAll(command, "OUTCOME", "failed") + ` "the job has ended"`)
 }

@@ -54,10 +54,10 @@ func TestReopen_ByTheUserOfAnotherRunner(t *testing.T) {
 	b.runAsJob(foreign, 0, "! "+advised)
 
 	// A mistake must not outdate the advised command.
-	require.Contains(t, b.runAsJob(other, 118, "forgeyard reopen "+prod+" --seen x"), "--outcome OUTCOME")
+	require.Contains(t, b.runAsJob(other, 118, "forgeyard reopen "+prod+" --effect E1 --outcome failed --seen x"), "--seen x")
 	require.Contains(t, b.runAsJob(other, 118, advised+" --epoch 1"), "check it again")
 	require.Contains(t, b.runAsJob(other, 0, "forgeyard reopen 'acme/*' --seen x"), "left out: 1")
-	b.runAsJob(other, 2, advised+" --without node-a")
+	b.runAsJob(other, 118, advised+" --without node-a")
 	b.runAsJob(other, 118, "forgeyard reopen acme/environment:prdo --seen x")
 
 	require.Contains(t, b.runAsJob(other, 0, advised), "the scope is open")
