@@ -33,6 +33,8 @@
 //
 // timedblocks_test.go has the conditions of the policy reopen_after.
 //
+// checklist_test.go has the guards of a reopening that leaves out effects.
+//
 // leaders_test.go has the guards that keep the work of a controller from a later hold.
 //
 // latewriters_test.go has the guards that notice a connection or an open port which outlasts its hold.

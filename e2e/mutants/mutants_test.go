@@ -50,6 +50,7 @@ func everyMutant() []mutant {
 		timedBlockGuards(),
 		endingGuards(),
 		lateWriterGuards(),
+		checklistGuards(),
 	)
 }
 
