@@ -209,6 +209,14 @@ func (b TimedBlock) Describe(now time.Time) string {
 	return describeReopenTime(b.ReopensAt)
 }
 
+// AdviseAtTimedBlock tells an operator that a block needs nobody. It is empty if reopensIn is zero.
+func AdviseAtTimedBlock(reopensIn time.Duration) string {
+	if reopensIn == 0 {
+		return ""
+	}
+	return fmt.Sprintf("It reopens by itself in about %s (reopen_after). The next step is only needed to reopen it sooner", reopensIn)
+}
+
 func describeReopenTime(at time.Time) string {
 	return "It reopens by itself at " + moment.Format(at.UTC())
 }

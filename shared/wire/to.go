@@ -37,6 +37,14 @@ func ToTime(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
+// ToDuration leaves out the zero duration.
+func ToDuration(d time.Duration) *durationpb.Duration {
+	if d == 0 {
+		return nil
+	}
+	return durationpb.New(d)
+}
+
 // ToLease carries the lease's own limit as a duration from now, the store's
 // clock; the zero now leaves it out.
 func ToLease(l lease.Lease, now time.Time) *pb.Lease {

@@ -32,7 +32,7 @@ func (p Part) Labels() device.Labels {
 }
 
 // Warning returns a text to show to the user, or "". A device name that its tenant's inventory has never
-// listed has one, because it may be misspelt.
+// listed has one, because it may be misspelt. So has the first hold after reopen_after has reopened a scope.
 func (p Part) Warning() string { return p.lastEvent().GetWarning() }
 
 // TakeOffline drains the device: nobody else gets it until an operator lifts the drain. The hold goes on.

@@ -90,6 +90,7 @@ type Evidence struct {
 	// These fields are set only for a closed scope.
 	Finished  []lease.Evidence // the effects that have succeeded or failed
 	Checklist *lease.Checklist
+	ReopensIn time.Duration // until it reopens by itself under reopen_after; zero: it does not
 }
 
 // Beat is a heartbeat with what changed among the effects of this node.

@@ -27,7 +27,7 @@ type Grant struct {
 	Slots  Slots
 	Labels device.Labels // of a device in the inventory
 
-	Warning    string // for the user: the name may be a misspelt device
+	Warning    string // for the user: see lease.Lease.Warning
 	SkipsReset bool   // no reset hook runs at the release
 }
 

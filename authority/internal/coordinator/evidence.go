@@ -55,6 +55,7 @@ type Left struct {
 	// These fields are set only for a closed scope.
 	Finished  []lease.Evidence // the effects that have succeeded or failed, also those of earlier jobs
 	Checklist *lease.Checklist
+	ReopensIn time.Duration // see TimeUntilReopen
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -81,6 +82,7 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	if l.Record.State == lease.Blocked || l.Record.State == lease.Quarantined {
 		l.Effects, l.Finished = splitFinished(l.Effects, l.Unsettled)
 		l.Checklist = new(lease.NewChecklist(l.Record, l.Unsettled, lease.UnresolvedEffects(l.Effects), l.Silent))
+		l.ReopensIn = c.TimeUntilReopen(l.Record, l.Unsettled)
 	}
 	l.MayCheck = c.Facts(c.cfg.Engine.StoreNow()).MayCheck(c.cfg.Policies.Find(l.Record.Scope).Policy, l.Record, l.Unsettled, len(l.Silent) > 0)
 	return l, nil

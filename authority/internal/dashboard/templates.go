@@ -149,7 +149,7 @@ func stateCSSClass(state any) string {
 		return "st broken"
 	case "frozen", "drained", "revoked", "removed":
 		return "st shut"
-	case "draining", "cleaning", "resetting", "claimed", "recovered", "handing-over", "letting-go", "arriving":
+	case "draining", "cleaning", "resetting", "reopening", "claimed", "recovered", "handing-over", "letting-go", "arriving":
 		return "st half"
 	case "waiting", "free", "kept", "queue", "reserved", "running", "stopped", "elsewhere", "other-site":
 		return "st ring"

@@ -37,6 +37,7 @@ func ToEvidence(l coordinator.Left, now time.Time) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(l.Record), Complete: l.Complete(), SilentNodes: l.Silent, MayCheck: l.MayCheck}
 	out.Scope.ReopenDenied = l.ReopenDenied
 	out.Scope.Checklist = wire.ToChecklist(l.Checklist)
+	out.Scope.ReopensIn = wire.ToDuration(l.ReopensIn)
 	if l.Holder != nil {
 		out.Holder = wire.ToLease(*l.Holder, now)
 	}

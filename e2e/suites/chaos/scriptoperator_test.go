@@ -12,7 +12,6 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 const (
@@ -125,7 +124,7 @@ func (o *teamOperator) noteBlocks(scopes []*pb.ClosedState) {
 // a paused machine.
 func (o *teamOperator) mayEndByItself(s *pb.ClosedState, b *block) bool {
 	c := s.GetClosure()
-	if isTimed(s) {
+	if s.GetReopensIn() != nil {
 		return true
 	}
 	if time.Since(b.firstSeen) > patience {
@@ -136,13 +135,6 @@ func (o *teamOperator) mayEndByItself(s *pb.ClosedState, b *block) bool {
 		return lacksReport || len(c.GetCalls()) == 0
 	}
 	return lacksReport && o.team.settings.reopenAfter > 0
-}
-
-// isTimed reports whether reopen_after ends a block. Here only a data loss cancels the time, because nobody claims
-// a scope.
-func isTimed(s *pb.ClosedState) bool {
-	last, err := wire.FromLease(s.GetClosure().GetLast())
-	return err == nil && last.IsReopenScheduled() && !followsDataLoss(s)
 }
 
 func formatReopen(s *pb.ClosedState) []string {

@@ -46,6 +46,7 @@ func toEvidence(e node.Evidence) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete, MayCheck: e.MayCheck}
 	out.Scope.ReopenDenied = e.ReopenDenied
 	out.Scope.Checklist = wire.ToChecklist(e.Checklist)
+	out.Scope.ReopensIn = wire.ToDuration(e.ReopensIn)
 	if e.Holder != nil {
 		out.Holder = wire.ToLease(*e.Holder, time.Time{})
 	}

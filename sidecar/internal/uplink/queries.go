@@ -169,6 +169,7 @@ func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 		out.Unsettled = append(out.Unsettled, l)
 	}
 	out.Checklist = wire.FromChecklist(m.GetScope().GetChecklist())
+	out.ReopensIn = m.GetScope().GetReopensIn().AsDuration()
 	out.Effects, err = wire.FromReportedEffects(m.GetEffects())
 	if err != nil {
 		return out, fmt.Errorf("read evidence: %w", err)

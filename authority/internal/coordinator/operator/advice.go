@@ -292,6 +292,7 @@ func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view st
 	}
 	x.OpenEffects = lease.UnresolvedEffects(left.Effects)
 	x.Checklist = *left.Checklist
+	x.ReopensIn = left.ReopensIn
 	for _, e := range left.Finished {
 		if slices.ContainsFunc(left.Unsettled, func(l lease.Lease) bool { return l.ID == e.Effect.Lease }) {
 			x.Finished = append(x.Finished, e)
@@ -328,6 +329,9 @@ func adviseBlocked(x Explanation) []string {
 	if awaitsReports {
 		left := coordinator.RoundForDisplay(x.TimePause)
 		return append(out, fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
+	}
+	if advice := lease.AdviseAtTimedBlock(x.ReopensIn); advice != "" {
+		out = append(out, advice+".")
 	}
 	if advice := lease.AdviseAtProbe(x.OpenEffects); advice != "" {
 		out = append(out, advice+".")

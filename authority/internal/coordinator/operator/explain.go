@@ -72,6 +72,7 @@ type Explanation struct {
 	MayReopen   bool            // the reader has the role for it
 	Checklist   lease.Checklist
 	Finished    []lease.Evidence // the effects of Unsettled that have succeeded or failed
+	ReopensIn   time.Duration    // until it reopens by itself under reopen_after; zero: it does not
 }
 
 // Drain says why a lease is ending and when it must have ended.

@@ -28,8 +28,9 @@ type Board struct {
 	Leases       []*Held
 	Waiters      []*waitqueue.Waiter // in the order in which they are served
 	Queues       []*Scope            // that are waited for
-	Closed       []*Scope            // with a Closure, unless a reset hook takes them
+	Closed       []*Scope            // with a Closure, unless a reset hook takes them or they are in Reopening
 	Blocked      int                 // all such scopes: at most MaxClosures are in Closed
+	Reopening    []*Scope            // blocked, and they reopen by themselves
 	Nodes        []*Node
 	Reservations []reservation.Reservation // alive, by their start
 	Calls        []lease.Evidence          // whose outcome nobody knows
@@ -198,6 +199,10 @@ func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 			b.resetting = append(b.resetting, s)
 			continue
 		}
+		if s.State == Reopening {
+			b.Reopening = append(b.Reopening, s)
+			continue
+		}
 		b.Blocked++
 		b.Closed = append(b.Closed, s)
 	}
@@ -212,6 +217,8 @@ func ClosedState(c operator.Closure) State {
 		return Cleaning
 	case c.Cause == operator.CauseResetting:
 		return Resetting
+	case c.ReopensIn > 0:
+		return Reopening
 	}
 	return Blocked
 }
@@ -288,6 +295,7 @@ func (b *Board) addUnknownOutcomes(r *records, p access.Person) {
 func (b *Board) sortWorstFirst() {
 	slices.SortFunc(b.Queues, (*Scope).Compare)
 	slices.SortFunc(b.Closed, (*Scope).Compare)
+	slices.SortFunc(b.Reopening, (*Scope).Compare)
 	slices.SortFunc(b.Leases, (*Held).Compare)
 	for _, s := range b.Closed {
 		if n := b.findNodeInTenant(s.Closure.Last.Node, s.Scope.Tenant()); n != nil {
@@ -326,7 +334,7 @@ func (b *Board) computeVersion() uint64 {
 	for _, w := range b.Waiters {
 		sum.Write(append([]byte(w.ID+w.Parked), byte(w.Priority)))
 	}
-	for _, s := range slices.Concat(b.Closed, b.resetting) {
+	for _, s := range slices.Concat(b.Closed, b.resetting, b.Reopening) {
 		c := s.Closure
 		fmt.Fprint(sum, s.Name, c.Record.Epoch, c.Cause, len(c.Calls), len(c.Silent), c.TurnedAway)
 	}

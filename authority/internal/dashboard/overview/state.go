@@ -20,6 +20,7 @@ const (
 	Draining    State = "draining"
 	Cleaning    State = "cleaning"
 	Resetting   State = "resetting" // waits for its reset hook, which needs no operator
+	Reopening   State = "reopening" // is blocked until the time of reopen_after is over, which needs no operator
 	DeviceQueue State = "queue"     // of the requests for any device
 	Claimed     State = "claimed"   // to be reconciled
 	Owned       State = "owned"
@@ -51,7 +52,7 @@ func (s State) urgencyRank() int {
 		return 5
 	case Frozen, Drained:
 		return 6
-	case Draining, Cleaning, Resetting, Claimed:
+	case Draining, Cleaning, Resetting, Reopening, Claimed:
 		return 7
 	default:
 		return 8

@@ -117,6 +117,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
 	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
 	out.Finished = wire.ToReportedEffects(x.Finished)
+	out.ReopensIn = wire.ToDuration(x.ReopensIn)
 	if d := x.Device; d != nil {
 		out.QueuedByLabel, out.QueueByLabel = int32(d.ByLabel.Count), s.toWaitingList(d.ByLabel.First)
 		out.DeviceState, out.DeviceReason = string(d.State), d.Reason

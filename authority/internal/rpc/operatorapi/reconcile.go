@@ -36,6 +36,7 @@ func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedR
 		row := wire.ToClosed(c.Record)
 		row.Closure = toClosure(c, now)
 		row.Checklist = wire.ToChecklist(new(c.Checklist()))
+		row.ReopensIn = wire.ToDuration(c.ReopensIn)
 		row.ReopenDenied = !operator.MayReopen(p, c.Record)
 		out.Scopes = append(out.Scopes, row)
 	}

@@ -1577,7 +1577,10 @@ type ClosedState struct {
 	ReopenDenied bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
 	// What a reopening has to name. Only ListBlocked and the calls for evidence set it, for a closed scope. If it
 	// is absent there, an authority or a sidecar before 0.6 has responded: name every effect without an outcome.
-	Checklist     *Checklist `protobuf:"bytes,1000,opt,name=checklist,proto3" json:"checklist,omitempty"`
+	Checklist *Checklist `protobuf:"bytes,1000,opt,name=checklist,proto3" json:"checklist,omitempty"`
+	// About how long it takes until the scope reopens by itself, under the policy reopen_after. It is absent if the
+	// scope does not. Only ListBlocked and the calls for evidence set it.
+	ReopensIn     *durationpb.Duration `protobuf:"bytes,1001,opt,name=reopens_in,json=reopensIn,proto3" json:"reopens_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1664,6 +1667,13 @@ func (x *ClosedState) GetReopenDenied() bool {
 func (x *ClosedState) GetChecklist() *Checklist {
 	if x != nil {
 		return x.Checklist
+	}
+	return nil
+}
+
+func (x *ClosedState) GetReopensIn() *durationpb.Duration {
+	if x != nil {
+		return x.ReopensIn
 	}
 	return nil
 }
@@ -2126,7 +2136,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12!\n" +
 	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\x12\x1b\n" +
 	"\tmay_check\x18\a \x01(\bR\bmayCheck\x12E\n" +
-	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\"\xab\x02\n" +
+	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\"\xe6\x02\n" +
 	"\vClosedState\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -2135,7 +2145,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\bR\tforgotten\x12;\n" +
 	"\aclosure\x18\x06 \x01(\v2!.forgeyard.concurrency.v1.ClosureR\aclosure\x12#\n" +
 	"\rreopen_denied\x18\a \x01(\bR\freopenDenied\x12B\n" +
-	"\tchecklist\x18\xe8\a \x01(\v2#.forgeyard.concurrency.v1.ChecklistR\tchecklist\"\x9c\x01\n" +
+	"\tchecklist\x18\xe8\a \x01(\v2#.forgeyard.concurrency.v1.ChecklistR\tchecklist\x129\n" +
+	"\n" +
+	"reopens_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\treopensIn\"\x9c\x01\n" +
 	"\tChecklist\x12!\n" +
 	"\fneed_outcome\x18\x01 \x03(\tR\vneedOutcome\x12&\n" +
 	"\x0fneed_no_outcome\x18\x02 \x03(\tR\rneedNoOutcome\x12\x19\n" +
@@ -2253,19 +2265,20 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	16, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
 	15, // 44: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
 	14, // 45: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
-	19, // 46: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 47: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 48: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 49: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	10, // 50: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	19, // 51: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 52: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	19, // 53: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	20, // 46: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
+	19, // 47: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 48: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 49: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 50: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	10, // 51: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	19, // 52: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 53: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	19, // 54: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	55, // [55:55] is the sub-list for method output_type
+	55, // [55:55] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }

@@ -25,7 +25,7 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
 		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cmdline.NoArgs,
-		Long: "List the scopes that stay closed until somebody reopens them, the most urgent first.\n" +
+		Long: "List the scopes that are closed after an unclean end or a data loss, the most urgent first.\n" +
 			"CALLS are requests with an unknown outcome. The commands that reopen the scopes follow on\n" +
 			"standard error.\n\n" +
 			"After a data loss, the scopes that nobody has used since are listed only with --scope.\n\n" +
@@ -80,6 +80,9 @@ func printBlockedAdvice(a *cli.App, filter string, scopes []*pb.ClosedState, isC
 }
 
 func compareByUrgency(a, b *pb.ClosedState) int {
+	if byItself := cmp.Compare(a.GetReopensIn().AsDuration(), b.GetReopensIn().AsDuration()); byItself != 0 {
+		return byItself // those that need an operator come first
+	}
 	x, y := a.GetClosure(), b.GetClosure()
 	return cmp.Or(cmp.Compare(len(y.GetCalls()), len(x.GetCalls())), cmp.Compare(y.GetWaiting(), x.GetWaiting()), cmp.Compare(y.GetTurnedAway(), x.GetTurnedAway()))
 }
@@ -211,7 +214,8 @@ func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []stri
 	if s.GetReopenDenied() {
 		steps = []string{lease.AskOperator}
 	}
-	lines := slices.Concat([]string{lease.AdviseAtProbe(open)}, steps, []string{lease.BlockPrevention(open)})
+	waits := []string{lease.AdviseAtTimedBlock(s.GetReopensIn().AsDuration()), lease.AdviseAtProbe(open)}
+	lines := slices.Concat(waits, steps, []string{lease.BlockPrevention(open)})
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }
 

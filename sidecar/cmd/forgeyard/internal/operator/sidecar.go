@@ -211,6 +211,7 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	}
 	x.Advice = append(x.Advice, adviseAtClosedScope(e)...)
 	x.Finished, _ = splitFinishedSteps(e)
+	x.ReopensIn = s.GetReopensIn()
 	return a.Print(x, func(g *show.Grid) { writeScopeExplanation(g, x) })
 }
 
