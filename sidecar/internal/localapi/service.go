@@ -166,7 +166,11 @@ func (s *Server) prepareGrant(ctx context.Context, n node.Notice, callerPID int)
 		return n
 	}
 	prepare := func(t *ownership.Term) {
-		t.Grant.Warning = cmp.Or(s.cfg.PreparePorts(ctx, *t, callerPID), t.Grant.Warning)
+		aboutPorts := s.cfg.PreparePorts(ctx, *t, callerPID)
+		if aboutPorts != "" && t.Grant.Warning != "" {
+			t.Grant.Warning += "; "
+		}
+		t.Grant.Warning += aboutPorts
 	}
 	prepare(&n.Term)
 	n.More = slices.Clone(n.More) // other watchers have the same list

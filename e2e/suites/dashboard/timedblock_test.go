@@ -1,0 +1,31 @@
+package dashboard_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
+	t.Parallel()
+	program := findChromium(t)
+	rule := map[string]any{"match": prod, "reopen_after": "30m"}
+	s := startStack(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{rule}}})
+	node := s.startNodeWithHosts()
+	s.cancelWithEightConnections(node, prod)
+	s.cancelWithEightConnections(node, billing)
+
+	s.signInAs("oncall-1")
+	b := newBrowser(t, program, s)
+	b.runStep("begin", true)
+	b.runStep("open", "/")
+	b.signIn(tokenOf("oncall-1"))
+	b.visitPage("/blocked", "blocked-timed", "1 scope reopens by itself.")
+	b.visitPage(scopePage(prod), "scope-timed", "It reopens by itself in about")
+	b.visitPage("/", "overview-timed", "Needs you")
+	needsYou := b.runStep("run", `document.querySelector("[data-live=cases]").innerText`)
+	require.Contains(t, needsYou, "billing")
+	require.NotContains(t, needsYou, "prod")
+}
