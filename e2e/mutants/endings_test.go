@@ -18,7 +18,7 @@ func endingGuards() []mutant {
 		{"a write without a response is no mere connection", forward + "outcome.go", "case c.observer.lacksResponseToWrite():", "case false:", forwarder + "TestCancel_Names"},
 		{"a response after the job has left changes no cause", forward + "observed.go", "o.calls.hasLeftWrite || ", "", forwarder + "TestCancel_DoesNotTrust"},
 		{"a cancelled stream is reported with its final cause", "sidecar/journal/retract.go", "case wasOpen && e.Open():", "case false:", forwarder + "TestCancel_Names"},
-		{"a cancelled stream ends unknown", "sidecar/journal/journal.go", `case retraction != "" && state != effect.Failed:`, `case retraction != "" && false:`, command + "TestCancel_Makes"},
+		{"a cancelled stream ends unknown", "sidecar/journal/journal.go", `case retraction != "" && state != effect.Failed:`, `case retraction != "" && false:`, "./sidecar/journal -run=TestRetractStreams_"},
 		{"no success settles a cancelled stream", "sidecar/journal/streams.go", " && !wasRetracted {", " && (!wasRetracted || true) {", forwarder + "TestJobSuccess_SettlesOnly"},
 		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/cmd/forgeyard/internal/wrap -run=TestAwaitLateAbort_Counts"},
 		{"SIGTERM after a failure is an abort", wrap + "watcher.go", "w.noteSignalAfterExit(s)", "", command + "TestAbort_"},
