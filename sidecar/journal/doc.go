@@ -30,8 +30,8 @@
 //   - Open marks every effect that was Started as Unknown, with the reason "restarted".
 //   - An Unknown effect can be begun again under its id. It stays Unknown unless that
 //     attempt succeeds (TestI7_ARepeatLeavesTheEffectUnknownUnlessItSucceeds).
-//   - A stream that was open at a cancel becomes Unknown, also after it has succeeded
-//     (TestRetractStreams_OutlastsPruningAndARestart). It is reported so only with its final cause
+//   - A stream that was open at a cancel becomes Unknown. If it has succeeded, a new effect takes its
+//     place (TestRetractStreams_OutlastsPruningAndARestart). It is reported so only with its final cause
 //     (TestRetractStreams_ReportsAnOpenStreamOnlyWithItsFinalCause).
 //   - Changes returns every state that the authority may need, until it is acknowledged
 //     (TestI6_ChangesComeAgainUntilTheyAreAcknowledged). It omits effects that began and

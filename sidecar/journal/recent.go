@@ -45,17 +45,12 @@ func (r *recentEffects) addLease(lease string) {
 // AppendRecent adds the last settled effects of a lease to what Left has returned, unless they are in it.
 // Effects that settled before a restart are missing. Their operations are masked: the path of a webhook is its
 // secret, and the authority would store it for every job.
-//
-// Heartbeats must not carry these effects. The authority never replaces an outcome, and until the release
-// RetractStreams can still take one back.
 func (j *Journal) AppendRecent(left []effect.Effect, lease string) []effect.Effect {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.index.recent.byLease[lease] {
-		latest, isLive := j.index.get(e.ID)
-		isRetracted := isLive && !isSettled(latest.State)
 		isListed := slices.ContainsFunc(left, func(listed effect.Effect) bool { return listed.ID == e.ID })
-		if !isRetracted && !isListed {
+		if !isListed {
 			e.Operation = effect.MaskSecrets(e.Operation)
 			left = append(left, e)
 		}

@@ -159,7 +159,7 @@ func TestAppendRecent_ListsTheLastOutcomesOnce(t *testing.T) {
 	require.Empty(t, j.AppendRecent(nil, "another lease"))
 }
 
-func TestAppendRecent_OmitsARetractedOutcome(t *testing.T) {
+func TestAppendRecent_OmitsARetractedSuccess(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)
 	j := open(t, cfg)
@@ -168,7 +168,7 @@ func TestAppendRecent_OmitsARetractedOutcome(t *testing.T) {
 	do(t, j, stream)
 	require.Len(t, j.AppendRecent(nil, "L"), 1)
 	j.RetractStreams("L", stream.StartedAt, stream.StartedAt, "cancelled")
-	require.Empty(t, j.AppendRecent(nil, "L"))
+	require.Equal(t, map[string]effect.State{"01": effect.Reconciled}, states(j.AppendRecent(nil, "L")))
 }
 
 func TestAppendRecent_MasksASecretInThePath(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
@@ -45,10 +46,29 @@ func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string
 		case wasOpen && e.Open():
 			j.index.live[e.ID].retraction = reason
 		case wasOpen:
-			e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()
+			e = j.replaceSuccessLocked(e, reason)
 		}
 		_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it
 	}
+}
+
+// replaceSuccessLocked records a new, unknown effect for a stream that has succeeded. It returns the stream as
+// reconciled. The stream itself cannot become unknown: the authority may have its success, and never goes back
+// from an outcome.
+func (j *Journal) replaceSuccessLocked(stream effect.Effect, reason string) effect.Effect {
+	stream.SettledAt = j.cfg.Clock.Now()
+
+	unknown := stream
+	unknown.ID = clock.ULID(j.cfg.Clock)
+	unknown.State = effect.Unknown
+	unknown.Reason = reason
+	_ = j.enqueueLocked(&write{effect: unknown}) // after a failed commit readers know of it
+
+	j.markReportedLocked(stream.ID)
+	stream.State = effect.Reconciled
+	stream.Observed = effect.Unknown
+	stream.Reason = "unknown: its job was cancelled, see effect " + unknown.ID
+	return stream
 }
 
 func wasStreamOpen(e effect.Effect, from, to time.Time) bool {

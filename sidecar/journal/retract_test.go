@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
@@ -18,6 +19,7 @@ func TestRetractStreams_MakesUnknownOnlyWhatWasOpen(t *testing.T) {
 		begin := func(id string, isStream bool) {
 			e := intent(id)
 			e.Key, e.Stream, e.StartedAt = "", isStream, clock.Now()
+			e.Operation = id
 			require.NoError(t, j.Begin(t.Context(), e))
 		}
 		for _, id := range []string{"earlier", "closed", "open", "unsent", "dialling"} {
@@ -43,7 +45,7 @@ func TestRetractStreams_MakesUnknownOnlyWhatWasOpen(t *testing.T) {
 		j.Settle("dialling", effect.Failed, "not-sent", 0)
 		state, _ := j.Settle("open", effect.Succeeded, "", 0)
 		require.Equal(t, effect.Unknown, state)
-		require.Equal(t, map[string]effect.State{"closed": effect.Unknown, "open": effect.Unknown}, states(j.List(journal.Filter{Left: true})))
+		require.ElementsMatch(t, []string{"closed", "open"}, operations(j.List(journal.Filter{State: effect.Unknown})))
 	}
 }
 
@@ -60,7 +62,57 @@ func TestRetractStreams_OutlastsPruningAndARestart(t *testing.T) {
 	do(t, j, intent("02"))
 	do(t, j, intent("03"))
 	require.NoError(t, j.Close())
-	require.Equal(t, map[string]effect.State{"01": effect.Unknown, "03": effect.Succeeded}, states(open(t, cfg).List(journal.Filter{})))
+	reopened := open(t, cfg)
+	require.Len(t, reopened.List(journal.Filter{}), 2)
+	require.Len(t, reopened.List(journal.Filter{State: effect.Unknown}), 1)
+	require.Equal(t, map[string]effect.State{"03": effect.Succeeded}, states(reopened.List(journal.Filter{State: effect.Succeeded})))
+}
+
+func TestRetractStreams_OverrulesASuccessThatTheAuthorityHas(t *testing.T) {
+	t.Parallel()
+	cfg := config(t)
+	j := open(t, cfg)
+	atAuthority := map[string]lease.Evidence{}
+	report := func(effects []effect.Effect) {
+		for _, e := range effects {
+			stored, isKnown := atAuthority[e.ID]
+			if reported := (lease.Evidence{Effect: e}); !isKnown || reported.Newer(stored) {
+				atAuthority[e.ID] = reported
+			}
+		}
+		j.Acknowledge(effects)
+	}
+	stream := intent("01")
+	stream.Key = ""
+	stream.Stream = true
+	stream.StartedAt = cfg.Clock.Now()
+	require.NoError(t, j.Begin(t.Context(), stream))
+	report(j.Changes(10))
+	j.Settle(stream.ID, effect.Succeeded, "", 0)
+	heartbeat := j.Changes(10)
+	report(heartbeat)
+	require.NoError(t, j.Empty(t.Context()))
+
+	for range 2 { // a release can be repeated
+		j.RetractStreams(stream.Lease, stream.StartedAt, stream.StartedAt, "cancelled")
+	}
+	report(j.Left(stream.Lease, 10))
+	report(heartbeat) // a late copy
+
+	require.Equal(t, effect.Reconciled, atAuthority[stream.ID].Effect.State)
+	delete(atAuthority, stream.ID)
+	require.Len(t, atAuthority, 1)
+	for _, replacement := range atAuthority {
+		require.Equal(t, effect.Unknown, replacement.Effect.State)
+		require.Equal(t, stream.Operation, replacement.Effect.Operation)
+	}
+}
+
+func operations(effects []effect.Effect) (names []string) {
+	for _, e := range effects {
+		names = append(names, e.Operation)
+	}
+	return names
 }
 
 func TestRetractStreams_ReportsAnOpenStreamOnlyWithItsFinalCause(t *testing.T) {

@@ -92,7 +92,8 @@ func (s *store) update(f func(*bbolt.Tx, *tally) error) error {
 func putEffect(tx *bbolt.Tx, t *tally, e effect.Effect, text []byte) error {
 	b := tx.Bucket([]byte(bucketEffects))
 	b.FillPercent = fillPercent
-	if e.Stream && e.State == effect.Unknown {
+	mayBeRetracted := e.State == effect.Reconciled || e.State == effect.Unknown // Data 0.5: its log has the latter
+	if e.Stream && mayBeRetracted {
 		if err := unindexRetracted(tx, t, e.ID); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -124,7 +125,9 @@ func TestCancel_DoesNotTrustAResponseAfterTheJobHasLeft(t *testing.T) {
 	require.False(t, r.isBlocking())
 	r.cancelJob()
 	require.True(t, r.isBlocking())
-	require.Equal(t, effect.CauseConnectionWrite, r.only().UnknownCause)
+	unknown := r.journal.List(journal.Filter{State: effect.Unknown})
+	require.Len(t, unknown, 1)
+	require.Equal(t, effect.CauseConnectionWrite, unknown[0].UnknownCause)
 }
 
 func TestCancel_NamesAWriteWithoutAResponseAsTheCause(t *testing.T) {
