@@ -95,6 +95,7 @@ func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Wai
 	refusal, closed, ok := s.checkAllScopes(f, w)
 	parked := w.Park(s.findInheritedScope(w))
 	if parked.Parked == "" && !ok && refusal.Closed() {
+		refusal, closed = s.preferScopeForOperator(f, w, refusal, closed)
 		why := s.parkReason(f, w, closed, refusal)
 		parked = w.ParkClosed(closed, why, refusal.Detail)
 		switch why {

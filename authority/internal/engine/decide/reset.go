@@ -103,6 +103,20 @@ func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 	})
 }
 
+// preferScopeForOperator returns the first scope of w that needs an operator, and its refusal. Without one it returns
+// its arguments. A job that fails must hear of that scope, and not of one that opens by itself.
+func (s *txState) preferScopeForOperator(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer, closed scope.Scope) (lease.Answer, scope.Scope) {
+	at := slices.IndexFunc(w.Asks, func(a waitqueue.Ask) bool { return s.needsOperatorToOpen(f, a) })
+	if at < 0 || w.Asks[at].Scope == closed {
+		return refusal, closed
+	}
+	other, ok := s.checkScopeAdmits(f, w, w.Asks[at])
+	if ok || !other.Closed() {
+		return refusal, closed
+	}
+	return other, w.Asks[at].Scope
+}
+
 // needsOperatorToOpen reports whether the scope of a is closed to it until an operator acts.
 func (s *txState) needsOperatorToOpen(f lease.Facts, a waitqueue.Ask) bool {
 	rec := s.scopeRecord(a.Scope)

@@ -92,6 +92,18 @@ func TestAcquire_WaitsForATimedBlockWithoutPatience(t *testing.T) {
 	require.Regexp(t, `It reopens by itself at .* UTC\. A job with --wait waits for that$`, refused.Detail)
 }
 
+func TestAcquire_NamesTheScopeThatNeedsAnOperator(t *testing.T) {
+	t.Parallel()
+	const migration = "acme/migration:billing"
+	b := newTimedBlock(t, policy.Rule{ReopenAfter: new(reopenAfter)})
+	b.node.CutConnection(b.node.Hold(migration, "cancelled too"))
+
+	request := b.node.Acquisition(timedScope, "both", time.Hour)
+	request.Asks = append(request.Asks, b.node.Acquisition(migration, "both", time.Hour).Asks...)
+	refusal := b.node.Acquire(request, lease.Rejected)
+	require.Contains(t, refusal.Detail, migration)
+}
+
 func TestAcquire_WaitsForTheCheckThatCancelsTheTime(t *testing.T) {
 	t.Parallel()
 	b := newTimedBlock(t, policy.Rule{ReopenAfter: new(reopenAfter)})
