@@ -127,6 +127,8 @@ func (n *requests) onWaitTimeout(r *request) {
 	case !n.session.connected:
 		detail := "the authority does not respond, so the state of the scope is unknown; check `forgeyard sidecar status`"
 		n.failRequest(r, ownership.AuthorityUnreachable, detail, holder)
+	case t.Place != nil && t.Place.ParkedFor == lease.ScopeReopening:
+		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the wait ended while the scope was "+t.Place.Parked, nil)
 	case isWaitingForDomain(t.Place), isWaitingForReopening(t.Place):
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, stayedBusy+": "+t.Place.Parked, nil)
 	case holder == nil: // a pause after a restore, for example
@@ -139,7 +141,7 @@ func (n *requests) onWaitTimeout(r *request) {
 // isWaitingForReopening reports whether the scope was closed after its last lease, so that the holder
 // which the request has heard of is outdated.
 func isWaitingForReopening(p *ownership.Place) bool {
-	closed := []lease.Reason{lease.ScopeCleaning, lease.ScopeReopening, lease.ScopeBlocked, lease.ScopeQuarantined}
+	closed := []lease.Reason{lease.ScopeCleaning, lease.ScopeBlocked, lease.ScopeQuarantined}
 	return p != nil && slices.Contains(closed, p.ParkedFor)
 }
 

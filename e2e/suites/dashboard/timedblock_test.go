@@ -16,6 +16,10 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	node := s.startNodeWithHosts()
 	s.cancelWithEightConnections(node, prod)
 	s.cancelWithEightConnections(node, billing)
+	waiter := s.newCommand(node, "run", "--scope", prod, "--wait", "1h", "--holder", "run:hotfix", "--", "true")
+	require.NoError(t, waiter.Start())
+	t.Cleanup(func() { _ = waiter.Wait() }) // the context of the test ends it
+	s.waitForOutput("hotfix", "waiters")
 
 	s.signInAs("oncall-1")
 	b := newBrowser(t, program, s)
@@ -24,6 +28,9 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	b.signIn(tokenOf("oncall-1"))
 	b.visitPage("/blocked", "blocked-timed", "1 scope reopens by itself.")
 	b.visitPage(scopePage(prod), "scope-timed", "It reopens by itself in about")
+	b.runStep("click", "What its job sees")
+	b.runStep("see", "It reopens in about")
+	require.NotContains(t, b.runStep("run", "document.body.innerText"), "operator")
 	b.visitPage("/", "overview-timed", "Needs you")
 	needsYou := b.runStep("run", `document.querySelector("[data-live=cases]").innerText`)
 	require.Contains(t, needsYou, "billing")

@@ -52,6 +52,7 @@ func TestTimedBlock_SaysWhenItEndsAndHowToEndItNow(t *testing.T) {
 	b.cancelWithEightConnections(t, node, prod, "")
 
 	require.Contains(t, b.runAsJob(node, 118, "forgeyard run --scope "+prod+" true"), "It reopens by itself at ")
+	require.Contains(t, b.runAsJob(node, 113, "forgeyard run --wait 6s --scope "+prod+" true"), "the wait ended while the scope was reopening")
 	for _, way := range b.bothWays() {
 		require.Contains(t, b.runAsJob(node, 0, "forgeyard blocked"+way), "It reopens by itself in about ")
 		require.Contains(t, b.runAsJob(node, 0, "forgeyard explain "+prod+way), "It reopens by itself in about ")

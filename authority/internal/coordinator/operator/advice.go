@@ -216,7 +216,11 @@ func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
 	}
-	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until somebody reopens it."
+	const mayBlock = " If a command is killed or an outcome stays unknown, the scope is blocked instead, until somebody reopens it"
+	if x.Policy.AllowsTimedBlocks() {
+		return mayBlock + " or reopen_after applies."
+	}
+	return mayBlock + "."
 }
 
 func adviseFree(x Explanation) []string {
