@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
 func reopenAfter(d time.Duration) map[string]any {
@@ -61,8 +63,13 @@ func TestTimedBlock_SaysWhenItEndsAndHowToEndItNow(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(b.runAsJob(node, 0, "forgeyard explain -o json "+prod+way)), &explained))
 		require.Regexp(t, `^1\d\d\ds$`, explained.ReopensIn)
 	}
+	b.reopenAsAWaiterAdvises(t, node, prod)
+}
 
-	waiter := exec.CommandContext(t.Context(), b.opts.Bin+"/forgeyard", "run", "--socket", node.Socket, "--wait", "1h", "--scope", prod, "true")
+// reopenAsAWaiterAdvises starts a job that waits for a timed block, and runs the command in its log.
+func (b *bench) reopenAsAWaiterAdvises(t *testing.T, node *cluster.Sidecar, scope string) {
+	t.Helper()
+	waiter := exec.CommandContext(t.Context(), b.opts.Bin+"/forgeyard", "run", "--socket", node.Socket, "--wait", "1h", "--scope", scope, "true")
 	stderr, err := waiter.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, waiter.Start())
@@ -76,6 +83,16 @@ func TestTimedBlock_SaysWhenItEndsAndHowToEndItNow(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, waiter.Wait(), "%s", rest)
 	require.NotContains(t, string(rest), "without a check")
+}
+
+func TestTimedBlock_AdvisesACommandWithTheOutcomeThatAnOrdinalNeeds(t *testing.T) {
+	t.Parallel()
+	const prod = "acme/environment:prod"
+	b := startWith(t, "sqlite", reopenAfter(30*time.Minute))
+	node := b.startNodeWithServers(t, longSession())
+	b.runAsJob(node, 137, runAsAda+prod+` --ordinal 5 sh -c 'kill -9 $$'`)
+
+	b.reopenAsAWaiterAdvises(t, node, prod)
 }
 
 func TestTimedBlock_IsNotForADeclaredEffect(t *testing.T) {
