@@ -80,6 +80,7 @@ func listAborts() []ending {
 		{name: "ssh", leaves: blocked, script: `ssh web1 "$LONG_COMMAND"`},
 		{name: "ssh and a slow trap", leaves: blocked, script: `trap : TERM; trap 'sleep 2' EXIT; ssh web1 "$LONG_COMMAND"`},
 		{name: "ssh and a trap that outlasts Jenkins", leaves: blocked, command: inJenkins, script: `trap : TERM; trap 'sleep 8' EXIT; ssh web1 "$LONG_COMMAND"`},
+		{name: "ssh in a pipe that succeeds", leaves: blocked, command: inJenkins, script: `ssh web1 "$LONG_COMMAND" | tee log`},
 		{name: "ssh in a step with another scope", leaves: blocked, command: `bash -c "$JOB"`, provider: "web", script: stepOfOtherScope},
 	}
 }

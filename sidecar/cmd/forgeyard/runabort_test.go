@@ -18,10 +18,11 @@ func TestAbort_CountsForAConnectionThatHasEndedBeforeTheSignal(t *testing.T) {
 		jenkins string // its address
 		unknown int
 	}{
-		"after a failure":           {script: leavesProcess + endsSession + `exit 255`, unknown: 1},
-		"after a success":           {script: leavesProcess + endsSession + `exit 0`},
-		"in Jenkins":                {script: endsSession + waits, jenkins: "https://ci.example.com/", unknown: 1},
-		"where the run hears first": {script: endsSession + waits},
+		"after a failure":            {script: leavesProcess + endsSession + `exit 255`, unknown: 1},
+		"after a success":            {script: leavesProcess + endsSession + `exit 0`},
+		"after a success in Jenkins": {script: leavesProcess + endsSession + `exit 0`, jenkins: "https://ci.example.com/", unknown: 1},
+		"in Jenkins":                 {script: endsSession + waits, jenkins: "https://ci.example.com/", unknown: 1},
+		"where the run hears first":  {script: endsSession + waits},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
