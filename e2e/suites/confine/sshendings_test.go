@@ -80,7 +80,7 @@ func listAborts() []ending {
 		{name: "ssh", leaves: blocked, script: `ssh web1 "$LONG_COMMAND"`},
 		{name: "ssh and a slow trap", leaves: blocked, script: `trap : TERM; trap 'sleep 2' EXIT; ssh web1 "$LONG_COMMAND"`},
 		{name: "ssh and a trap that outlasts Jenkins", leaves: blocked, command: inJenkins, script: `trap : TERM; trap 'sleep 8' EXIT; ssh web1 "$LONG_COMMAND"`},
-		{name: "ssh in a pipe that succeeds", leaves: blocked, command: inJenkins, script: `ssh web1 "$LONG_COMMAND" | tee log`},
+		{name: "ssh whose failure is ignored", leaves: blocked, command: inJenkins, script: `trap : TERM; trap 'sleep 2' EXIT; ssh web1 "$LONG_COMMAND" || true`},
 		{name: "ssh in a step with another scope", leaves: blocked, command: `bash -c "$JOB"`, provider: "web", script: stepOfOtherScope},
 	}
 }
@@ -98,7 +98,11 @@ func abortFromLeaves(pid int, deadline time.Time) {
 		abortFromLeaves(child, deadline)
 	}
 	_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
-	poll.Until(time.Until(deadline), pollInterval, func() bool { return syscall.Kill(pid, 0) != nil })
+	pause := 10 * time.Millisecond
+	for syscall.Kill(pid, 0) == nil && time.Now().Before(deadline) {
+		<-time.After(pause) // an input of the test: with faster polls, the signal would reach the run before its release
+		pause = min(2*pause, time.Second)
+	}
 }
 
 func listChildren(pid int) (children []int) {
