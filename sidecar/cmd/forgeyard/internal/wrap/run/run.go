@@ -215,7 +215,8 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	}
 	w.Hold.ReportCancel = func(when time.Time) { reportCancelEarly(at.Client, h, when) }
 	w.Watch()
-	w.AwaitLateAbort(func() bool { return hasSentNothing(at.Client, h) })
+	isOutermost := r.parent == "" // else a connection of the command may count only for a lease around this run
+	w.AwaitLateAbort(func() bool { return isOutermost && hasSentNothing(at.Client, h) })
 	r.drainNetwork(h)
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()
