@@ -52,8 +52,17 @@ func (s *txState) describeReopening(f lease.Facts, sc scope.Scope) string {
 	if f.Now.Before(block.LateAt()) { // the text changes then
 		s.scheduleQueueCheck(sc, block.LateAt())
 	}
-	command := lease.ReopenCommand(rec, nil, nil)
-	return fmt.Sprintf("%s. %s. To reopen it now, check the provider and run `%s`", rec.Reason, block.Describe(f.Now), command)
+	return fmt.Sprintf("%s. %s. %s", rec.Reason, block.Describe(f.Now), s.adviseReopen(rec))
+}
+
+// adviseReopen names at most one effect, because each waiting request stores the text.
+func (s *txState) adviseReopen(rec lease.Record) string {
+	left := s.remnantsOf(s.scopeID(rec.Scope))
+	list := lease.NewChecklist(rec, left.unsettled, lease.UnresolvedEffects(left.evidence), nil)
+	if len(list.ListRequired(nil)) > 1 {
+		return lease.AdviseAtBlock(rec.Scope.String())
+	}
+	return "To reopen it now, check the provider and run `" + list.Command(rec) + "`"
 }
 
 // appendReopenTime adds to the refusal of a blocked scope when that reopens.
