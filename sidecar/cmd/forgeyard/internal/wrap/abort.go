@@ -21,8 +21,9 @@ const (
 	cancelSpan = 500 * time.Millisecond
 )
 
-// AwaitLateAbort waits a moment for the SIGTERM of an abort, if the command has failed without a cancel. Call it after
-// Watch. hasSentNothing ends the wait if it returns true. It may block.
+// AwaitLateAbort waits a moment for the SIGTERM of an abort, if the command has failed without a cancel. With
+// AbortsFromLeaves it also waits after a success. Call it after Watch. hasSentNothing ends the wait if it returns
+// true. It may block.
 func (w *Watcher) AwaitLateAbort(hasSentNothing func() bool) {
 	if !w.cancel.mayBeAborted {
 		return
@@ -54,7 +55,7 @@ func (w *Watcher) AwaitLateAbort(hasSentNothing func() bool) {
 	}
 }
 
-// noteSignalAfterExit takes SIGTERM after a failure for the end of the abort that has caused the failure.
+// noteSignalAfterExit takes SIGTERM after the exit for the end of the abort that has caused the exit.
 func (w *Watcher) noteSignalAfterExit(s syscall.Signal) {
 	if s != syscall.SIGTERM || !w.cancel.mayBeAborted {
 		return

@@ -27,7 +27,7 @@ type cancellation struct {
 	announced      bool        // the user knows for which processes the watcher waits
 	repeated       int         // signals since then
 	isAfterFailure bool        // the first time is that of processes which a failed command had left
-	mayBeAborted   bool        // the command has failed, and no signal has reached this process
+	mayBeAborted   bool        // an abort may have ended the command, and no signal has reached this process
 }
 
 // hasGoneOnInteractively reports whether a command that exits with 0 has taken Ctrl-C as input. A script
@@ -147,7 +147,8 @@ func (w *Watcher) noteExit() {
 	if diedOfStopSignal && len(w.cancel.times) == 0 { // somebody else has sent it
 		w.cancel.addTime(w.Clock.Now())
 	}
-	w.cancel.mayBeAborted = code != 0 && !w.Timeline.isCancelled()
+	mayHideAbort := code != 0 || w.AbortsFromLeaves // `ssh ... | tee log` exits with 0 although ssh was ended
+	w.cancel.mayBeAborted = mayHideAbort && !w.Timeline.isCancelled()
 	if w.Timeline.isCancelled() {
 		w.Timeline.outlived = w.Clock.Boot()
 		return
