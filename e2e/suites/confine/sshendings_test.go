@@ -3,6 +3,7 @@ package confine_test
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -94,7 +95,10 @@ func abortWhenStarted(j *job, _ ending) {
 
 // abortFromLeaves ends a tree of processes as Jenkins does: the children come first, and it waits for each.
 func abortFromLeaves(pid int, deadline time.Time) {
-	for _, child := range listChildren(pid) {
+	// The newest comes first. The watcher of a run's cgroup ignores SIGTERM, and would use up the time of the abort.
+	children := listChildren(pid)
+	slices.Sort(children)
+	for _, child := range slices.Backward(children) {
 		abortFromLeaves(child, deadline)
 	}
 	_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
