@@ -69,7 +69,13 @@ func (s *Sidecar) buildComponents() error {
 	}
 	s.ports = s.newPortGuard()
 	s.health = s.newRenewalMonitor()
-	s.keptReleases = &localapi.KeptReleases{Folder: keptrelease.In(s.cfg.DataDir), Effects: s.journal, Gate: s.gate, Clock: s.clock, Log: s.log}
+	s.keptReleases = &localapi.KeptReleases{
+		Folder:  keptrelease.In(s.cfg.DataDir),
+		Effects: s.journal,
+		Gate:    s.gate,
+		Clock:   s.clock,
+		Log:     s.log,
+	}
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
 	}

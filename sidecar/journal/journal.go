@@ -159,7 +159,8 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 	case e.OnlyReads:
 		state, reason = effect.Succeeded, ""
 	case retraction != "" && state != effect.Failed:
-		state, reason = effect.Unknown, retraction
+		state = effect.Unknown
+		reason = retraction
 	}
 	if !ok || !e.Open() {
 		return state, reason

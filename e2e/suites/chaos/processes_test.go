@@ -2,13 +2,11 @@ package chaos_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
@@ -43,30 +41,4 @@ func signalAll(sig syscall.Signal, pids ...int) {
 	for _, pid := range pids {
 		_ = syscall.Kill(pid, sig) // it may have ended
 	}
-}
-
-// abortAsJenkins sends SIGTERM to a tree of processes. Children come before their parent, and each has a moment to
-// end. So a script can exit before its `forgeyard run` learns of the abort.
-func abortAsJenkins(root int) {
-	deadline := time.Now().Add(5 * time.Second)
-	for _, pid := range listChildrenFirst(root) {
-		signalAll(syscall.SIGTERM, pid)
-		pause := 10 * time.Millisecond
-		for processExists(pid) && time.Now().Before(deadline) {
-			<-time.After(pause)
-			pause = min(2*pause, time.Second)
-		}
-	}
-}
-
-func listChildrenFirst(pid int) (tree []int) {
-	for _, child := range findProcesses("status", fmt.Sprintf("\nPPid:\t%d\n", pid)) {
-		tree = append(tree, listChildrenFirst(child)...)
-	}
-	return append(tree, pid)
-}
-
-func processExists(pid int) bool {
-	_, err := os.Stat(fmt.Sprint("/proc/", pid))
-	return err == nil
 }

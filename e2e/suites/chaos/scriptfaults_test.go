@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 )
 
 // reach says which jobs a fault may affect.
@@ -113,7 +115,7 @@ func (in *injection) cancelRun() error {
 }
 
 func (in *injection) abortRun() error {
-	abortAsJenkins(in.victim.run.PID())
+	proctree.AbortAsJenkins(in.victim.run.PID())
 	return nil
 }
 

@@ -1,18 +1,14 @@
 package confine_test
 
 import (
-	"fmt"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 )
 
 func TestEndings_OfSSH(t *testing.T) {
@@ -89,33 +85,6 @@ func listAborts() []ending {
 func abortWhenStarted(j *job, _ ending) {
 	j.waitUntil("the work has started", func() bool { return poll.ReadText(filepath.Join(j.folder, "started")) != "" || j.hasEnded() })
 	require.False(j.t, j.hasEnded(), j.Tail())
-	abortFromLeaves(j.PID(), time.Now().Add(5*time.Second))
+	proctree.AbortAsJenkins(j.PID())
 	j.waitUntil("the job has ended", j.hasEnded)
-}
-
-// abortFromLeaves ends a tree of processes as Jenkins does: the children come first, and it waits for each.
-func abortFromLeaves(pid int, deadline time.Time) {
-	// The newest comes first. The watcher of a run's cgroup ignores SIGTERM, and would use up the time of the abort.
-	children := listChildren(pid)
-	slices.Sort(children)
-	for _, child := range slices.Backward(children) {
-		abortFromLeaves(child, deadline)
-	}
-	_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
-	pause := 10 * time.Millisecond
-	for syscall.Kill(pid, 0) == nil && time.Now().Before(deadline) {
-		<-time.After(pause) // an input of the test: with faster polls, the signal would reach the run before its release
-		pause = min(2*pause, time.Second)
-	}
-}
-
-func listChildren(pid int) (children []int) {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
-	for _, file := range files {
-		for _, word := range strings.Fields(poll.ReadText(file)) {
-			child, _ := strconv.Atoi(word) // the kernel has written it
-			children = append(children, child)
-		}
-	}
-	return children
 }

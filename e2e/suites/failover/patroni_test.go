@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -232,7 +233,7 @@ func (d *database) killPostgres(m *member) {
 	line, _, _ := strings.Cut(string(text), "\n")
 	postmaster := parseInt(d.t, line)
 	require.NoError(d.t, syscall.Kill(postmaster, syscall.SIGSTOP)) // so that it starts no other child
-	for _, pid := range append(listChildren(d.t, postmaster), postmaster) {
+	for _, pid := range append(proctree.ListChildren(postmaster), postmaster) {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // a child may have ended
 	}
 	// Postgres takes a postmaster that nobody has reaped for a running one.

@@ -9,7 +9,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 )
 
 // programs are built once for the test process.
@@ -123,17 +123,6 @@ func parseInt(t *testing.T, text string) int {
 	return n
 }
 
-// listChildren returns the process ids of the children of a process with one thread.
-func listChildren(t *testing.T, pid int) (children []int) {
-	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
-	require.NoError(t, err)
-	for field := range strings.FieldsSeq(string(text)) {
-		children = append(children, parseInt(t, field))
-	}
-	return children
-}
-
 // readDeployFile returns a file of deploy/postgres.
 func readDeployFile(t *testing.T, name string) []byte {
 	t.Helper()
@@ -174,7 +163,7 @@ func startUntilExit(t *testing.T, c cluster.Command, user *syscall.Credential) *
 func startIdleProcesses(t *testing.T, dir string, count int) {
 	const script = `exec 3<&0; for _ in $(seq "$0"); do read -r _ <&3 & done; wait`
 	p := startUntilExit(t, cluster.Command{Name: "idle", Args: []string{"-c", script, strconv.Itoa(count)}, Dir: dir}, nil)
-	waitUntil(t, "the idle processes run", func() bool { return len(listChildren(t, p.PID())) == count })
+	waitUntil(t, "the idle processes run", func() bool { return len(proctree.ListChildren(p.PID())) == count })
 }
 
 // createPostgresDir creates a folder for a process with postgresCredential.

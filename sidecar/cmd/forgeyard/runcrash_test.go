@@ -70,6 +70,15 @@ func TestCrash_BlocksNothingOnlyIfAllWasRead(t *testing.T) {
 	}
 }
 
+func TestCrash_BlocksIfFailuresAreToBeKept(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	s := sidecartest.Start(t, neverBlocked())
+	p := startRunBy(t, nil, s.Socket, []string{"--confine", "--keep-on-failure", "1m"}, "sh", "-c", "exit 134")
+	p.end()
+	require.Equal(t, 1, released(t, s).Unknown, p.stderr())
+}
+
 func TestCrash_BlocksAfterAContainerEngineWithoutAFence(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)

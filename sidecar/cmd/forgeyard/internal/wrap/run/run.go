@@ -176,7 +176,8 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	r.result = judgeCommand(err, cmp.Or(group.Code(), code), r.cancelled)
 	if isKilledExitCode(code) {
 		hasExitedByItself := err == nil && !r.killed && !r.cancelled
-		r.crashed = hasExitedByItself && r.isAllFenced(ctx)
+		keepsFailures := r.flags.keepOnFailure.Time > 0 // the block keeps the state
+		r.crashed = hasExitedByItself && !keepsFailures && r.isAllFenced(ctx)
 		if r.recordUnknownOutcome(ctx, at.Client, parts, code) {
 			r.releaseHold(ctx, hold, signals)
 		}

@@ -1,0 +1,2 @@
+// Package proctree lists the children of a process, and aborts a tree of processes as Jenkins does.
+package proctree

@@ -1,0 +1,45 @@
+package proctree
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+)
+
+// ListChildren returns the children of a process, with the lowest id first.
+func ListChildren(pid int) (children []int) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
+	for _, file := range files {
+		for _, word := range strings.Fields(poll.ReadText(file)) {
+			child, _ := strconv.Atoi(word) // the kernel has written it
+			children = append(children, child)
+		}
+	}
+	slices.Sort(children)
+	return children
+}
+
+// AbortAsJenkins sends SIGTERM to a tree of processes. Children come before their parent, and each has a moment to
+// end. So a script can exit before its `forgeyard run` learns of the abort.
+func AbortAsJenkins(root int) {
+	abortFromLeaves(root, time.Now().Add(5*time.Second))
+}
+
+func abortFromLeaves(pid int, deadline time.Time) {
+	// The newest comes first. The watcher of a run's cgroup ignores SIGTERM, and would use up the time of the abort.
+	for _, child := range slices.Backward(ListChildren(pid)) {
+		abortFromLeaves(child, deadline)
+	}
+	_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
+	pause := 10 * time.Millisecond
+	for syscall.Kill(pid, 0) == nil && time.Now().Before(deadline) {
+		<-time.After(pause) // an input of the test: with faster polls, the signal would reach the run before its release
+		pause = min(2*pause, time.Second)
+	}
+}
