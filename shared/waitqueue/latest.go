@@ -20,7 +20,10 @@ type Replacement struct {
 // migration is no newer version of the deployment that waits.
 //
 // w takes over their position, because with frequent requests none would reach the head of a queue
-// that it shares with other work.
+// that it shares with other work. It keeps its own priority.
+//
+// The scopes must be exactly the same. Otherwise the jobs of two branches would replace each other
+// just because they share a runner fleet.
 func Latest(w Waiter, waiting []Waiter, aging time.Duration) Replacement {
 	out := Replacement{Waiter: w}
 	if !w.Replaceable {

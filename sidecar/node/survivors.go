@@ -108,6 +108,9 @@ const slowSearchInterval = time.Second
 // survivors delays the receipt of an ended hold until a search has found none of its processes. Neither
 // a timeout nor a report of the caller replaces that search. Processes that remain are reported to the
 // authority, which then grants their scope to nobody (DESIGN 3, Session 7).
+//
+// The report does not cancel a request to reconcile that already waits in the queue. That request can get its
+// lease, but cannot reopen the scope.
 type survivors struct {
 	*Node
 	byHold    map[*hold]*holdProcesses // the holds whose processes were not seen to be gone

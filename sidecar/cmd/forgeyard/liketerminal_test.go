@@ -16,7 +16,7 @@ import (
 type dialogue struct {
 	name, line string
 	steps      []string
-	onlyOurs   bool // docs/reference/runs.md has the reason
+	onlyOurs   bool // env differs: a command that Ctrl-Z stopped would keep every other job waiting
 }
 
 const (

@@ -9,9 +9,19 @@
 //     which dials. Then the Network refuses the connection, or completes it and passes the sidecar its socket.
 //   - Lookups go to the name servers of the machine. The Network notes which names lead to an address.
 //
-// Unix sockets with a path stay reachable. A listener is mounted over that of each unix:// provider. The Network
-// connects to the real socket, and passes both to the sidecar. docs/reference/runs.md has the steps for
-// these sockets, and the limits. DESIGN 6.10 has the steps for other connections.
+// DESIGN 6.10 has the steps for these connections, and docs/guides/scripts.md the limits that users meet.
+//
+// Unix sockets with a path stay reachable. A listener is mounted over that of each unix:// provider. For each
+// connection the sidecar chooses the provider and records the effect. The Network then connects to the real socket
+// with the ids of the caller, and passes both sockets to the sidecar. So SO_PEERCRED shows the daemon the job's user
+// and the run's process, and SCM_CREDENTIALS those of the sidecar. A chmod by the job changes only the listener.
+//
+// The sockets of Docker and podman get a listener too: the usual ones, and those in DOCKER_HOST and CONTAINER_HOST.
+// If one is no provider, the Network copies its data without a fence.
+//
+// A container in the foreground is an effect under each lease of the job. The sidecar kills it with the job's rights
+// when a lease ends or the run is killed or paused. The release of an inner lease spares it while its client is
+// attached. If the sidecar dies, the run kills it. If both die, the next sidecar does, with its own rights.
 //
 // The local ports of other devices are covered too, by a file that cannot be opened (DESIGN 4.11).
 //
@@ -51,4 +61,14 @@
 // daemon behind a unix socket to connect for it. Sockets that the command inherits keep working.
 //
 // That each blocked attempt is explained: the kernel drops captured packets under load.
+//
+// That a job connects while its run is paused. New connections and lookups wait, and so does the relay to the
+// addresses of its holds. Other open connections go on.
+//
+// That a server sees nothing of a connection that the job gave up while the server was silent. It can get one
+// without data. The sidecar dials anew at each SYN after its timeout, and each dial that fails is a failed effect.
+//
+// That an address which the sidecar has closed refuses a connection. The relay has accepted it, and resets it.
+//
+// That the sidecar tells the users in a job of root apart. It treats their TCP connections as those of root.
 package confine

@@ -18,4 +18,6 @@
 //
 // Anything for a client that is called by its full path. Package confine hides the masters that run at the
 // start of the job from those too.
+//
+// That the folder is removed if the run is killed. It then stays in the temporary folder, and nothing listens there.
 package sshmux

@@ -17,7 +17,7 @@ func (s System) runOrdinal() Value {
 	switch s {
 	case GitHub: // each workflow has its own GITHUB_RUN_NUMBER, and workflows can share a group
 		return Variable("GITHUB_RUN_ID")
-	case GitLab:
+	case GitLab: // the ids of child pipelines are not in the order of their commits, so a child replaces no run
 		return Variable("CI_PIPELINE_ID")
 	case Buildkite:
 		return Variable("BUILDKITE_BUILD_NUMBER")
@@ -32,7 +32,8 @@ func (s System) runOrdinal() Value {
 func (l Lock) canSupersede() bool { return l.ModeFrom != "" || l.Mode != lease.ModeQueue }
 
 // SplitByPipeline returns the locks for scopes that unrelated pipelines share. The outer one replaces only
-// runs that have the same values of pipeline. The inner one queues for the shared scopes.
+// runs that have the same values of pipeline. The inner one queues for the shared scopes. So a newer run of
+// one service does not reject the deployment of another.
 func (l Lock) SplitByPipeline(pipeline ...Value) []Lock {
 	if !l.canSupersede() {
 		return []Lock{l}

@@ -6,4 +6,7 @@
 // processes end, and the command is not run again before an operator has resolved the attempt
 // (TestFC66_AKilledOnceLeavesNothingAndIsUnknown). A command that was never started may be
 // tried again (TestWhatWasNeverStartedLeavesTheKeyFree).
+//
+// Only --retry-failed or the policy runs a failed command again. Variables such as GITHUB_RUN_ATTEMPT
+// are not read, because they do not say whether a retry is safe.
 package once

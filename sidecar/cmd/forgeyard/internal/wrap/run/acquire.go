@@ -216,6 +216,9 @@ type stepHolds struct {
 
 // leaveToSteps leaves the scopes to the sidecar, and prints the variables for the following steps. A repeat
 // needs no hold of its own, unless it has further scopes or gives out its key.
+//
+// The --pid of an earlier acquire stays in force. A repeat with a --pid of its own extends the lease only while
+// that process runs.
 func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.Client, s stepHolds) error {
 	parts, err := r.collectGrantedScopes(s.hold)
 	if err != nil {
