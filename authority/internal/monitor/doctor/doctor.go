@@ -245,7 +245,7 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
-// The work of one run is bounded by these. docs/reference/internal-limits.md lists them.
+// The work of one run is bounded by these. docs/reference/doctor.md lists them.
 const (
 	maxRows            = 100_000 // of each kind that has not ended; beyond: the checks are Unknown
 	epochsPerRun       = 5_000   // scopes

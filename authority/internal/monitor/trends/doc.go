@@ -9,5 +9,5 @@
 // that are still blocked.
 //
 // The sums stay two minutes behind the store's clock. A record that is committed later than that after its own
-// time is not counted. docs/reference/internal-limits.md lists what else they leave out.
+// time is not counted. docs/reference/limits.md lists what else they leave out.
 package trends

@@ -32,6 +32,9 @@ const postgresCancelBytes = 16
 // conversation is what the sizes and times of messages tell about a byte stream. It reads no content
 // but the greeting of ssh, the cancel request of Postgres and the headers of TLS records. How TCP splits the
 // data into reads changes nothing.
+//
+// Any message of the provider looks like a response. So an acknowledgement of ssh or HTTP/2 hides a request, and the
+// session tickets of TLS 1.3 can hide the first one. A cancel request of Postgres is not recognised inside TLS.
 type conversation struct {
 	isSSH          bool // its server acknowledges a command at once, so no request is ever seen waiting
 	isOneWay       bool // all that the caller has sent is a message that never has a response

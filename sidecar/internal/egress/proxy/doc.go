@@ -117,6 +117,9 @@
 // tunnel must begin within that time, and may last longer. A silent connection to a Kubernetes API
 // server is found sooner, see SilenceLimits (TestPings_EndTheReadsOfASilentConnection).
 //
+// A connection of a controller gets one HTTP/2 connection to the API server for its reads, watches and
+// renewals. So a leader whose watches have died cannot renew its Lease either. Its other writes use HTTP/1.1.
+//
 // The proxy writes its own framing: it sends the body that it has read, and ignores whether the
 // caller used chunks or a length. The provider therefore cannot read the request differently.
 //

@@ -229,7 +229,7 @@ func (u *upload) bindAttempt(ctx context.Context, e *egress.RunningEffect) {
 }
 
 // withholdLastByte makes sure that an incomplete upload stays so, and reports whether it is incomplete. It leaves the
-// connection open, because a response may be arriving.
+// connection open, because a response may be arriving. So an upload that gets an early 503 has failed, and is not unknown.
 func (u *upload) withholdLastByte() (isIncomplete bool) {
 	if u == nil {
 		return false

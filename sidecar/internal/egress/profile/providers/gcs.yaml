@@ -1,3 +1,9 @@
+# Whole objects are streamed only to hosts in googleapis.com. A compatible store may keep an incomplete body.
+#
+# Limits:
+# - If a response is lost, and the retry then fails its precondition, the outcome stays unknown.
+# - If the response to a chunk is lost, and the client continues at another offset, that chunk stays unknown.
+# - A large rewrite takes several requests. All but the last are listed as failed.
 name: gcs
 title: Google Cloud Storage, JSON API and objects of the XML API
 domains: [googleapis.com]

@@ -1,3 +1,6 @@
+# GitLab rejects a write to a moved project with 405, so no route needs a second form.
+#
+# Limit: the probe of a merge finds the sha only if the request had it in a JSON body.
 name: gitlab
 title: GitLab REST and GraphQL APIs
 sources:

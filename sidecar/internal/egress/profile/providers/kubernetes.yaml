@@ -1,3 +1,12 @@
+# The server responds to some mistakes of users with 500. The outcomes below count those as failed, so that
+# they block no scope.
+#
+# Limits:
+# - A CBOR body hides the name, the version and dryRun, so such a request is always a write.
+# - An update whose resourceVersion is not a number gets a 500 that stays unknown.
+# - A webhook can refuse the delete of a collection with an unusual status, such as 404 or 429. The sidecar
+#   then does not notice that some objects may be gone.
+# - A tunnel has succeeded if its session ended cleanly, whatever the exit code of its command.
 name: kubernetes
 title: Kubernetes API
 sources:

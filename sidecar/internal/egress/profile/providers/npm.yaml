@@ -1,3 +1,8 @@
+# Limits with a base URL:
+# - npm unpublish of one version removes the version, and then sends the DELETE of its tarball to a wrong path.
+# - Trusted publishing ignores the path of the URL, and requests a token for the host of the sidecar.
+#
+# A publish has succeeded when the registry has accepted it, although its scan can still block the version.
 name: npm
 title: npm-style registry
 sources:

@@ -1,3 +1,5 @@
+# Limit: a manifest with a wrong schemaVersion, or of the retired schema 1, stays unknown. Distribution responds
+# to it with the same 500 as to a failure of its storage.
 name: oci
 title: OCI registry
 sources:

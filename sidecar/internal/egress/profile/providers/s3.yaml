@@ -1,3 +1,9 @@
+# Whole objects are streamed only to hosts in amazonaws.com and amazonaws.com.cn. A compatible store may keep an
+# incomplete body.
+#
+# Limits:
+# - A restore counts as succeeded, although the object is available only hours later.
+# - With MinIO, a DeleteObjects that names a locked version or a malformed version ID stays unknown.
 name: s3
 title: S3-compatible object store, bucket in the path
 domains: [amazonaws.com, amazonaws.com.cn]

@@ -1,3 +1,5 @@
+# Terraform retries a request whose response was lost. If the first attempt took the lock, the retry gets 423 or 409
+# with Terraform's own ID. The lock then counts as done, although Terraform stops with an error.
 name: terraform
 title: Terraform HTTP state backend
 sources:

@@ -1,3 +1,7 @@
+# Limits:
+# - Logging in, lookups, and decrypting or verifying at the mount transit count as writes if the path
+#   includes a namespace. Clients should send it in VAULT_NAMESPACE.
+# - A database role that is not in allowed_roles gets a 500 that no rule knows, so it stays unknown.
 name: vault
 title: Vault HTTP API
 sources:
