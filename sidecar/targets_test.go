@@ -110,6 +110,9 @@ func TestRestart_TheProxyAndTheForwarderRejectAChangedProvider(t *testing.T) {
 	require.Contains(t, string(body), "its url has changed")
 }
 
+// Promise: If a sidecar restarts with another configuration, a running lease keeps its former reset hook, and cannot
+// write to a provider whose URL has changed.
+// Limit: A reset under a new lease runs the new hook.
 func TestRestart_ALeaseKeepsItsResetHook(t *testing.T) {
 	t.Parallel()
 	d := newHeldDevice(t, withHook("reset rack-1"))

@@ -27,6 +27,8 @@ func (s session) acquireInMode(kind string, mode lease.Mode, wait time.Duration)
 	return a
 }
 
+// Promise: No job starts beside an exclusive lease because a reload has changed the requirement or mode of its scope.
+// Limit: In a workflow group, a job with its own --mode allow-parallel starts beside it.
 func TestAnExclusiveLeaseStaysAloneUnderEveryLaterPolicy(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"custom", "workflow-group"} {

@@ -66,6 +66,10 @@ func checkStory(t *testing.T, out string) (fenced string) {
 
 // A paused deployer resumes after the newer deployment. With a lock alone, its write and its delete
 // land. With the fence, neither does. It also runs on a machine without user namespaces.
+//
+// Field case FC-60: A delayed worker overwrote a newer plan, and the clean-up then deleted the live one (the Amazon
+// DynamoDB event of October 2025).
+// Here: A deployer that was paused and resumes after a newer deployment can neither write nor delete.
 func TestFC60_FC61_ThePausedDeployerCanNeitherWriteNorDelete(t *testing.T) {
 	t.Parallel()
 	out, err := runDemo(t, buildPrograms(t))

@@ -16,15 +16,14 @@ import (
 const (
 	designFile = "docs/internals/design.md"
 	rulesDir   = "docs/internals/rules" // has the other numbered headings of the design
-	casesFile  = "docs/internals/field-cases.md"
-	trapsFile  = "docs/internals/proxy-traps.md"
 )
 
 var (
 	// A heading of the design starts with its number: "4.3" or "3, Session 8".
 	designHeading = regexp.MustCompile(`(?m)^#+ (\d+(?:\.\d+)?(?:, [A-Z][A-Za-z]+(?: [a-z]+)?(?: \d+)?)?)\. `)
-	caseRow       = regexp.MustCompile(`(?m)^\| FC-(\d+) \|`)
-	trapHeading   = regexp.MustCompile(`(?m)^#+ Trap (\d+)\. `)
+	// A field case and a proxy trap are described in a Go comment, usually that of their test.
+	caseEntry = regexp.MustCompile(`// Field case FC-(\d+): `)
+	trapEntry = regexp.MustCompile(`// Proxy trap (\d+): `)
 
 	// commentMark is what a comment has between the end of a line and the next word.
 	commentMark = regexp.MustCompile(`\n[ \t]*(?://+|#+|\*+|--)?[ \t]*`)
@@ -36,50 +35,37 @@ var (
 	number    = regexp.MustCompile(`\d+(?:\.\d+)?`)
 )
 
-// citationIndex holds the numbers that the three documents have.
+// citationIndex holds the numbers that exist.
 type citationIndex struct{ design, cases, traps map[string]bool }
 
 func (t *Tree) loadCitationIndex() (citationIndex, error) {
-	var out citationIndex
-	for _, part := range []struct {
-		file  string
-		entry *regexp.Regexp
-		into  *map[string]bool
-	}{{designFile, designHeading, &out.design}, {casesFile, caseRow, &out.cases}, {trapsFile, trapHeading, &out.traps}} {
-		text, err := os.ReadFile(filepath.Join(t.root, part.file))
-		if err != nil {
-			return out, fmt.Errorf("read laws: %w", err)
+	out := citationIndex{design: map[string]bool{}, cases: map[string]bool{}, traps: map[string]bool{}}
+	err := t.walkTextFiles(func(path, text string) {
+		if path == designFile || strings.HasPrefix(path, rulesDir+"/") {
+			addEntries(out.design, designHeading, text)
 		}
-		*part.into = map[string]bool{}
-		for _, m := range part.entry.FindAllStringSubmatch(string(text), -1) {
-			(*part.into)[m[1]] = true
+		if strings.HasSuffix(path, ".go") {
+			addEntries(out.cases, caseEntry, text)
+			addEntries(out.traps, trapEntry, text)
 		}
-		if len(*part.into) == 0 {
-			return out, fmt.Errorf("read laws: %s has no entries of the form %s", part.file, part.entry)
-		}
-	}
-	return out, t.addRuleHeadings(out.design)
-}
-
-// addRuleHeadings adds the numbers of the headings in rulesDir to known.
-func (t *Tree) addRuleHeadings(known map[string]bool) error {
-	pages, err := os.ReadDir(filepath.Join(t.root, rulesDir))
+	})
 	if err != nil {
-		return fmt.Errorf("list rules: %w", err)
+		return out, fmt.Errorf("read numbered entries: %w", err)
 	}
-	for _, page := range pages {
-		text, err := os.ReadFile(filepath.Join(t.root, rulesDir, page.Name()))
-		if err != nil {
-			return fmt.Errorf("read rules: %w", err)
-		}
-		for _, m := range designHeading.FindAllStringSubmatch(string(text), -1) {
-			known[m[1]] = true
-		}
+	if len(out.design) == 0 || len(out.cases) == 0 || len(out.traps) == 0 {
+		return out, fmt.Errorf("found %d rules, %d field cases and %d proxy traps, want some of each", len(out.design), len(out.cases), len(out.traps))
 	}
-	return nil
+	return out, nil
 }
 
-// checkCitations: whatever a file cites by number has an entry in its document.
+// addEntries adds the number of each entry in text to known.
+func addEntries(known map[string]bool, entry *regexp.Regexp, text string) {
+	for _, m := range entry.FindAllStringSubmatch(text, -1) {
+		known[m[1]] = true
+	}
+}
+
+// checkCitations: whatever a file cites by number has an entry.
 func checkCitations(t *Tree) []string {
 	index, err := t.loadCitationIndex()
 	if err != nil {
@@ -114,9 +100,9 @@ func findIfContains(pattern *regexp.Regexp, text string, literals ...string) [][
 
 func (b citationIndex) findBrokenCitations(text string) []citation {
 	var out []citation
-	miss := func(at int, known map[string]bool, label, file, name string) {
+	miss := func(at int, known map[string]bool, label, name string) {
 		if !known[label] {
-			out = append(out, citation{at, fmt.Sprintf("%s, which %s does not have", name, file)})
+			out = append(out, citation{at, name + ", which has no entry"})
 		}
 	}
 	for _, m := range citedDesign.FindAllStringSubmatchIndex(text, -1) {
@@ -125,17 +111,17 @@ func (b citationIndex) findBrokenCitations(text string) []citation {
 			continue
 		}
 		for _, label := range b.citedDesignHeadings(text, m) {
-			miss(m[0], b.design, label, rulesDir, "DESIGN "+label)
+			miss(m[0], b.design, label, "DESIGN "+label)
 		}
 	}
 	for _, m := range findIfContains(citedCase, text, "FC") {
 		id := text[m[2]:m[3]]
-		miss(m[0], b.cases, id, casesFile, "FC-"+id)
+		miss(m[0], b.cases, id, "FC-"+id)
 	}
 	for _, m := range findIfContains(citedTrap, text, "Trap", "trap") {
 		for _, n := range number.FindAllString(text[m[0]:m[1]], -1) {
 			id := strings.TrimLeft(n, "0")
-			miss(m[0], b.traps, id, trapsFile, "Trap "+id)
+			miss(m[0], b.traps, id, "Trap "+id)
 		}
 	}
 	return out

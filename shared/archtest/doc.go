@@ -6,8 +6,8 @@
 // itself tested on testdata/broken, a module that breaks all of them, so that
 // a rule that finds nothing is known to be able to find something.
 //
-// The field cases, and the numbers that comments cite, come from the documents in
-// docs.
+// The numbers of rules come from the headings in docs/internals. Those of field cases and
+// proxy traps come from the comments that describe them.
 //
 // Not guaranteed: that what reflection or linking does is seen; the rules read
 // imports and syntax only.

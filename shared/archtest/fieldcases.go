@@ -39,7 +39,7 @@ func FieldCases(t *Tree) map[string][]string {
 	return out
 }
 
-// MissingCases lists the cases of docs/internals/field-cases.md that no test names.
+// MissingCases lists the field cases that a comment describes, and that no test names.
 func MissingCases(t *Tree) []string {
 	index, err := t.loadCitationIndex()
 	if err != nil {

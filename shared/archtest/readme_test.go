@@ -22,7 +22,7 @@ func documents(t *testing.T) map[string]string {
 	return pages
 }
 
-// A promise whose test was renamed or dropped is no promise.
+// A page must not cite a test that was renamed or dropped.
 func TestTheDocumentsNameTestsThatExist(t *testing.T) {
 	t.Parallel()
 	exists := map[string]bool{}
@@ -37,7 +37,7 @@ func TestTheDocumentsNameTestsThatExist(t *testing.T) {
 	}
 	named := regexp.MustCompile("`(Test[A-Za-z0-9_]+)`")
 	pages := documents(t)
-	require.Regexp(t, named, pages["docs/internals/promises.md"])
+	require.Regexp(t, named, pages["docs/internals/rules/code.md"])
 	for page, text := range pages {
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
 			if !exists[m[1]] {

@@ -11,6 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/device"
 )
 
+// Promise: A selector means what it does in Kubernetes. One of an earlier release keeps its meaning, and no older
+// program reads a new one as a wider one.
+// Limit: The operators < and > are not supported.
 func TestSelector_MatchesAsInKubernetes(t *testing.T) {
 	t.Parallel()
 	const phone device.Labels = "model=Pixel (8),os=14,port=/dev/a=b"

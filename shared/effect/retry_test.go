@@ -151,6 +151,8 @@ func draw(t *rapid.T) drawn {
 	}
 }
 
+// Field case FC-70: A look at a lagging replica found nothing, and that was taken as proof (agentguard 540).
+// Here: Within the propagation window of the provider, "not found" proves nothing.
 func TestFC70_ANegativeProbeInsideTheWindowProvesNothing(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -176,6 +178,10 @@ func TestFC70_WhatWasAcceptedIsNeverAbsent(t *testing.T) {
 	}
 }
 
+// Field case FC-62: A publish succeeded, and the tool's own retry then reported a failure
+// (https://github.com/npm/cli/issues/6693). A timeout was reported as success
+// (https://github.com/rust-lang/cargo/issues/11616).
+// Here: An ambiguous result is unknown. Only proof settles it, such as the version and the digest at the provider.
 func TestFC62_OnlyProofSettlesAnUnknownEffect(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -236,6 +242,9 @@ func TestASaferClassNeverAllowsLess(t *testing.T) {
 	})
 }
 
+// Field case FC-69: The token for the provider was derived from the time of day and changed with a retry
+// (https://github.com/go-to-k/cdkd/issues/2090).
+// Here: The token is a function of the effect's id, which is stored before the call is sent.
 func TestFC69_ATokenIsAFunctionOfTheEffect(t *testing.T) {
 	t.Parallel()
 	const id = "01JEXAMPLE0000000000000000"

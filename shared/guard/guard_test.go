@@ -150,6 +150,9 @@ func TestHandler(t *testing.T) {
 
 // TestFC105_ALeaseOfSeveralSlotsIsComparedInEachOfThem: of two live leases none is
 // refused, and a former one is as soon as one of its slots was given on.
+//
+// Field case FC-105: A guard refused the older one of two valid leases of a capacity scope.
+// Here: Guards compare tokens within a slot.
 func TestFC105_ALeaseOfSeveralSlotsIsComparedInEachOfThem(t *testing.T) {
 	t.Parallel()
 	h := guard.Handler(guard.New(guard.NewMemory()), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), nil)

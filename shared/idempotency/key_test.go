@@ -82,6 +82,10 @@ func TestNamesAreChecked(t *testing.T) {
 
 // TestFC68_NamesThatDifferAreTwoRecords: no two names share an encoding, wherever
 // their parts are cut.
+//
+// Field case FC-68: One key replayed the response of another tenant
+// (https://github.com/paveg/hono-idempotency/issues/126).
+// Here: Two tenants or two subjects have two records.
 func TestFC68_NamesThatDifferAreTwoRecords(t *testing.T) {
 	t.Parallel()
 	seen := map[idempotency.ID]idempotency.Name{}

@@ -63,6 +63,11 @@ func TestAnOperationMayRefuseRepeats(t *testing.T) {
 
 // TestFC66_AnOwnerThatIsLostLeavesAnUnknownOutcome: the session is over when leases
 // count it as over, and the transaction that notices writes it down.
+//
+// Field case FC-66: An idempotency record stayed "in progress" until it expired, and the request was then executed
+// again (https://github.com/aws-powertools/powertools-lambda-python/issues/1038,
+// https://github.com/aws-powertools/powertools-lambda-python/issues/8049).
+// Here: When the owner is lost the outcome is unknown, and nothing executes again by itself.
 func TestFC66_AnOwnerThatIsLostLeavesAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	b := setup()
@@ -251,6 +256,10 @@ func TestAPersonWhoSawThatNothingHappenedFreesTheKey(t *testing.T) {
 
 // TestFC67_EveryPathComparesTheDigest is the matrix of what a caller can ask and
 // what can be stored.
+//
+// Field case FC-67: One code path did not compare the payload
+// (https://github.com/aws-powertools/powertools-lambda-typescript/issues/2058).
+// Here: Every path uses one comparison. The digests have test vectors.
 func TestFC67_EveryPathComparesTheDigest(t *testing.T) {
 	t.Parallel()
 	wrong := caller("b")

@@ -40,6 +40,8 @@ func TestI6_ANodeDoesNotReopenAScopeThatWasQuarantinedUnderIt(t *testing.T) {
 	}
 }
 
+// Promise: Under reopen: operators, no user or program on a node reopens a blocked scope or resolves its effects.
+// Limit: A node that reports an outcome for every write still reopens it, and so does a reset hook.
 func TestOnlyOperatorsReopen_RejectsANode(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

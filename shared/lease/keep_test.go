@@ -171,6 +171,10 @@ func TestAKeepEndsWhenItsScopeCloses(t *testing.T) {
 }
 
 // The model knows only which slots each pipeline has kept, and until when.
+//
+// Promise: Nobody else is granted a scope that a pipeline keeps, and the next job of the pipeline goes first. A job
+// with --if-kept runs only if no other job has had the scope in between.
+// Limit: The grant ends the keep, also if the job dies at once.
 func TestNobodyElseGetsAKeptSlotAndTheNextJobAlwaysDoes(t *testing.T) {
 	type kept struct {
 		slots []int

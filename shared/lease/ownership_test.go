@@ -60,6 +60,10 @@ func asExpired(l lease.Lease) lease.Lease {
 
 // Every way in which a scope can change hands; the next owner's epoch is
 // above, and so is what is issued in between.
+//
+// Field case FC-04: One kind of transition did not raise the epoch, and leases overlapped
+// (https://github.com/cockroachdb/cockroach/issues/101836).
+// Here: Every change of ownership raises the epoch, whichever path it takes.
 func TestFC04_EveryChangeOfOwnershipRaisesTheEpoch(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(*testbed, epoch.Epoch){
@@ -138,6 +142,9 @@ func TestI3_WhatNamesAnOlderTermChangesNothing(t *testing.T) {
 	require.Equal(t, before, b.c)
 }
 
+// Field case FC-02: A late renewal created the lock again or stole it back, because renewal was an upsert
+// (https://github.com/openbao/openbao/issues/2100, https://github.com/leandromoreira/redlock-rb/issues/36).
+// Here: Renewal is a conditional update of exactly one session. Only a request for a scope creates a lease.
 func TestFC02_LateRenewalCannotStealBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -169,6 +176,9 @@ func TestFC02_HeartbeatCreatesNothing(t *testing.T) {
 	require.Equal(t, s, after)
 }
 
+// Field case FC-03: The token changed with each heartbeat, so one lost response lost the lock
+// (https://github.com/cirello-io/dynamolock/issues/280).
+// Here: Renewal is idempotent and never changes the epoch. Lost responses cost nothing.
 func TestFC03_RenewalIsIdempotentAndKeepsTheEpoch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -202,6 +212,9 @@ func TestFC08_ExpiredLeaseBlocksNobodyWithoutASweeper(t *testing.T) {
 	require.Equal(t, lease.Acquired, b.acquireLease("b", "L2").Code)
 }
 
+// Field case FC-10: A repeated unlock deleted a newer lock of the same session
+// (https://github.com/etcd-io/etcd/issues/22082).
+// Here: A release names lease and epoch. A retry for an old lease changes nothing and says so.
 func TestFC10_ReleaseOfAnOldLeaseLeavesTheNewOne(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -249,6 +262,9 @@ func TestFC92_ReplayedAndLateClaimsExtendNothing(t *testing.T) {
 	require.Zero(t, b.acquireLease("a", "L2").Remaining, "a grant carries no duration")
 }
 
+// Field case FC-100: An expiry that nobody recorded freed units. A late heartbeat revived the lease, and the scope was
+// over its capacity.
+// Here: The transaction that acts on an expiry also ends the lease.
 func TestFC100_WhoActsOnAnExpiryEndsIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

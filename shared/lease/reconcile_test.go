@@ -237,6 +237,8 @@ func TestFC108_ForgottenGrantClosesTheScopeAndItsEpochIsRemembered(t *testing.T)
 	require.True(t, b.c.Scope.Forgotten)
 }
 
+// Promise: If the records of a scope contradict each other, the authority closes this scope and no other.
+// Limit: An operator has to find out where the contradicting records came from.
 func TestI1_OneEpochForTwoNodesGoesToQuarantine(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

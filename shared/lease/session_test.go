@@ -15,6 +15,10 @@ func newResumeRequest(of lease.Session, nonce string) lease.RegisterRequest {
 	return r
 }
 
+// Field case FC-06: Two replicas with the same host name were both leader
+// (https://github.com/kubernetes/kubernetes/issues/61151, https://github.com/kube-vip/kube-vip/issues/663).
+// Here: A node is its certificate and the nonce of its process. A second live instance is reported as a conflict and
+// takes nothing over.
 func TestFC06_SecondLiveInstanceIsAConflictNotATakeover(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -11,6 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
+// Promise: A reservation is kept for its owner, and no moment is reserved twice. A hard reservation never shortens an
+// existing lease.
+// Limit: A soft reservation can meet a lease that still runs.
 func TestNoInstantIsOverbooked(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

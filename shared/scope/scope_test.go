@@ -35,6 +35,9 @@ func TestParseKeepsOneCanonicalForm(t *testing.T) {
 
 func long(c rune, n int) string { return strings.Repeat(string(c), n) }
 
+// Field case FC-17: After a restart one workflow was holder and waiter at once, under two spellings of its name
+// (https://github.com/argoproj/argo-workflows/issues/8684).
+// Here: Each scope has one canonical name. A holder never queues behind itself.
 func TestFC17_TwoSpellingsOfOneThingAreOneScope(t *testing.T) {
 	t.Parallel()
 	upper, err := scope.Parse("acme/environment:PROD")

@@ -18,6 +18,9 @@ func newLatestWaiter(id string, after time.Duration) waitqueue.Waiter {
 	return w
 }
 
+// Promise: Mode latest stops no running job, and never replaces a request with a higher ordinal, or a rollback,
+// destroy, publish or migration.
+// Limit: Without ordinals, an old request that is sent again can run after a newer one.
 func TestLatestReplacesOnlyOlderVersionsOfTheSameWork(t *testing.T) {
 	const both, arrived, waited = "both stay", "the new one stays", "the waiting one stays"
 	type w = *waitqueue.Waiter

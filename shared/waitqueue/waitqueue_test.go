@@ -106,6 +106,10 @@ func TestFC31_HundredWaitersAreServedInTheirOrder(t *testing.T) {
 	}
 }
 
+// Field case FC-34: A request for all resources of a label starved behind small ones
+// (https://github.com/jenkinsci/lockable-resources-plugin/issues/224).
+// Here: Overtaking has a bound (DESIGN 3, Request 2), which a simulation checks. With pass_for, short jobs pass a set
+// for a limited time.
 func TestFC34_TheWholeIsNotStarvedBySmallOnes(t *testing.T) {
 	waiting := []waitqueue.Waiter{
 		newWaiter("all", 0, 0, askForUnits("rack", 4)),

@@ -18,4 +18,8 @@
 //
 // Not guaranteed: that the gate catches a process that is paused between the third check
 // and the write. A guard at the provider does (DESIGN 2).
+//
+// Proxy trap 29: Paused virtual machines. CLOCK_BOOTTIME counts the sleep of a machine, but not a pause by its
+// hypervisor. After such a pause the gate trusts a lease for too long. The margin and the lock delay cover short
+// pauses. Only a guard at the provider covers long ones.
 package gate

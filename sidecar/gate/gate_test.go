@@ -29,6 +29,9 @@ func owned(t testing.TB, c clock.Clock) node.Entry {
 	}}
 }
 
+// Field case FC-21: The monitoring goroutine died silently (https://github.com/cirello-io/dynamolock/issues/446,
+// https://github.com/cirello-io/dynamolock/issues/279).
+// Here: The gate closes at the deadline by its own reading of the clock, also when the renewal loop is dead.
 func TestFC21_GateClosesByItsOwnReadingWhenTheKeeperIsDead(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(start)
@@ -47,6 +50,9 @@ func TestFC21_GateClosesByItsOwnReadingWhenTheKeeperIsDead(t *testing.T) {
 	require.Equal(t, int64(1), g.InFlight(e.Term.Key), "a refused call counts itself out, the admitted one stays")
 }
 
+// Field case FC-22: Validity was counted from the response, or by timers that stop while the machine sleeps (litefs,
+// the etcd client, https://github.com/golang/go/issues/36141).
+// Here: Validity counts from the sending, on CLOCK_BOOTTIME. After an hour of sleep the first call is refused.
 func TestFC22_AnHourOfSleepClosesTheGateOnTheFirstCall(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(start)
@@ -60,6 +66,10 @@ func TestFC22_AnHourOfSleepClosesTheGateOnTheFirstCall(t *testing.T) {
 	require.Equal(t, gate.CodeLost, refused.Code)
 }
 
+// Field case FC-23: A process was paused for twice its ttl and then trusted a cached "alive" flag
+// (https://github.com/pathosDev/actor-ts/issues/937; M. Kleppmann, How to do distributed locking,
+// https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html).
+// Here: The first guarded call after the pause is refused without asking the network.
 func TestFC23_FirstCallAfterAPauseOfTwoTTLIsRefusedWithoutANetwork(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(start)
@@ -96,6 +106,10 @@ func TestRefusalsByState(t *testing.T) {
 
 // TestFC103_AReceiptNeverMissesACall races admissions against the release
 // protocol: publish Releasing, then read the count.
+//
+// Field case FC-103: The gate read the state of a hold, and then counted the request. In between, the sidecar told the
+// authority that no request was running.
+// Here: The gate counts first and then reads.
 func TestFC103_AReceiptNeverMissesACall(t *testing.T) {
 	t.Parallel()
 	c := clock.System()

@@ -76,6 +76,8 @@ func TestAFullDiskIsWaitedFor(t *testing.T) {
 	}
 }
 
+// Promise: The sidecar sends a write only after recording it on disk, and only before the deadline of the lease.
+// Limit: Without --confine, the sidecar does not see traffic that bypasses it. Declare such work with forgeyard effect.
 func TestI4_AnIntentIsOnDiskWhenBeginReturns(t *testing.T) {
 	t.Parallel()
 	cfg, _ := still(t)

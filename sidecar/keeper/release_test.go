@@ -121,6 +121,9 @@ func TestFC103_TheReceiptLeavesWhenNothingIsInFlight(t *testing.T) {
 
 // TestFC13_AReleaseAgainstDelayedRenewals: whatever order the answers come in,
 // watchedGate sees no hold come back.
+//
+// Field case FC-13: A watchdog renewed a released lock for ever (https://github.com/redisson/redisson/issues/7272).
+// Here: A release is final, in whatever order the responses arrive.
 func TestFC13_AReleaseAgainstDelayedRenewals(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

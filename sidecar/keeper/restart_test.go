@@ -233,6 +233,9 @@ func TestFC56_ADamagedCacheStartsWithNothingButItsReceipts(t *testing.T) {
 // TestFC99_ACopiedDirectoryResumesNothing: the first copy's session is opened
 // by the authority's rule, then both a copy of its files and a restart ask to
 // resume it.
+//
+// Field case FC-99: A data directory was copied, and both copies owned everything with equal epochs.
+// Here: A session is resumed only in the same boot and with the same locked file.
 func TestFC99_ACopiedDirectoryResumesNothing(t *testing.T) {
 	t.Parallel()
 	b := prepare(t)

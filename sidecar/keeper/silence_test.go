@@ -67,6 +67,10 @@ func (b *bench) retried() *call {
 
 // TestI5_FC20_ABlackHoleIsBlockedAndCutWithinTheBudget: requests are swallowed,
 // not refused.
+//
+// Field case FC-20: A partitioned holder noticed after minutes (https://github.com/hashicorp/consul/issues/18271,
+// https://github.com/hashicorp/consul/issues/9788).
+// Here: When packets are dropped, effects stop within the time budget. The tests measure the last byte.
 func TestI5_FC20_ABlackHoleIsBlockedAndCutWithinTheBudget(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -161,6 +165,10 @@ func TestFC26_UncertainKillsNothingAndRecovers(t *testing.T) {
 
 // TestFC57_AnAnswerToAnAttemptThatWasGivenUpChangesNothing, although it is
 // genuine and its own duration would still reach into the future.
+//
+// Field case FC-57: A late response changed the state after a cancellation
+// (https://github.com/kubernetes/kubernetes/issues/83078).
+// Here: Each response names its attempt. A response to an attempt that is over is ignored.
 func TestFC57_AnAnswerToAnAttemptThatWasGivenUpChangesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -94,6 +94,11 @@ func (b *testBed) restartWith(leases ...lease.Lease) {
 	b.registerSession(true, leases...)
 }
 
+// Promise: Only a run inside another, or a step of forgeyard acquire, shares a lease, and one at a time. Each option of
+// the inner run takes effect, or the run is rejected. None is ignored.
+// Limit: A hold can outlive its caller without belonging to a job, as after --keep-on-failure. Any caller without a job
+// id or a hold key can then share it, by naming a part of its lineage. Commands that do not use forgeyard run can work
+// under the lease at the same time.
 func TestFC33_OnlyProvenNestingSharesALease(t *testing.T) {
 	t.Parallel()
 	otherUser := func(r *node.Request) { r.UID++ }

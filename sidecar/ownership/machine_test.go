@@ -94,6 +94,10 @@ func TestAnEndOfItsOwnIsNoDoubt(t *testing.T) {
 	require.Equal(t, "it has reached its end time: reserved for ann", m.Term.Detail)
 }
 
+// Field case FC-26: The process exited on the first slow disk write and restarted in a loop
+// (https://github.com/k3s-io/k3s/issues/2615).
+// Here: Uncertain ownership blocks new effects and kills nothing. It ends when the same epoch is confirmed before the
+// hard deadline.
 func TestFC26_UncertainRecoversWithTheSameEpochBeforeTheDeadline(t *testing.T) {
 	t.Parallel()
 	m, acts := run(owned(t), tick(9*time.Second))
@@ -115,6 +119,12 @@ func TestFC23_AConfirmationAfterTheDeadlineDoesNotRevive(t *testing.T) {
 	require.Equal(t, ownership.Lost, m.Term.State, "Lost is final")
 }
 
+// Field case FC-27: Users asked whether a lock was lost in an outage or taken, and by whom
+// (https://github.com/redisson/redisson/issues/4698, https://github.com/dapr/dapr/issues/3549).
+// Here: Each loss has a reason, and names the successor and the reason in the audit log where there is one.
+//
+// Promise: A job learns why it lost its lease and who has the scope now.
+// Limit: The next holder is named only if it is known at that moment.
 func TestFC27_LossNamesItsReasonAndTheSuccessor(t *testing.T) {
 	t.Parallel()
 	next := &lease.Summary{Lease: "M", Epoch: 8}

@@ -12,6 +12,9 @@ import (
 // settled is when the pause that begins at the start is over for these nodes.
 const settled = ttl + lockDelay + 2*time.Second
 
+// Field case FC-24: Setting the server's clock expired or revived every lock
+// (https://github.com/valkey-io/valkey/issues/2651, https://github.com/etcd-io/etcd/issues/12291).
+// Here: A step of the store's clock in either direction makes no second owner and no mass loss.
 func TestFC24_SteppedClockMakesNoSecondOwnerAndNoMassLoss(t *testing.T) {
 	t.Parallel()
 	for name, step := range map[string]time.Duration{"ahead": time.Hour, "back": -time.Hour} {
@@ -64,6 +67,8 @@ func TestFC24_DeadHolderDuringAStepIsReplacedAfterThePause(t *testing.T) {
 	}
 }
 
+// Field case FC-101: The store's clock was an hour ahead while a replica started, and was then corrected.
+// Here: An expiry pause avoids both a mass loss and an hour without grants.
 func TestFC101_ClockAheadWhileTheReplicaStartsAndCorrectedAfterwards(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -96,6 +101,9 @@ func TestFC101_ClockAheadWhileTheReplicaStartsAndCorrectedAfterwards(t *testing.
 	require.Equal(t, lease.Acquired, acquireScope(t, w.eng, b, prod).Code, "no hour of standstill")
 }
 
+// Field case FC-08: An expired lease still blocked others, because the clean-up had failed once
+// (https://github.com/etcd-io/etcd/issues/9935).
+// Here: Expiry does not depend on the sweeper. An expired scope can be acquired when the sweeper is dead.
 func TestFC08_ExpiredScopeIsAcquiredWithoutASweeper(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -112,6 +120,9 @@ func TestFC08_ExpiredScopeIsAcquiredWithoutASweeper(t *testing.T) {
 	require.Equal(t, lease.Acquired, acquireScope(t, w.eng, b, prod).Code)
 }
 
+// Field case FC-07: A stalled leader revoked leases that others had renewed
+// (https://github.com/etcd-io/etcd/issues/15247).
+// Here: A replica of the authority that was paused revokes nothing that is live.
 func TestFC07_StalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -89,6 +89,9 @@ func TestFC55_CommitLandedAndTheAnswerWasLost(t *testing.T) {
 	require.Equal(t, int32(4), lost.Load())
 }
 
+// Field case FC-55: An update was committed, but the client saw a cancellation
+// (https://github.com/cirello-io/pglock/issues/175).
+// Here: A retry with the same command id gets the first response, also after a restart.
 func TestFC55_CallerGoneReplayAlsoAfterARestart(t *testing.T) {
 	t.Parallel()
 	where := newStoreFiles(t)
@@ -237,6 +240,9 @@ func (c *conflictingStore) Transact(ctx context.Context, b store.Batch, decide f
 	return c.Store.Transact(ctx, b, decide)
 }
 
+// Field case FC-106: One locked session row delayed the heartbeats of all nodes. A stopped replica blocked all
+// heartbeats.
+// Here: Heartbeats skip locked rows. Transactions have timeouts.
 func TestFC106_LockedSessionRowDelaysNobodyElse(t *testing.T) {
 	t.Parallel()
 	s := &faultyStore{Store: newStoreFiles(t).openStore(t, clock.System())}

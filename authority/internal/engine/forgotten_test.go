@@ -18,6 +18,11 @@ import (
 // Releases, requests and cancellations race each other, in any order and in any
 // mixture of transactions. Nobody is notified, and two of three follow-up transactions get
 // lost. After one sweep nobody waits for what is free.
+//
+// Field case FC-30: The resource was free and the waiter was not woken, because its notification had been dropped as a
+// duplicate (https://gitlab.com/gitlab-org/gitlab/-/issues/342123,
+// https://gitlab.com/gitlab-org/gitlab/-/issues/436988).
+// Here: Nobody waits at a free scope for longer than one sweep, even when every notification is lost.
 func TestFC30_NobodyWaitsAtAFreeScopeForLongerThanOneSweep(t *testing.T) {
 	t.Parallel()
 	rounds := map[string]int{"sqlite": 50, "postgres": 25}

@@ -45,6 +45,8 @@ func startPostgresReplicas(t testing.TB, n int) []*engine.Engine {
 	return out
 }
 
+// Field case FC-95: One command id was executed on two replicas and made two leases (Postgres).
+// Here: The transaction inserts the id first.
 func TestFC95_OneCommandIDOnTwoReplicasRunsOnce(t *testing.T) {
 	t.Parallel()
 	pair := startPostgresReplicas(t, 2)

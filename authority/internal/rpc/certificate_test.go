@@ -22,6 +22,9 @@ func (s *sidecar) renew(name string) (*pb.RenewCertificateResponse, error) {
 	return pb.NewSessionServiceClient(s.conn()).RenewCertificate(s.t.Context(), &pb.RenewCertificateRequest{CsrDer: csr})
 }
 
+// Promise: The certificate of a node belongs to the identity that requested it, renews itself, and survives a change of
+// the CA.
+// Limit: The authority reads its own certificate and CA when it starts: restart each replica after a change.
 func TestI10_ARenewedCertificateIsOfTheIdentityThatAskedWhateverTheRequestNames(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -151,6 +151,9 @@ func TestCountsAreExactBeyondTheLargestPage(t *testing.T) {
 	require.EqualValues(t, many, list.GetTotal())
 }
 
+// Field case FC-86: Anybody could revoke the leases of others (https://github.com/etcd-io/etcd/issues/8031). Key names
+// were visible to clients without the right to read them (https://nvd.nist.gov/vuln/detail/CVE-2023-32082).
+// Here: Each right is a role of its own. Scopes of other tenants are not shown.
 func TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead(t *testing.T) {
 	t.Parallel()
 	const mine, kept = "acme/environment:eu-1", "acme/environment:eu-2"

@@ -51,6 +51,9 @@ func TestTwoTenantsHaveNodesOfOneNameSideBySide(t *testing.T) {
 	}
 }
 
+// Promise: A tenant cannot see, name or acquire the scopes of another tenant.
+// Limit: Anybody with a join token can enrol a node under the name of another node of the same tenants, unless the
+// token is bound to other names or a join rule reserves that name. The audit log shows it.
 func TestI10_NoTenantDecidesAboutTheNodeOfAnother(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

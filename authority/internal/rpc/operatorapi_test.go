@@ -52,6 +52,10 @@ func force(scope string, epoch uint64, reason string) *pb.ForceReleaseRequest {
 	return &pb.ForceReleaseRequest{CommandId: ulid.Make().String(), Scope: scope, Epoch: epoch, Reason: reason}
 }
 
+// Field case FC-84: Anybody could force an unlock by name, also of the wrong lock (CUDly 1806,
+// https://github.com/hashicorp/terraform/issues/19296).
+// Here: A force release needs the role, the exact epoch and a reason. A wrong epoch is a conflict that shows the
+// holder.
 func TestFC84_ForceReleaseNeedsRoleExactEpochAndReason(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -168,6 +172,10 @@ func TestExplain_NamesTheGraceThatIsLeft(t *testing.T) {
 	}
 }
 
+// Field case FC-85: "How do I see who holds it, and when is it my turn?"
+// (https://github.com/jenkinsci/lockable-resources-plugin/issues/222,
+// https://gitlab.com/gitlab-org/gitlab/-/issues/353369, https://github.com/buildkite/feedback/issues/197)
+// Here: forgeyard explain shows the holder, since when, whether it is alive, the queue, and what you can do.
 func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

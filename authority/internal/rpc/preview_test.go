@@ -11,6 +11,8 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
+// Field case FC-39: The effective mode came from the default and not from the request (spinnaker 3971).
+// Here: The mode is fixed when the request joins the queue. The response and explain show it.
 func TestFC39_PreviewTellsTheModeOfTheRequest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

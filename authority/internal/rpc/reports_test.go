@@ -83,6 +83,8 @@ func TestFC51_AfterACutNodesAreAskedWhatTheyLeft(t *testing.T) {
 	require.Equal(t, "acquired", other.acquire(prod).GetCode())
 }
 
+// Promise: After an outage, everything recovers without an operator.
+// Limit: After a data loss, scopes wait for the reports of the nodes. A restore always needs an operator.
 func TestFC51_AScopeReopensByItselfWhenEveryNodeHasSpoken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

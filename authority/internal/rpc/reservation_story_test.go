@@ -175,6 +175,8 @@ func TestCoordinationFromBeginningToEnd(t *testing.T) {
 	checkTranscript(t, "coordination.txt", s.text.String())
 }
 
+// Field case FC-80: A restart of the coordinator forgot who had acquired or reserved a place (labgrid).
+// Here: After a restart the same lease is valid, and nobody else is granted.
 func TestFC80_AnAuthorityThatRestartsRemembersWhatIsPromised(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -125,6 +125,9 @@ func (s *sidecar) queueWithReservation(reservation string) string {
 	return r.GetRequest()
 }
 
+// Field case FC-40: Lifting a reservation or raising a capacity woke nobody
+// (https://github.com/jenkinsci/lockable-resources-plugin/issues/86).
+// Here: Every change that frees capacity grants it to the next waiter.
 func TestFC40_WhoWaitsIsGrantedWhenAPromiseEnds(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

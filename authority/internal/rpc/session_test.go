@@ -18,6 +18,10 @@ import (
 
 const prod = "acme/environment:prod"
 
+// Field case FC-90: A lease was released by force while its holder was alive. The notification was lost, and the next
+// owner was granted at once.
+// Here: The next holder waits until the former one has released, has confirmed that it knows of the end, or has
+// expired.
 func TestFC90_ForceReleaseWithTheHolderAliveGrantsNobodyBeforeItHasApplied(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -71,6 +75,9 @@ func TestFC90_DeadHolderDrainsUntilItsTimeIsOver(t *testing.T) {
 	require.Equal(t, "acquired", other.acquire("acme/environment:free-1").GetCode())
 }
 
+// Field case FC-91: The response to a heartbeat named a newer set and extended a revoked lease before the sidecar had
+// fetched that set.
+// Here: A heartbeat extends no lease until the sidecar has applied the set that the response names.
 func TestFC91_HeartbeatAnswerNamesTheNewerSetSoThatNothingIsExtended(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -90,6 +97,8 @@ func TestFC91_HeartbeatAnswerNamesTheNewerSetSoThatNothingIsExtended(t *testing.
 	}
 }
 
+// Field case FC-92: A delayed push, a replayed response or a late claim installed a dead lease.
+// Here: Hints and old responses install no lease (DESIGN 3, Session 5).
 func TestFC92_ReplayedAndLateAnswersInstallNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -165,6 +174,8 @@ func TestI10_NodeNamesItsOwnTenantsOnly(t *testing.T) {
 	require.False(t, fault.GetOutcomeUnknown())
 }
 
+// Field case FC-108: A damaged or forged receipt from one node ended every lease of the platform.
+// Here: Only receipts that the authority has made itself count.
 func TestFC108_OnlyTheAuthoritysOwnReceiptsCount(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -65,11 +65,17 @@ func harness(t testing.TB) storetest.DB { return recordsOf(t, newSerializableDat
 // The two cases that only a store with many writers can fail are named here as
 // well, so that a search for the field case finds them.
 
+// Field case FC-93: One statement locked a scope and loaded its leases. It saw the new scope row with the old list of
+// leases, so a full scope was granted once more (Postgres).
+// Here: Everything that a decision depends on is loaded in a later statement. Each kind of record has a test.
 func TestFC93_AWaitingAcquirerIsShownTheLeaseThatWasGrantedMeanwhile(t *testing.T) {
 	t.Parallel()
 	storetest.RunCase(t, harness, "FC93")
 }
 
+// Field case FC-94: The generation was raised while a grant waited for its row lock, and the grant used the old one
+// (Postgres).
+// Here: The generation is read after the locks. A raise locks the table of scopes.
 func TestFC94_ARaiseWaitsForAGrantingTransaction(t *testing.T) {
 	t.Parallel()
 	storetest.RunCase(t, harness, "FC94")

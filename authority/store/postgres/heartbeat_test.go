@@ -37,6 +37,11 @@ func openSessions(t testing.TB, s store.Store, n int) []lease.Beat {
 
 // TestFC54_RenewalsAreHOTUpdates measures the share of heap-only updates under
 // heartbeats: an index on a renewed column, or full pages, would end it.
+//
+// Field case FC-54: An index on the heartbeat column caused more than 100 GB of WAL a day
+// (https://github.com/shellhub-io/shellhub/issues/6883), or left 11 % of the updates heap-only
+// (https://github.com/neutree-ai/agent-platform/issues/191).
+// Here: More than 95 % of the updates by heartbeats are heap-only.
 func TestFC54_RenewalsAreHOTUpdates(t *testing.T) {
 	t.Parallel()
 	// Its own server: a snapshot that autovacuum holds while everything else runs

@@ -43,6 +43,10 @@ func raiseEpoch(ctx context.Context, s store.Store, sc scope.Scope) (epoch.Epoch
 // TestFC50_NoEpochIsIssuedTwiceAcrossAKillOfPostgres kills the whole server
 // right after acknowledged grants: a sequence may hand out again what it had
 // handed out; a column may not.
+//
+// Field case FC-50: A sequence handed out a value, lost it in a crash, and handed it out again
+// (https://www.postgresql.org/docs/current/functions-sequence.html).
+// Here: No epoch comes from a sequence.
 func TestFC50_NoEpochIsIssuedTwiceAcrossAKillOfPostgres(t *testing.T) {
 	t.Parallel()
 	pg := startServer(t, pgtest.Options{})
@@ -74,6 +78,9 @@ func TestFC50_NoEpochIsIssuedTwiceAcrossAKillOfPostgres(t *testing.T) {
 
 // TestFC98_APromotionIsSeenByTheNextTransaction promotes a real standby. What
 // pg_control_checkpoint says at that moment is still the old timeline.
+//
+// Field case FC-98: pg_control_checkpoint() showed the old timeline after a promotion.
+// Here: The timeline is read from the name of the WAL file.
 func TestFC98_APromotionIsSeenByTheNextTransaction(t *testing.T) {
 	t.Parallel()
 	primary := startServer(t, pgtest.Options{})

@@ -26,6 +26,10 @@ func (p pooled) Waiting(t testing.TB) int64 { return p.direct.Waiting(t) }
 // TestFC53_ConformanceBehindPgBouncerInTransactionMode runs the whole suite
 // through a pooler that hands a server connection to another client after
 // every transaction.
+//
+// Field case FC-53: A pooler stranded advisory locks (https://github.com/goauthentik/authentik/issues/23876). Waiting
+// for one blocked CREATE INDEX CONCURRENTLY (https://github.com/flyway/flyway/issues/1654).
+// Here: The authority works behind PgBouncer in transaction mode. Waiters hold no transaction open.
 func TestFC53_ConformanceBehindPgBouncerInTransactionMode(t *testing.T) {
 	behind := harnessBehind(t, pgtest.Bouncer)
 	t.Run("suite", func(t *testing.T) { storetest.Run(t, behind) }) // ends before the pooler does

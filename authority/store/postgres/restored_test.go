@@ -147,6 +147,9 @@ func TestChangeNode_RepeatsNoLostTimeWhileTheClockIsBehind(t *testing.T) {
 }
 
 // Every process has ended, and the next one starts where one of them was.
+//
+// Field case FC-97: Restoring the same dump twice issued the same epochs again.
+// Here: Each replica keeps the highest generation outside the database too, and the generation also follows the clock.
 func TestFC97_AStartComparesTheDatabaseWithTheOutsideMemory(t *testing.T) {
 	t.Parallel()
 	const old = `UPDATE incarnation SET renewed_at = renewed_at - interval '2 minutes'`

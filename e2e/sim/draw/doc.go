@@ -2,7 +2,7 @@
 //
 // Each story has its own mix: a few scopes, a few habits of its jobs, and a few kinds of faults. Most
 // faults strike where a job starts or ends, or where another fault has just struck. Every story stays
-// inside the assumptions of docs/internals/promises.md.
+// inside the assumptions of docs/reference/guarantees.md.
 //
 // Every seed can draw every feature, and no test relies on the story of a seed. A history that has to
 // stay is saved as a story.

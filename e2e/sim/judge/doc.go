@@ -3,5 +3,5 @@
 // sites read each other's.
 //
 // Each judge fails in TestEveryJudgeCanFail or under a mutant. The README of the simulator lists them,
-// with the limits of docs/internals/promises.md that they allow for.
+// with the limits of the rules that they allow for.
 package judge

@@ -102,6 +102,10 @@ func (c *confinedStack) shellOf(t *testing.T, name string, uid uint32) func(scri
 	}
 }
 
+// Promise: Under forgeyard run --confine a job reaches the network only through its sidecar, which fences its providers
+// under their real names. A scope with confine: required is granted only to such a job.
+// Limit: Root can leave the namespace, and a unix socket that is no provider stays reachable. A client of the API
+// states that it is confined, and nothing checks that.
 func TestAConfinedJobReachesServicesOnlyThroughTheSidecar(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, false, "curl", "git", "kubectl", "kube-apiserver", "etcd")

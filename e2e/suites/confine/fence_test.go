@@ -169,6 +169,10 @@ func (f *fenceTable) forEachCell(cell func(*testing.T, holding, connecting)) {
 	})
 }
 
+// Promise: A write belongs to every lease of its job that may use its provider. The loss of any one stops it, and an
+// unknown outcome counts for all.
+// Limit: At a clean release, a connection goes on under another such lease. Leases at two sidecars do not fence each
+// other's writes, so a confined job cannot acquire one at another sidecar.
 func TestOneFence_ForceRelease(t *testing.T) {
 	f := enterFenceTable(t)
 	if f == nil {

@@ -117,6 +117,9 @@ func listEnds() map[string]func(*dockerJob) {
 	}
 }
 
+// Promise: A container that a job runs in the foreground through a unix:// provider ends with the lease, or blocks the
+// scope. A service goes on. A confined job reaches that socket only with its own rights.
+// Limit: The command of docker exec cannot be ended. The network of a container is not fenced.
 func TestForeground_EndsWithTheLeaseOrBlocksTheScope(t *testing.T) {
 	e := enterEngine(t, "docker=unix:///var"+engineSocket) // that folder is a symbolic link
 	if e == nil {

@@ -42,6 +42,11 @@ func (c *cell) id() string {
 // TestFC62_FC63_FC64_EveryFaultOfEveryFormIsAccountedFor prints the matrix, and
 // compares it with testdata/matrix.txt. UPDATE=1 writes that anew; LONG=1 makes
 // the matrix twenty times, since no cell may depend on chance.
+//
+// Promise: Whatever fails during a write, the service receives it at most once. If the sidecar has sent nothing, the
+// record says not-sent.
+// Limit: The caller of a write without a key receives status 504 when the response is lost, and some client libraries
+// then send a new one. With a key, the sidecar rejects the retry.
 func TestFC62_FC63_FC64_EveryFaultOfEveryFormIsAccountedFor(t *testing.T) {
 	rounds := 1
 	if os.Getenv("LONG") != "" {

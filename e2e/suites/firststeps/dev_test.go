@@ -181,6 +181,9 @@ func TestDev_ASecondInterruptCutsAWrite(t *testing.T) {
 	require.Contains(t, screen.Tail(), "cuts what is still in flight")
 }
 
+// Promise: forgeyard dev stops its sidecar before its authority, and neither outlives it. The command that it prints
+// reaches these two, also on a machine that has another installation.
+// Limit: After kill -9 of forgeyard dev, both stop at the same time.
 func TestDev_LeavesNoDaemonAfterKill(t *testing.T) {
 	t.Parallel()
 	n, s := newNewcomer(t), startService(t)

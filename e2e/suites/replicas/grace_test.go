@@ -135,6 +135,10 @@ func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
 	})
 }
 
+// Promise: With session.grace, a paused command continues only if its job still owns every lease and idempotency key of
+// the runs inside and around it. It does not continue after a restore.
+// Limit: Without a cgroup, SIGCONT can resume it for a moment. A sidecar does not see what the command acquires at the
+// sidecar of another site.
 func TestI5_APausedCommandNeverRunsAfterItsSuccessor(t *testing.T) {
 	withAndWithoutCgroup(t, func(t *testing.T, prefix []string) {
 		s := newSite(t)

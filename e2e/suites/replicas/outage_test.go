@@ -164,6 +164,10 @@ func (f *fleet) requireNewEpochs(before map[string]uint64) {
 // FC-41: all sidecars, with ten leases each, lose everything in one
 // outage of all replicas and of Postgres, and come back together. Nobody does
 // anything.
+//
+// Field case FC-41: Clients retried at a fixed interval without jitter, and the service did not recover after an outage
+// (https://github.com/hashicorp/consul/issues/9469; the Amazon EC2 event of October 2025).
+// Here: The server tells clients how long to wait. Thousands of broken leases recover without an operator.
 func TestFC41_ThousandsOfBrokenLeasesRecoverUnattendedAfterAnOutage(t *testing.T) {
 	const each = 10
 	s := newSite(t)

@@ -38,6 +38,8 @@ func TestEveryCallOfThePeoplesPortHasARow(t *testing.T) {
 	})
 }
 
+// Promise: An operator acts only within their roles and patterns, and a reload removes a token.
+// Limit: Each replica must be reloaded.
 func TestEveryRoleOnEveryActionThroughEveryDoor(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})

@@ -23,6 +23,8 @@ func (q *queue) runLine(code int, line string) string {
 	return said
 }
 
+// Promise: A line of the audit log that was changed, deleted, moved or inserted among others is found.
+// Limit: A line that is appended with the present time is not found.
 func TestVerifyFindsARowThatWasChangedWithSQL(t *testing.T) {
 	t.Parallel()
 	for _, driver := range []string{"sqlite", "pgx"} {

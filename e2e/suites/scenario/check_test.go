@@ -43,6 +43,10 @@ func (w *holderAndWaiter) findUnknownEffect() (id string) {
 	return id
 }
 
+// Promise: forgeyard run --check runs its check exactly when the block is its job's only obstacle, the policy allows a
+// check, and every node that held the scope has reported. The scope reopens only if the check exits with 0. An effect
+// that the check does not name stays unknown, and its key stays refused. A check opens no quarantine.
+// Limit: Forgeyard trusts the exit code of the check. A service may still work on a request whose outcome is unknown.
 func TestI6_ACheckReopensAScopeOnlyIfItPasses(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, checkAllowed())

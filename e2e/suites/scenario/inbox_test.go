@@ -30,6 +30,12 @@ type manualSession struct {
 
 // TestFC62_I6_TheInboxOfUnknownEffects, told in testdata/inbox.txt: an answer is
 // lost, the scope is closed until somebody has looked, and nothing is sent twice.
+//
+// Promise: An unknown outcome is settled only by proof, and the request is retried only where the service makes that
+// safe.
+// Limit: The sidecar looks for proof only on routes that say how, and with the caller's credentials. Otherwise an
+// operator has to check. With the policy free nobody can settle the outcome: that machine keeps rejecting the
+// idempotency key, so continue with a new key.
 func TestFC62_I6_TheInboxOfUnknownEffects(t *testing.T) {
 	t.Parallel()
 	in := openInbox(t)

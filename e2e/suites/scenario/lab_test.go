@@ -20,6 +20,10 @@ var anHour = []string{"--wait", "1h"}
 
 // A day in a device lab, told in testdata/lab.txt: whatever happens, a board has one
 // writer at a time, and is reset before the next one.
+//
+// Promise: A device has one user at a time, whether the last one finished, was removed by force, or lost its host.
+// Limit: If a job bypasses the sidecar, for example over USB, nothing refuses its commands. Only forgeyard run stops
+// it.
 func TestFC25_FC40_FC80_FC81_FC82_FC83_ADayInTheDeviceLab(t *testing.T) {
 	if !ownnet.Enter(t, programs) {
 		return

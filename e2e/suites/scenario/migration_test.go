@@ -61,6 +61,10 @@ func (p pager) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)
 // TestFC60_APausedMigrationIsRefusedByItsDatabase: the machine of a `goose up` stands
 // still between two migrations, and another one does the rest. The first wakes up
 // before its own sidecar does, with a list of what it still has to do.
+//
+// Promise: If the machine of a migration freezes while another one migrates, the database refuses the old migration.
+// Each migration is applied once.
+// Limit: This needs the Postgres guard.
 func TestFC60_APausedMigrationIsRefusedByItsDatabase(t *testing.T) {
 	t.Parallel()
 	b, url := startBench(t, "sqlite"), pgtest.Database(t)

@@ -73,6 +73,12 @@ func (b *bench) listRequests(state string) []*pb.IdempotencyRecord {
 // TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled: the other one is told at once that
 // nobody knows, although the node of the first lives on, and does not publish; a person
 // looks, and the key answers.
+//
+// Promise: When several nodes use the same idempotency key for a request, one node executes it and the others receive
+// its outcome.
+// Limit: The sidecar compares the Idempotency-Key header on its own node only. Use forgeyard once for several machines.
+// After a restore of the authority's database, or a failover that lost commits, a request that was known only to the
+// lost commits and to a disconnected node can execute again.
 func TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")

@@ -17,6 +17,8 @@ const (
 	idles    = "echo at work; while sleep 0.1; do :; done"
 )
 
+// Promise: The sidecar of one job serves its last calls, then ends and leaves no lease and no node.
+// Limit: If the sidecar is killed, its leases expire, and its node is listed for an hour.
 func TestASidecarEndsWithItsJob(t *testing.T) {
 	t.Parallel()
 	b := startDevWith(t, map[string]any{"version": 1})

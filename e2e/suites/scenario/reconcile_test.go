@@ -261,6 +261,18 @@ func TestI4_WithoutTheAuthorityAConfirmedScopeSendsNothing(t *testing.T) {
 
 // TestFC11_NobodyIsGrantedWhileGuardedWorkRuns: the holder releases in the
 // middle of a call; the scope is somebody else's only after its answer.
+//
+// Field case FC-11: The lock was released while the guarded work was still running
+// (https://github.com/kubernetes/client-go/issues/728, https://github.com/kubernetes/kubernetes/issues/139991).
+// Here: A release needs a quiescence receipt: no call is running and no child process is left. Otherwise the lease runs
+// to its deadline.
+//
+// Promise: A scope is released only after the work under it has ended, even if that work was cancelled. The outcome of
+// a command is unknown if it crashes or is killed, or if its forgeyard run is killed. That includes a kill because the
+// lease is lost.
+// Limit: Work can outlive its command, also one that has ended after TERM. A command also counts as ended if a part of
+// it was killed and its exit code hides that, as with make. With the policy free, the next holder starts after a killed
+// command too. So it does after a crash with nothing unknown.
 func TestFC11_NobodyIsGrantedWhileGuardedWorkRuns(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)

@@ -234,6 +234,9 @@ func (m *failoverBench) promoteWithoutReplica(standby *pgtest.Server) {
 	require.NoError(m.t, m.authority.Restart(m.t.Context()))
 }
 
+// Field case FC-51: A failover to a lagging standby lost committed grants
+// (https://patroni.readthedocs.io/en/latest/replication_modes.html).
+// Here: The replicas write the lost grants again. If they cannot, older tokens are refused and scopes are reconciled.
 func TestFC51_TheReplicaWritesAgainWhatALaggingStandbyLacks(t *testing.T) {
 	// A lease outlives what a promotion takes, on a busy machine too.
 	session := cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: time.Second, Margin: 12 * time.Second}
@@ -312,6 +315,17 @@ func TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed(t *testing.T) {
 	m.release(m.a, m.acquireAndWrite(m.a, scope))
 }
 
+// Field case FC-52: A restored dump had locks that were months old
+// (https://github.com/nordic-institute/X-Road/issues/3076). Revisions went backwards
+// (https://github.com/etcd-io/etcd/issues/16028).
+// Here: A database that is restored from a dump, a base backup, a copy or a snapshot is recognised. No old lease is
+// live, and new tokens are higher than all earlier ones. DESIGN 5.8 names the exceptions.
+//
+// Promise: The authority notices a data loss. That is a failover that it cannot recover, a Postgres that was restored
+// from a dump, a base backup, a copy or a snapshot, or an SQLite file that was replaced by an older copy. It then
+// refuses old tokens, grants nothing while a forgotten holder could still act, and closes each scope whose policy is
+// not free. Unless it is a failover, only an operator opens them. Idle scopes add no time to that.
+// Limit: Reservations from after the copy are lost.
 func TestFC52_FC97_OldDumpIsRestoredTwice(t *testing.T) {
 	m := onMovableDatabase(t, shortSession(), longestTTL)
 	m.release(m.a, m.acquireAndWrite(m.a, "acme/environment:known")) // used before the dump

@@ -15,6 +15,10 @@ import (
 
 // Policies change under a holder, who keeps the lease. What is wrong changes
 // nothing, and log and metric say which field it is.
+//
+// Field case FC-16: A change of the configuration rebuilt the list and dropped the locks
+// (https://github.com/jenkinsci/lockable-resources-plugin/issues/172).
+// Here: Leases survive a reload. Lowering a capacity below what is in use evicts nobody.
 func TestFC16_AReloadChangesPoliciesAndNoLease(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")

@@ -16,6 +16,10 @@ import (
 // A hard reservation is kept: whoever took the scope before is told when he has
 // to end, is stopped in time, and the owner finds it free. A freeze keeps the
 // next one out, unless he says why it must not.
+//
+// Promise: A freeze or a drain prevents new leases, and ends no current lease. Waiting requests are served when it
+// ends.
+// Limit: A job can override a freeze, not a drain. Its reason goes to the audit log.
 func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	t.Parallel()
 	const account = "acme/test-account:qa"

@@ -164,6 +164,11 @@ func (s sites) waitForCounts(reserved, held int) {
 
 // Scopes of two authorities are had together or not at all, whoever wants them in
 // whatever order, and a caller that dies leaves nothing beyond the expiry.
+//
+// Promise: A saga acquires scopes of several authorities together or not at all, and sagas never block each other
+// forever.
+// Limit: Between the first and the last grant, others see some of the scopes held. If the caller dies, a scope stays
+// reserved until the reservation expires.
 func TestFC35_TwoAuthoritiesGiveAllOrNothing(t *testing.T) {
 	t.Parallel()
 	s := twoSites(t)

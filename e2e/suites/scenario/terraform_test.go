@@ -75,6 +75,10 @@ func (s *stateServer) receiptsOf(token string) []string {
 // TestFC60_APausedTerraformApplyCannotWriteItsState: the machine of an apply stands
 // still while it works, another one applies, and the first wants to write its state. It runs outside
 // its `forgeyard run`, because the sidecar would otherwise kill it.
+//
+// Promise: If the machine of a terraform apply freezes while another one applies, the old one cannot overwrite the
+// state.
+// Limit: The old one may have changed resources before it froze.
 func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	t.Parallel()
 	terraform := guardtest.Terraform(t)

@@ -104,6 +104,11 @@ func (x *hostileTextBench) diagnosesAndReopens() {
 	x.printViews(gone)
 }
 
+// Promise: A reason, name or note that one user has entered is shown as plain text in the terminals and job logs of
+// other users, and in the logs of the daemons. It cannot start a line, control the terminal, or give a command to
+// GitHub Actions, Azure Pipelines, TeamCity, GitLab or Buildkite.
+// Limit: The output of your own command passes unchanged. Letters that look alike are not told apart, and a pattern
+// that your pipeline looks for in its log can still match.
 func TestUsersTextStaysText(t *testing.T) {
 	t.Parallel()
 	t.Run("sites", textOfSites)

@@ -167,6 +167,9 @@ func TestWaitersOfTwoNodesAreServedInTheirOrder(t *testing.T) {
 }
 
 // TestFC37_ANewerRunBeginsWhenTheFormerHasSettled, not when it was told to stop.
+//
+// Promise: A run that a newer one replaces ends its work before the newer one starts.
+// Limit: A command that ignores the signal TERM keeps the newer run waiting until it is killed.
 func TestFC37_ANewerRunBeginsWhenTheFormerHasSettled(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		t, group := q.t, q.parseScope("acme/workflow-group:shop-main")
@@ -224,6 +227,12 @@ func sendPlan(t *testing.T, url string) int {
 
 // TestFC33_AnOperationNeverWaitsForItself: on its own node it shares what it
 // holds, from another one it is refused at once.
+//
+// Promise: An operation never waits for itself.
+// Limit: If one step of an operation died with its node, the authority refuses its next step on another node as
+// self-deadlock until the old lease has ended. An inner run with --heir, or without the lineage of the outer one, waits
+// for it until its --wait is over. Runs that share a lease and a job on another machine can also wait for each other
+// until then.
 func TestFC33_AnOperationNeverWaitsForItself(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		prod := q.parseScope("acme/environment:prod")
@@ -245,6 +254,9 @@ func TestFC33_AnOperationNeverWaitsForItself(t *testing.T) {
 
 // TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease: the next one has the scope
 // long before a grant that nobody claims would go back by itself.
+//
+// Promise: A caller that disconnects at the moment of the grant leaves no lease behind.
+// Limit: A caller of /v1/acquire with wait that is frozen at that moment keeps the scope until it continues.
 func TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		prod := q.parseScope("acme/environment:prod")

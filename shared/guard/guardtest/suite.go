@@ -121,6 +121,9 @@ func testLowerTokenRejected(t *testing.T, b *bench) {
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("small", 0), newMark(1, "E")), "another scope has marks of its own")
 }
 
+// Field case FC-05: The manager lost its state and issued epochs that were still in use. The fence compared only the
+// number (https://github.com/golemcloud/golem/issues/3845).
+// Here: A guard refuses and reports an equal token that belongs to another lease.
 func testFC05EqualTokenOfOtherLeaseRejected(t *testing.T, b *bench) {
 	k := slotKeys("big", 0)
 	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")))

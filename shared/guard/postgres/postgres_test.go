@@ -97,6 +97,10 @@ func fence(token, lease string) string {
 	return "SELECT forgeyard.fence('" + orders + "', " + token + ", '" + lease + "')"
 }
 
+// Promise: Every guard refuses a token lower than the highest one it has seen, even after a restart, and no slow older
+// write lands after a newer one.
+// Limit: A guard accepts a forged token unless it verifies signatures. It does not cover a write that continues after
+// its handler has returned.
 func TestAFencedTableTakesNoWriteWithoutAToken(t *testing.T) {
 	t.Parallel()
 	db, _ := installed(t)

@@ -95,6 +95,9 @@ func signWithKey(t testing.TB, key jose.SigningKey, header map[jose.HeaderKey]an
 	return text
 }
 
+// Promise: A guard that verifies signatures accepts only tokens that its authority has issued, and says why it refuses
+// one. The key can be changed without rejecting a valid token.
+// Limit: A signature does not prove that the lease is still held.
 func TestEachRefusalSaysWhy(t *testing.T) {
 	t.Parallel()
 	s, keys := signer(t, 'a'), signer(t, 'a', 'b').Public()

@@ -28,6 +28,10 @@ output "by" { value = terraform_data.plan.output }
 
 // TestRealTerraform applies under two leases, one after the other; the headers are
 // set on the way, as a sidecar does.
+//
+// Proxy trap 24: Clients that retry any method. hashicorp/go-retryablehttp retries every method, and Terraform's HTTP
+// backend uses it with two retries by default (read in the source). The refusal codes keep it from retrying a refused
+// write. If it retries any other write, the journal recognises the retry by its idempotency key, if there is one.
 func TestRealTerraform(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)

@@ -50,6 +50,9 @@ func (j *steps) acquire(flags string) []string {
 	return out
 }
 
+// Promise: The steps after forgeyard acquire work under its lease, also after a restart of the sidecar. Once it has
+// ended, run and effect start nothing.
+// Limit: A step that lacks its variables acquires a new lease.
 func TestStepsShareOneLeaseOverARestartOfTheSidecar(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

@@ -61,6 +61,10 @@ func TestFC27_TheLossOfOneScopeEndsTheCommandAndGivesTheOthersBack(t *testing.T)
 	}
 }
 
+// Field case FC-33: A workflow and the workflow that it called computed the same group and waited for each other
+// (https://github.com/rhysd/actionlint/issues/538, https://github.com/github/gh-aw/issues/42846).
+// Here: A run inside another shares its scope on the same node. On another node it is refused at once as self-deadlock,
+// and the response names both.
 func TestFC33_ARunInsideAnotherOneSharesItsScope(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

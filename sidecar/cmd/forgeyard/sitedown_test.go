@@ -85,6 +85,9 @@ const (
 	showSocket = " -- printenv FORGEYARD_SOCKET"
 )
 
+// Promise: A command whose site is down finds the owner, and is never in progress at two sites.
+// Limit: A command is not sent elsewhere if its pattern is partly at the site that is down. A list has the rows of one
+// site, and says so.
 func TestJobsFindTheOwnerWhenTheirFirstSiteIsDown(t *testing.T) {
 	forEachFailure(t, func(t *testing.T, m *twoSites) {
 		m.westOwns.Store(true)

@@ -73,6 +73,9 @@ func TestDescendant_WritesWhileItsControllerLeads(t *testing.T) {
 	c.startChild().requireNoWrite(wasLost)
 }
 
+// Promise: A program that a controller starts writes only under the hold under which it was started. A leader that
+// recovers without exiting continues only if nobody else has held its scope.
+// Limit: A process that wins a second election can itself send what it prepared in its first term.
 func TestDescendant_NeverWritesUnderALaterHold(t *testing.T) {
 	f := setup(t)
 	c := f.startController("a")

@@ -42,6 +42,9 @@ func TestOneClientMayHaveHundredsOfHolds(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// Field case FC-12: Renewal belonged to the process and not to the work, so a dead worker kept its lock for ever
+// (https://github.com/redisson/redisson/issues/6198).
+// Here: A hold is bound to its caller. When the controller is killed, its hold ends without waiting for the ttl.
 func TestFC12_KilledControllerEndsItsStreamHoldAtOnce(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
@@ -98,6 +101,9 @@ func TestFC12_WaitingControllerThatIsKilledGetsNothing(t *testing.T) {
 	require.NotEmpty(t, next.Lease, "the dead one is not in the way")
 }
 
+// Field case FC-104: The controller died and its forked child continued. After a restart of the sidecar another process
+// had the same pid.
+// Here: The death of the caller is an unclean end. The process group is proved empty, and start times are compared.
 func TestFC104_ProcessThatDiedBesideAStoppedSidecarIsNoticedAtTheStart(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

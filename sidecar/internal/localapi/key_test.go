@@ -91,6 +91,10 @@ func TestI7_AKeyWithCurl(t *testing.T) {
 
 // TestFC66_AnAttemptEndsUnknownWithItsProcess, before and during a restart of the
 // sidecar; one whose process lives is kept.
+//
+// Promise: If a job dies while it executes a request with an idempotency key, the outcome becomes unknown at once.
+// Limit: If a node is silent beyond its session.grace, the outcome becomes unknown. A command that is not inside a
+// forgeyard run may still be working then. forgeyard idempotency shows how the command ended.
 func TestFC66_AnAttemptEndsUnknownWithItsProcess(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

@@ -46,6 +46,10 @@ func nowAndAfterARestart(s *sidecartest.Sidecar, check func()) {
 	check()
 }
 
+// Promise: A retried call to the sidecar gets its first result, even after a restart. A late retry of an acquire takes
+// no new lease.
+// Limit: A request that was never granted is sent to the authority again. The sidecar remembers only the latest holds
+// that have ended.
 func TestI7_ALateRetryOfAnAcquireTakesNoNewLease(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

@@ -18,6 +18,8 @@ const (
 	gitlab = "https://gitlab.com"
 )
 
+// Promise: A join rule admits the jobs of only one owner at GitHub or gitlab.com.
+// Limit: Other issuers are not checked.
 func TestARuleThatFixesNoOwnerAdmitsNobody(t *testing.T) {
 	t.Parallel()
 	key := jointest.NewKey(t, "one")

@@ -83,6 +83,8 @@ func runCommands(t *testing.T, l store.Loaded, cmds ...decide.Command) (store.Ch
 	return changes, out
 }
 
+// Field case FC-96: Two grants of one batch on one scope raised the epoch once (Postgres, unnest).
+// Here: One row is written for each key.
 func TestFC96_TwoGrantsOfOneBatchRaiseTheEpochTwiceInOneRow(t *testing.T) {
 	t.Parallel()
 	prod := environmentScope(t, "prod")

@@ -19,6 +19,11 @@ func asRollback(v *waitqueue.Waiter) { v.Holder.ID = "rollback" }
 
 // Two phases: the newer request is granted only when the former holder has
 // stopped and said so, or its time is over.
+//
+// Field case FC-37: A run was marked as cancelled and its slot was reused while it was still writing
+// (https://github.com/PrefectHQ/prefect/issues/18839; CircleCI).
+// Here: The next request is granted only after the former holder has confirmed that it stopped, or after its time is
+// over.
 func TestFC37_ASupersededHolderStopsBeforeTheNextIsGranted(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -48,6 +53,8 @@ func TestFC37_ASupersededHolderStopsBeforeTheNextIsGranted(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, w.waiters[last].State)
 }
 
+// Field case FC-32: A newer deployment evicted a rollback from the queue (CUDly 1812).
+// Here: Work that is not supersedable is never replaced. The refusal names it, and all others stay as they were.
 func TestFC32_WhatMustNotBeSupersededIsNamedAndAllStayAsTheyWere(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -150,6 +157,10 @@ func TestWhatTakesNoUnitRunsBesideEverybody(t *testing.T) {
 	require.Len(t, w.leasesOf(group), 2)
 }
 
+// Field case FC-38: An outdated deployment was granted after a newer one had succeeded
+// (https://gitlab.com/gitlab-org/gitlab/-/issues/408981).
+// Here: A request can carry an ordinal. If a higher ordinal has succeeded, the request is refused as outdated, in every
+// mode, unless it is a rollback.
 func TestFC38_AnOutdatedRequestIsRefusedHoweverItWaits(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -202,6 +213,8 @@ func TestFC33_ItsOwnOperationIsNeverWaitedFor(t *testing.T) {
 	require.Zero(t, w.scopeRecord(group).Queued)
 }
 
+// Field case FC-107: A run held A and waited for B behind a request that needed A.
+// Here: A request that would close a cycle is refused when it is made.
 func TestFC107_ARingOfWaitersIsRefusedAtSubmit(t *testing.T) {
 	t.Parallel()
 	w := newWorld()

@@ -41,6 +41,11 @@ func (w *world) copyPassFor(v *waitqueue.Waiter) {
 // Short jobs come faster than they are served and hold for up to max_hold, so the scopes of a set
 // are seldom free together. After each step every grant has kept the rule, and every request that
 // the rule allows is granted, without a sweep.
+//
+// Promise: With pass_for, a request for one scope can pass a request for several only for that long. A job that has
+// passed holds its scope for at most max_hold.
+// Limit: Stopping that job takes up to its TTL and the lock delay. It can hand the scope on, or keep it for its
+// pipeline.
 func TestFC34_ASetIsPassedOnlyWithinItsBound(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(4) {

@@ -42,6 +42,9 @@ func TestANewPriorityMovesARequestInAllOfItsQueues(t *testing.T) {
 }
 
 // A set keeps a free scope for itself while it waits for another one.
+//
+// Promise: A new priority moves a request in all of its queues at once, and cannot cause a deadlock.
+// Limit: Two changes at the same moment through two replicas can cause a deadlock. The younger request is then refused.
 func TestI9_ANewPriorityFreesAScopeForTheNextRequest(t *testing.T) {
 	t.Parallel()
 	for _, raise := range []bool{true, false} {

@@ -33,6 +33,8 @@ func TestI9_WhoeverFreesAScopeGrantsItOn(t *testing.T) {
 	require.Greater(t, w.sessions["b"].SetVersion, before, "its sidecar finds it in its set")
 }
 
+// Field case FC-31: The newest push evicted the run that was waiting (default concurrency of GitHub Actions).
+// Here: In queue mode waiters are granted in their order. A request beyond the limit is refused when it is made.
 func TestFC31_HundredWaitersAreGrantedInTheirOrder(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -74,6 +76,9 @@ func TestFC31_AFullQueueRefusesAtSubmitAndEvictsNobody(t *testing.T) {
 	require.Len(t, w.waitersOf(prod), 2)
 }
 
+// Field case FC-01: A waiter got the lock although its session had expired in the queue
+// (https://github.com/etcd-io/etcd/issues/11456, https://github.com/etcd-io/etcd/issues/9921).
+// Here: The granting transaction checks the waiter's session. The waiter of an expired session is never granted.
 func TestFC01_AWaiterWhoseSessionExpiredIsNeverGranted(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -97,6 +102,10 @@ func renewedSession(w *world, id string) lease.Session {
 	return s
 }
 
+// Field case FC-15: A slot was granted, its work never started, and the slot stayed taken
+// (https://github.com/opsmill/infrahub/issues/9856).
+// Here: A grant that is not claimed in time goes to the next waiter. With on_unclean_end: free, a grant needs no claim,
+// so a grant to a dead node ends with that node's session.
 func TestFC15_AnUnclaimedGrantGoesToTheNextWaiter(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -110,6 +119,9 @@ func TestFC15_AnUnclaimedGrantGoesToTheNextWaiter(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, w.waiters[id].State)
 }
 
+// Field case FC-36: A cancelled waiter later got a lock that nobody released
+// (https://github.com/concourse/pool-resource/issues/20).
+// Here: If a cancellation and a grant happen at the same moment, exactly one of them takes effect.
 func TestFC36_CancelAgainstGrantIsExactlyOneOfTheTwo(t *testing.T) {
 	t.Parallel()
 	for _, cancelFirst := range []bool{true, false} {
@@ -169,6 +181,10 @@ func TestI8_ASetIsGrantedWholeOrNotAtAll(t *testing.T) {
 	require.True(t, w.scopeRecord(y).DueAt.IsZero())
 }
 
+// Field case FC-14: A capacity counter leaked when a pod was evicted
+// (https://github.com/kestra-io/kestra/issues/14356). A late release pushed another counter over its limit
+// (https://github.com/rails/solid_queue/issues/761).
+// Here: Units in use are counted from leases. A release of an old lease changes nothing.
 func TestFC14_UnitsAreCountedFromLeases(t *testing.T) {
 	t.Parallel()
 	w := newWorld()

@@ -19,6 +19,14 @@ import (
 // nodes and time, with every hint to other transactions dropped or not. After each step
 // the records must make sense; after each sweep nobody waits for what is free;
 // at the end everybody has been granted or has left (FC-30, FC-35, I1, I8, I9).
+//
+// Field case FC-35: Several locks were taken one by one, and two clients deadlocked in opposite order
+// (https://github.com/redisson/redisson/issues/4456, https://github.com/mike-marcacci/node-redlock/issues/305).
+// Here: Random sets of scopes never deadlock and are never held in part.
+//
+// Promise: A request for several scopes receives all of them or none, and holds none while it waits.
+// Limit: A later request for one of these scopes waits behind the set, even if that scope is free, unless the policy
+// sets pass_for.
 func TestFC35_I8_I9_RandomSetsNeverDeadlockAndNobodyIsForgotten(t *testing.T) {
 	t.Parallel()
 	steps := 3000

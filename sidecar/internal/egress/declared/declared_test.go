@@ -101,6 +101,9 @@ func refused(t *testing.T, err error, code gate.Code) {
 	require.Equal(t, code, why.Code, why.Detail)
 }
 
+// Promise: A command under forgeyard effect starts only after its record is on disk and only while the scope is held.
+// It ends with the lease.
+// Limit: The exit code is all that is known of its outcome. If the command is killed, the outcome is unknown.
 func TestI4_NothingIsBegunThatIsNotDurable(t *testing.T) {
 	t.Parallel()
 	var broken atomic.Bool

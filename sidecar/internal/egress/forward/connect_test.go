@@ -61,6 +61,10 @@ func (b *bench) connect(target string) (*net.TCPConn, *bufio.Reader, *http.Respo
 }
 
 // TestAClientWithAProxySettingIsFenced: the usual way, HTTPS_PROXY.
+//
+// Promise: A client that only knows a proxy setting is protected too, and reaches only the hosts that the configuration
+// allows.
+// Limit: A client that pins certificates cannot be intercepted.
 func TestAClientWithAProxySettingIsFenced(t *testing.T) {
 	t.Parallel()
 	srv, port := secure(t)
@@ -98,6 +102,12 @@ func TestFC65_ALossCutsATunnelThatIsIdle(t *testing.T) {
 
 // TestTrap19_OnlyAllowedTargetsAreDialled, however they are spelt, and wherever
 // their names lead to.
+//
+// Proxy trap 19: Names that lead elsewhere. A forward proxy that compares host names can be bypassed by a trailing dot,
+// capitals, brackets (CVE-2022-24825, CVE-2022-29188) or a name that resolves to an internal address. A CONNECT target
+// is accepted in one spelling only, and exactly that is dialled. The address is checked when it is dialled. Names that
+// lead to the machine itself, to link-local or to metadata addresses are refused, unless the provider's networks allow
+// them.
 func TestTrap19_OnlyAllowedTargetsAreDialled(t *testing.T) {
 	t.Parallel()
 	_, port := secure(t)

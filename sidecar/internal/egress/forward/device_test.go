@@ -34,6 +34,14 @@ func session(t *testing.T) (s *sidecartest.Sidecar, hold *client.Hold, job net.C
 }
 
 // TestFC81_AConsoleEndsWithinASecondOfTheRevoke, idle as it is.
+//
+// Field case FC-81: A console stayed connected after its user was removed
+// (https://github.com/labgrid-project/labgrid/issues/449).
+// Here: Connections through the sidecar end within a second of the revocation.
+//
+// Promise: A raw connection to a device or a database ends within a second of the loss, even if it is idle. It lasts as
+// long as its job.
+// Limit: A restart of the sidecar waits for it, and ends it after ten minutes, or 25 s without systemd.
 func TestFC81_AConsoleEndsWithinASecondOfTheRevoke(t *testing.T) {
 	t.Parallel()
 	s, hold, job, device := session(t)
@@ -53,6 +61,10 @@ func TestFC81_AConsoleEndsWithinASecondOfTheRevoke(t *testing.T) {
 
 // TestFC83_AnIdleSessionLastsAsLongAsItsHold: what keeps a device is that its
 // job lives, not that somebody types.
+//
+// Field case FC-83: Automation counted as idle, and the device was released
+// (https://github.com/openstf/stf/issues/881).
+// Here: A hold lives as long as its job. Whether an operator is active does not matter.
 func TestFC83_AnIdleSessionLastsAsLongAsItsHold(t *testing.T) {
 	t.Parallel()
 	s, hold, job, device := session(t)

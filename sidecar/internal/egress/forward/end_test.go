@@ -42,6 +42,9 @@ func TestFC65_AnIdleConsoleIsCutAtTheLoss(t *testing.T) {
 }
 
 // TestFC102_NothingIsDeliveredAfterTheCut: megabytes lie in the kernels' buffers.
+//
+// Field case FC-102: A socket was closed at the deadline, and the kernel still delivered 2 MB (TCP).
+// Here: Sockets to providers are reset when they are closed.
 func TestFC102_NothingIsDeliveredAfterTheCut(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)

@@ -88,6 +88,9 @@ func TestOutage_HoldsBackBytesAndTheEOFUntilTheHoldIsConfirmed(t *testing.T) {
 	require.Equal(t, effect.Succeeded, o.only().State)
 }
 
+// Promise: Under reconcile, a connection whose bytes have all arrived stays open while its hold is suspended, and sends
+// nothing. Every other one that has sent is cut at the hard deadline.
+// Limit: A node that is cut off acts on the last policy that it has heard.
 func TestOutage_DeliversNoHeldByteAfterALoss(t *testing.T) {
 	t.Parallel()
 	o := setupOutage(t, lease.ReconcileAfter)

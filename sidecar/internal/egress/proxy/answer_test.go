@@ -21,6 +21,10 @@ import (
 )
 
 // TestTrap21_AnswersPassByteForByte: no transparent gzip.
+//
+// Proxy trap 21: Transparent compression. http.Transport asks for gzip by itself and then unpacks the response, which
+// changes its length and headers. This is turned off. net/http also changes the case of header names and guesses a
+// Content-Type. The proxy restores the case, and prevents the guess. What the proxy changes lists the rest.
 func TestTrap21_AnswersPassByteForByte(t *testing.T) {
 	t.Parallel()
 	var packed strings.Builder
@@ -76,6 +80,9 @@ func TestAReadMayTakeAsLongAsAChange(t *testing.T) {
 }
 
 // TestTrap22_ARedirectIsPassedOnNotFollowed: 307 would repeat the mutation.
+//
+// Proxy trap 22: Redirects. Following a 307 or 308 repeats the write at another address. The proxy passes redirects on
+// and follows none. The client's next request is classified by its own path, so a profile must know both addresses.
 func TestTrap22_ARedirectIsPassedOnNotFollowed(t *testing.T) {
 	t.Parallel()
 	second := startRecorder(t, nil)
@@ -93,6 +100,9 @@ func TestTrap22_ARedirectIsPassedOnNotFollowed(t *testing.T) {
 
 // TestTrap25_AnAnswerCutShortIsAbortedNotCompleted: the effect succeeded, the
 // caller sees that the body is not whole.
+//
+// Proxy trap 25: Truncated responses. If the provider's response breaks off after a 2xx head, the effect has succeeded,
+// but the caller must see that the response is incomplete. The proxy aborts it.
 func TestTrap25_AnAnswerCutShortIsAbortedNotCompleted(t *testing.T) {
 	t.Parallel()
 	up := startTCPProvider(t, func(_ int64, c *net.TCPConn) {
@@ -113,6 +123,11 @@ func TestTrap25_AnAnswerCutShortIsAbortedNotCompleted(t *testing.T) {
 
 // TestTrap26_StreamsFlowAtOnce: the caller has the first part before the
 // second one exists.
+//
+// Proxy trap 26: Streaming. A proxy that buffers responses delays progress output and watches. The proxy passes each
+// part on at once, including the headers. For example, docker run starts its container only when it has the response
+// headers of POST .../wait. For a 2xx without a length, the outcome is recorded when the body has ended, and before the
+// caller sees that end.
 func TestTrap26_StreamsFlowAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"GET", "POST"} {
@@ -141,6 +156,9 @@ func TestTrap26_StreamsFlowAtOnce(t *testing.T) {
 
 // TestTrap28_NothingLeadsTheClientAroundTheProxy (and 7): Alt-Svc, our own
 // refusal header, hop-by-hop headers, also those of an informational answer.
+//
+// Proxy trap 28: Alternative services. An Alt-Svc header in a response can make a client bypass the proxy. It is
+// removed.
 func TestTrap28_NothingLeadsTheClientAroundTheProxy(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"GET", "POST"} {

@@ -16,6 +16,9 @@ import (
 // requireConfirmation makes the scope of the hold demand confirmations.
 func requireConfirmation(t *ownership.Term) { t.Confirm = true }
 
+// Promise: With the policy confirm: per-effect, a write is sent only after the authority has recorded it under a live
+// lease.
+// Limit: Each write takes one more round trip.
 func TestI4_NothingLeavesThatTheAuthorityDidNotConfirm(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)

@@ -109,6 +109,9 @@ func TestFC60_AStaleHolderIsRefusedWithTheSuccessor(t *testing.T) {
 
 // TestFC61_EveryMutationPassesTheSameGate: clean-up verbs are fenced like
 // writes, the list before them is not.
+//
+// Field case FC-61: Writes were fenced, but a clean-up was not (https://github.com/temporalio/temporal/issues/12016).
+// Here: DELETE and every other write pass the same gate.
 func TestFC61_EveryMutationPassesTheSameGate(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
@@ -173,6 +176,9 @@ func TestI4_NothingLeavesBeforeTheIntentIsDurable(t *testing.T) {
 
 // TestTrap30_TheCheckAfterTheFsyncCounts: ownership is lost while the disk
 // writes.
+//
+// Proxy trap 30: A pause between check and send. The process can be paused after the last check and before the send.
+// docs/internals/proxy-traps.md has the measured gaps.
 func TestTrap30_TheCheckAfterTheFsyncCounts(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
@@ -190,6 +196,15 @@ func TestTrap30_TheCheckAfterTheFsyncCounts(t *testing.T) {
 }
 
 // TestFC64_ACallerThatLeavesCancelsNothing: the effect goes on to its outcome.
+//
+// Field case FC-64: The client disconnected, the proxy cancelled the call to the provider, and nobody knew what had
+// happened.
+// Here: The effect continues to its outcome, or becomes unknown. It is never forgotten.
+//
+// Proxy trap 11: Callers that disconnect. httputil.ReverseProxy cancels the request to the provider when its client
+// disconnects, also with context.WithoutCancel (measured; https://github.com/golang/go/issues/20071). The work at the
+// provider continues anyway. Here an attempt has a context of its own. It ends with its timeout or at the end of the
+// hold, and its outcome is recorded.
 func TestFC64_ACallerThatLeavesCancelsNothing(t *testing.T) {
 	t.Parallel()
 	entered, leave := make(chan struct{}), make(chan struct{})

@@ -15,6 +15,9 @@ import (
 
 // FuzzHeaders sends every header block that net/http reads through the proxy's own:
 // the provider finds one token, which is ours, however it folds names (Trap 6, Trap 8).
+//
+// Proxy trap 8: Header spelling. Some servers treat Fencing_Token as Fencing-Token. The proxy compares names after
+// folding case, _ and -.
 func FuzzHeaders(f *testing.F) {
 	for _, block := range []string{
 		"Connection: close, Fencing-Token\r\nFencing-Token: 7", "Fencing_Token: 7\r\nfencingtoken: 8", "Idempotency_Key: a\r\nIdempotency-Key: b",

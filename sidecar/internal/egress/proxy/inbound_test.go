@@ -18,6 +18,10 @@ import (
 
 // TestTrap06_TheCallerCannotRemoveOrForgeOurHeaders (and 8): hop-by-hop
 // tricks, other spellings.
+//
+// Proxy trap 6: Hop-by-hop headers. A caller can send Connection: Fencing-Token to make a proxy remove a header that
+// the proxy itself has set (https://github.com/golang/go/issues/50580, CVE-2021-33197). The proxy drops hop-by-hop
+// headers and the caller's copies of fencing headers first, and then sets its own.
 func TestTrap06_TheCallerCannotRemoveOrForgeOurHeaders(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
@@ -44,6 +48,10 @@ func TestTrap06_TheCallerCannotRemoveOrForgeOurHeaders(t *testing.T) {
 
 // TestTrap09_AmbiguousFramingIsReEmittedOrRefused sends what two servers could
 // read differently, and records the provider's bytes.
+//
+// Proxy trap 9: Ambiguous framing. Two servers can disagree about where a request ends if it has both Content-Length
+// and Transfer-Encoding, or a malformed length. The proxy refuses what is malformed. It reads the body and sends it
+// with a length of its own, so the caller's framing never reaches the provider.
 func TestTrap09_AmbiguousFramingIsReEmittedOrRefused(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -77,6 +85,17 @@ func TestTrap09_AmbiguousFramingIsReEmittedOrRefused(t *testing.T) {
 }
 
 // TestTrap10_AMalformedBodyNeverStartsAnEffect: the provider gets no byte.
+//
+// Proxy trap 10: Malformed bodies. A streaming proxy has already sent the head of a request when it finds a broken
+// chunk in the body (measured). Here the whole body is read first, up to body_limit (1 GiB by default). A body that is
+// broken or too large never starts an effect. gRPC calls without a key are streamed; if their caller breaks off, the
+// effect is unknown.
+//
+// Reading first hides the progress of a large upload, and its client can time out. So some uploads are streamed. They
+// must state their length, and the provider must discard an incomplete body. If one ends before its last byte, the
+// proxy resets the connection, and the effect has failed. The journal marks the intent of a streamed upload as
+// incomplete, and removes the mark with a sync before the last byte is sent. After a restart, the sidecar therefore
+// knows that an upload which still has the mark has failed, unless the log is damaged.
 func TestTrap10_AMalformedBodyNeverStartsAnEffect(t *testing.T) {
 	t.Parallel()
 	for name, rest := range map[string]string{
@@ -103,6 +122,9 @@ func TestTrap10_AMalformedBodyNeverStartsAnEffect(t *testing.T) {
 }
 
 // TestTrap12_TheFenceComesBefore100Continue: a blocked caller sends no body.
+//
+// Proxy trap 12: Expect: 100-continue. A client that waits for 100 Continue sends its body only then. The gate decides
+// before that, so a refused caller sends no body.
 func TestTrap12_TheFenceComesBefore100Continue(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
@@ -134,6 +156,9 @@ func TestTrap12_TheFenceComesBefore100Continue(t *testing.T) {
 }
 
 // TestTrap13_ABlockedUploadSeesTheRefusal: not a reset, up to the drain limit.
+//
+// Proxy trap 13: Refused uploads. A server that refuses a large upload without reading it resets the connection, and
+// the client never sees the reason. The proxy reads up to 4 MiB of a refused body.
 func TestTrap13_ABlockedUploadSeesTheRefusal(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
@@ -147,6 +172,10 @@ func TestTrap13_ABlockedUploadSeesTheRefusal(t *testing.T) {
 }
 
 // TestTrap16_TheQueryPassesByteForByteOrNotAtAll: signatures cover it.
+//
+// Proxy trap 16: Query strings. httputil.ReverseProxy drops query parameters with a semicolon (measured), which breaks
+// signatures. The proxy forwards a query byte for byte. It refuses a write if two servers could split its query into
+// different parameters.
 func TestTrap16_TheQueryPassesByteForByteOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
@@ -176,6 +205,9 @@ func TestTrap17_TrickyPathsAreRefusedBeforeTheRouteTable(t *testing.T) {
 }
 
 // TestTrap18_ThisIsNoForwardProxy: absolute targets, foreign hosts.
+//
+// Proxy trap 18: Absolute targets. A client can send POST http://other-host/... to a reverse proxy, or a Host of
+// another server over an intercepted connection. Both are refused.
 func TestTrap18_ThisIsNoForwardProxy(t *testing.T) {
 	t.Parallel()
 	up, other := startRecorder(t, nil), startRecorder(t, nil)
@@ -194,6 +226,9 @@ func TestTrap18_ThisIsNoForwardProxy(t *testing.T) {
 }
 
 // TestTrap20_ABrowserPageOfAnotherOriginIsRefused.
+//
+// Proxy trap 20: Web pages. A web page in a browser on the same machine can send requests to a loopback port. The proxy
+// checks Host and Origin, and needs the hold key.
 func TestTrap20_ABrowserPageOfAnotherOriginIsRefused(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)

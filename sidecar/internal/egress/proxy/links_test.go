@@ -237,6 +237,10 @@ func (b pathPrefixTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 // TestAnImagePushStaysBehindTheGate: a registry answers each step with the
 // address of the next one. Its own client pushes through the base URL, and to the
 // address that the hold has for clients that know no base URL.
+//
+// Promise: A client that follows an address in a response stays behind the sidecar.
+// Limit: An address that the client constructs itself, or finds in a part of the response that no route names, bypasses
+// the sidecar.
 func TestAnImagePushStaysBehindTheGate(t *testing.T) {
 	t.Parallel()
 	for _, absolute := range []bool{false, true} {

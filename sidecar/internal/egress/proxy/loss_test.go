@@ -20,6 +20,9 @@ import (
 // TestFC65_AtTheLossEveryConnectionOfTheHoldIsClosed: the one that is idle in
 // the pool, the one with a long upload that the provider does not read, and the
 // one that waits for a response.
+//
+// Field case FC-65: A change of policy did not cut open connections (https://github.com/istio/istio/issues/5815).
+// Here: At a loss, tunnels, streams and idle connections are closed by the hard deadline.
 func TestFC65_AtTheLossEveryConnectionOfTheHoldIsClosed(t *testing.T) {
 	t.Parallel()
 	const upload = 32 << 20

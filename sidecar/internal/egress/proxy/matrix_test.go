@@ -147,6 +147,10 @@ func (c typicalWrite) checkRetry(t *testing.T, b *bench, receipts *atomic.Int64)
 
 // TestFC62_EachProfileLeavesUnknownOnlyWhatIsUnknown after a rate limit, a 5xx and a lost answer,
 // each followed by the retry of the client.
+//
+// Promise: With each profile, an outcome is unknown only if the response does not show whether the request was applied.
+// A retry gets the response that the service has stored, if it stores one.
+// Limit: The retry of a request that is not idempotent settles nothing.
 func TestFC62_EachProfileLeavesUnknownOnlyWhatIsUnknown(t *testing.T) {
 	t.Parallel()
 	for _, name := range profile.Names() {

@@ -143,6 +143,12 @@ func TestFC69_PastTheKeysLifetimeNothingIsRepeated(t *testing.T) {
 
 // TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect: what is not safe to retry
 // leaves once, however often the library tries.
+//
+// Proxy trap 23: Retries of client libraries. Client libraries retry by themselves, and each retry is a new request for
+// the proxy. Attempts that belong together are recognised by Idempotency-Key, Amz-Sdk-Invocation-Id or
+// X-Goog-Gcs-Idempotency-Token (read in the source), and are one effect. A library expects the provider's body, so the
+// sidecar either sends its retry or refuses it. Only a request with an Idempotency-Key can get a successful response
+// from the sidecar itself.
 func TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect(t *testing.T) {
 	t.Parallel()
 	for _, header := range []string{"Amz-Sdk-Invocation-Id", "x-goog-gcs-idempotency-token", "Idempotency-Key"} {
@@ -208,6 +214,11 @@ func TestI3_AnotherLeaseRepeatsNothing(t *testing.T) {
 
 // TestTrap27_NothingIsAddedToASignedRequest: what the signer did not sign makes
 // the provider refuse the request.
+//
+// Proxy trap 27: Signed requests. A signature such as AWS SigV4 covers the host, the body and many headers, and S3
+// refuses headers that were not signed. If the provider's profile recognises a request as signed, the proxy adds
+// nothing to it, not even the fencing headers. Such a provider is protected by the gate, and by conditions that the
+// caller signs. Host is always that of the provider, and no X-Forwarded-* is added.
 func TestTrap27_NothingIsAddedToASignedRequest(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)

@@ -28,6 +28,13 @@ import (
 )
 
 // TestTrap15_GRPCPassesWhole: messages one by one, trailers, statuses.
+//
+// Proxy trap 15: Trailers. gRPC needs trailers, and several proxies have lost them
+// (https://github.com/elazarl/goproxy/issues/408, https://github.com/traefik/traefik/issues/4181). The proxy passes
+// them on for reads and writes.
+//
+// Promise: A gRPC call counts as one write, however often its client retries. A loss ends running streams.
+// Limit: The sidecar refuses the retry of a call that has no idempotency-key.
 func TestTrap15_GRPCPassesWhole(t *testing.T) {
 	t.Parallel()
 	for _, secure := range []bool{false, true} {
@@ -292,6 +299,10 @@ func TestTrap30_TheLastLookOfAGRPCCallIsInTheWriteOfItsHead(t *testing.T) {
 
 // TestTrap02_NoCallIsRepeatedOverHTTP2: net/http.Transport sends again after each
 // of these, and the last two say nothing about what was done.
+//
+// Proxy trap 2: Silent replay over HTTP/2. Over HTTP/2, http.Transport repeats requests without any key after
+// REFUSED_STREAM, PROTOCOL_ERROR and GOAWAY (measured). The last two do not say whether the request was processed
+// (https://github.com/golang/go/issues/47635). Here only REFUSED_STREAM counts as not sent. The others are unknown.
 func TestTrap02_NoCallIsRepeatedOverHTTP2(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

@@ -23,6 +23,17 @@ func idempotentCatchAllRoute() []route.Route {
 // TestFC63_OneReceiptPerEffect is the case in which net/http.Transport sends a
 // request again by itself: a reused connection whose server reads the request
 // and closes, all the more when an Idempotency-Key is present.
+//
+// Field case FC-63: An HTTP client silently repeated a write on a reused connection, more so with an Idempotency-Key
+// (Go net/http).
+// Here: A provider gets each effect at most once from the sidecar.
+//
+// Proxy trap 1: Silent replay over HTTP/1. Go's http.Transport repeats a request on a new connection when the old one
+// breaks and the request counts as replayable. An Idempotency-Key or X-Idempotency-Key header makes it replayable, if
+// it has no body or can produce its body again (isReplayable and shouldRetryRequest in net/http;
+// https://github.com/golang/go/issues/19943). A provider that read the request and then closed got it twice, and the
+// caller saw 200 (measured). The proxy sends writes through a client of its own (sidecar/internal/egress/proxy/http1)
+// or, for gRPC, through http.ClientConn. Both make one attempt.
 func TestFC63_OneReceiptPerEffect(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"POST", "PUT", "PATCH", "DELETE"} {
@@ -78,6 +89,25 @@ func checkSentOnce(t *testing.T, method, body, key string, reset bool) {
 
 // TestTrap03_AStaleConnectionIsNotUsedTwice: the server closes an idle
 // connection; the next call goes out on a fresh one, once.
+//
+// Proxy trap 3: Stale connections. A provider can close an idle connection while the next request is being written.
+// Then nobody knows whether the request arrived. So the proxy reuses a connection only for operations that are safe to
+// retry, and only if it has been idle for at most 5 s. All other operations get a fresh connection, because a provider
+// that reloads closes idle connections of any age.
+//
+// A provider with reuse_within accepts that risk: operations that are not safe to retry may then use a connection that
+// has just been used. They are still sent only once, and the gate still checks them just before their first byte. If
+// the hold that last used a connection is lost, the connection is closed and never reused. By default, the writes of a
+// controller that uses the setting leader reuse connections within 1 s, if nobody needs their outcome.
+//
+// An idle connection can occupy a worker of a small server. So the proxy keeps few of them: reads, probes and writes
+// share one pool, and the proxy closes an idle connection whenever it opens a new one. These rules also cover HTTP/2
+// connections, which carry gRPC reads and the reads that the sidecar checks with pings. Before a write uses the
+// connection of a read, the proxy sets SO_LINGER to 0 on it, so that a close resets it.
+//
+// A new connection resumes the last TLS session of its provider. It sends no early data, which an attacker could
+// replay. If a handshake that offered a session fails, the proxy makes one full handshake on another connection. No
+// byte of the request has left by then.
 func TestTrap03_AStaleConnectionIsNotUsedTwice(t *testing.T) {
 	t.Parallel()
 	var receipts atomic.Int64
@@ -104,6 +134,9 @@ func TestTrap03_AStaleConnectionIsNotUsedTwice(t *testing.T) {
 }
 
 // TestTrap04_NothingIsRetriedAtAnyStage breaks the connection at each stage.
+//
+// Proxy trap 4: Automatic retries. A proxy must not retry requests that are not idempotent (RFC 9110, section 9.2.2,
+// https://www.rfc-editor.org/rfc/rfc9110#section-9.2.2). There is no retry for writes anywhere in the data path.
 func TestTrap04_NothingIsRetriedAtAnyStage(t *testing.T) {
 	t.Parallel()
 	for stage, tc := range map[string]struct {

@@ -115,6 +115,9 @@ func TestAnAnswerAfterTheLossIsPassedOnAndSaysSo(t *testing.T) {
 }
 
 // TestTrap07_InterimAnswersStayHere: they keep hop-by-hop headers.
+//
+// Proxy trap 7: Interim responses. 1xx responses keep their hop-by-hop headers on the way through httputil.ReverseProxy
+// (measured). The proxy does not pass interim responses of providers on.
 func TestTrap07_InterimAnswersStayHere(t *testing.T) {
 	t.Parallel()
 	up := startTCPProvider(t, func(_ int64, c *net.TCPConn) {

@@ -77,6 +77,14 @@ func (b *bench) openTunnel() (*net.TCPConn, *bufio.Reader) {
 
 // TestTrap14_ATunnelIsOneEffectWithTwoHalves: what was sent before the response
 // arrives, and each half ends by itself.
+//
+// Proxy trap 14: Upgraded connections. After 101 Switching Protocols nobody sees what goes through the connection. A
+// route must allow it (upgrade: true). On other routes the proxy drops Upgrade and forwards the request, because some
+// clients offer an upgrade with every read. An upgraded connection counts as one effect, which lasts until both
+// directions have ended. Both are cut when the hold is lost.
+//
+// Promise: A tunnel, such as kubectl exec, counts as one write and ends within a second of the loss.
+// Limit: Nobody sees what goes through it.
 func TestTrap14_ATunnelIsOneEffectWithTwoHalves(t *testing.T) {
 	t.Parallel()
 	up, _ := startExecProvider(t)

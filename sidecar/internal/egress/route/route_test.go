@@ -59,6 +59,9 @@ func TestMatch(t *testing.T) {
 
 // TestTrap17_PathsThatTwoServersReadDifferentlyAreRefused is the table of path
 // tricks.
+//
+// Proxy trap 17: Paths with two readings. %2e%2e, %2F and // can make a request match one route at the proxy and
+// another one at the provider. Such a path passes only if every interpretation leads to the same route.
 func TestTrap17_PathsThatTwoServersReadDifferentlyAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{

@@ -58,6 +58,12 @@ func next(t *testing.T, conns <-chan connection) connection {
 
 // TestFC82_ADelayedCommandDuringTheResetIsRefused: the job has given the device
 // back, and something that it left behind goes on.
+//
+// Field case FC-82: A device was offered while it was still being cleaned
+// (https://bugs.launchpad.net/nova/+bug/1974070), or given out dirty
+// (https://github.com/jenkinsci/lockable-resources-plugin/issues/560).
+// Here: The device stays closed until its reset hook has succeeded, otherwise it goes into quarantine. A delayed
+// command of the former holder is refused during the reset.
 func TestFC82_ADelayedCommandDuringTheResetIsRefused(t *testing.T) {
 	t.Parallel()
 	url, args, conns := device(t)

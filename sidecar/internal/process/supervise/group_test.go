@@ -34,6 +34,18 @@ func heard(s *supervised) {
 	}
 }
 
+// Field case FC-25: The wrapper killed the shell and its child survived
+// (https://github.com/hashicorp/consul/issues/2022). The child started after Ctrl-C
+// (https://github.com/hashicorp/consul/issues/800). Waiting ignored signals
+// (https://github.com/hashicorp/consul/issues/4439).
+// Here: The whole process group is stopped and proved empty. Ctrl-C during a wait ends it at once with exit code 130,
+// and the command is never started.
+//
+// Promise: Nothing that forgeyard run started outlives its lease, even if it forked daemons, or if the sidecar or
+// forgeyard run was killed.
+// Limit: If forgeyard run and the helper processes that supervise its command are all killed, the sidecar can miss a
+// process whose environment it cannot read, or that has cleared it. A process that a daemon starts for the command is
+// not covered, as with systemd-run or at.
 func TestFC25_WholeFamilyIsStoppedAndProvedGone(t *testing.T) {
 	bothWays(t, func(t *testing.T, start func(...string) *supervised) {
 		s := start(family(t)...)

@@ -72,6 +72,10 @@ func TestCacheSurvivesAReopen(t *testing.T) {
 
 // TestFC56_DamagedFileIsSetAsideAndTheReceiptsAreKept damages the file in
 // every way that a power loss or a bad disk can.
+//
+// Field case FC-56: A bolt file that a power loss had damaged crashed the process when it was opened
+// (https://github.com/etcd-io/bbolt/issues/562, https://github.com/etcd-io/bbolt/issues/778).
+// Here: The sidecar sets a damaged file aside, starts uncertain, and keeps the highest epochs that it has seen.
 func TestFC56_DamagedFileIsSetAsideAndTheReceiptsAreKept(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func([]byte) []byte{

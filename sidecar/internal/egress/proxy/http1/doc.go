@@ -3,6 +3,9 @@
 // passes each request through two more goroutines, and these switches are a large part of the cost
 // of a short call.
 //
+// Proxy trap 5: Clients that count PUT as safe. The HostClient of fasthttp is not used either. By its source, it
+// retries idempotent methods, which include PUT, up to five times by default.
+//
 // # Guarantees
 //
 //   - RoundTrip writes a request once, and never retries (sidecar/internal/egress/proxy:
