@@ -1,4 +1,5 @@
 # A job whose sidecar is a second container, and ends by itself. docs/guides/kubernetes.md explains it.
+# Kubernetes does not signal such a container when the job's container ends, so the sidecar watches job.pid_file.
 apiVersion: batch/v1
 kind: Job
 metadata:

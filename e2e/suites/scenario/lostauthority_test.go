@@ -106,12 +106,19 @@ func newLostStore(t *testing.T, store string) *lostStore {
 
 func (d *lostStore) path(name string) string { return filepath.Join(d.opts.Dir, name) }
 
-func readDrillCommands(t *testing.T) (commands []string) {
-	page, err := os.ReadFile("../../../deploy/runbook/authority.md")
+// readDrillCommands returns the commands of the runbook, and then those of the section that it continues with.
+func readDrillCommands(t *testing.T) []string {
+	recovery := readSectionCommands(t, "deploy/runbook/authority.md", "The authority is gone")
+	reopening := readSectionCommands(t, "docs/operate/backup.md", "After a restore")
+	return append(recovery, reopening...)
+}
+
+func readSectionCommands(t *testing.T, name, heading string) (commands []string) {
+	page, err := os.ReadFile("../../../" + name)
 	require.NoError(t, err)
-	_, section, found := strings.Cut(string(page), "## The authority is gone\n")
+	_, section, found := strings.Cut(string(page), "## "+heading+"\n")
 	require.True(t, found)
-	section, _, _ = strings.Cut(section, "### Deploy without the authority")
+	section, _, _ = strings.Cut(section, "\n## ")
 	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		for line := range strings.Lines(strings.TrimSpace(block[1])) {
 			commands = append(commands, strings.TrimSpace(line))

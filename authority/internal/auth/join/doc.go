@@ -14,5 +14,8 @@
 //   - The names in a join token cannot be changed, and a release that does not know them does not
 //     find the token (TestTheNamesOfAJoinTokenCannotBeRemoved).
 //
+// The claim azp is compared only if a rule lists it, because it names the workload and not the authority.
+// If the node names of two rules overlap, the jobs of both rules can use the common names.
+//
 // Not guaranteed: that an identity token is used only once, or that its pod or job still exists.
 package join

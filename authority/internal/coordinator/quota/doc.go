@@ -13,6 +13,10 @@
 //     lock, and the store is never read (TestWithoutQuotasTheStoreIsNeverRead).
 //   - A refused request uses up no rate (TestARefusedRequestUsesUpNoRate).
 //
-// Not guaranteed: an exact quota or rate for a tenant whose nodes use several replicas.
-// docs/reference/authority.md gives the bounds.
+// Not guaranteed: an exact quota or rate for a tenant whose nodes use several replicas. Each replica
+// allows the whole rate, and can use up what was left of the quota at its last recount. While recounts
+// fail, it works from the last one that succeeded. A node can exceed its own quota only after it has
+// moved to another replica, until the next recount. That quota counts only the leases of its present
+// session. A restart or a change of the quotas gives every rate a new burst, and so does a node's move.
+// Inner runs that ask at the same moment can each be granted the same remainder of a quota.
 package quota

@@ -129,6 +129,7 @@ func (o *OIDC) startSession(w http.ResponseWriter, user account) (access.Person,
 }
 
 // fetchAccount exchanges the code for an ID token, and asks UserInfo for what that lacks (Core 5.4).
+// If UserInfo fails, the ID token alone must give the name, and the proof of an address.
 func (o *OIDC) fetchAccount(ctx context.Context, code string, a attempt) (account, error) {
 	p, err := o.discoverProvider(ctx)
 	if err != nil {

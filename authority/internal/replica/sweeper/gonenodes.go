@@ -29,6 +29,10 @@ const (
 
 // recoveryNeeds says which nodes a data loss still needs. Only an operator may give a report up, by removing
 // the node. So an awaited node and its session must stay.
+//
+// The sidecar of one job counts as having reported if it has ended cleanly with no unknown outcome. If it has
+// ended cleanly without a report, it is awaited for as long as its session is retained. If it was killed, it is
+// awaited without a limit.
 type recoveryNeeds struct {
 	isOpen     bool // a data loss keeps scopes closed, or awaits a tenant
 	awaitsNode bool
