@@ -126,7 +126,7 @@ func formatResult(code lease.Code, reason lease.Reason) string {
 func acquireResultsWithReason() []string {
 	closed := []lease.Reason{
 		lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeCleaning, lease.ScopeFrozen, lease.ScopeDrained,
-		lease.ScopeReserved, lease.ReservationNotDue,
+		lease.ScopeReserved, lease.ReservationNotDue, lease.ScopeReopening,
 	}
 	paused := []lease.Reason{lease.HistoryCut, lease.Switchover, lease.SiteWaits, lease.Handover, lease.Recalling}
 	ofQueue := []lease.Reason{

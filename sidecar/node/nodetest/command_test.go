@@ -22,6 +22,7 @@ func unsentFields() map[string]string {
 	return map[string]string{
 		".Trace.":                      "the sidecar passes it on beside the command",
 		".Ending.NoWait.":              "it only tells the node when to send",
+		".Ending.Crashed.":             "only the journal reads it",
 		".Account.Quiescence.Partial.": "a node with a partial journal gives no account",
 		".Reclaim.LeaseRef.":           "a lost grant names itself",
 		".Left.Refused.":               "an effect with an unknown outcome was not refused",
