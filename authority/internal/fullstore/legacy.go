@@ -33,6 +33,7 @@ type adapter struct {
 	store.RecordLookup
 	store.ScopePages
 	store.StepPruner
+	LeaseLookup
 
 	missing []Part
 }
@@ -60,6 +61,7 @@ func Complete(s Required) Store {
 	a.RecordLookup = choosePart[store.RecordLookup](a, RecordLookup, f)
 	a.ScopePages = choosePart[store.ScopePages](a, ScopePages, f)
 	a.StepPruner = choosePart[store.StepPruner](a, StepPruner, f)
+	a.LeaseLookup = choosePart[LeaseLookup](a, LeasesOn, f)
 	return a
 }
 
@@ -106,6 +108,7 @@ func listConsequences() []consequence {
 		{RecordLookup, "the search for idle devices reads each device on its own"},
 		{ScopePages, "each page of the list of scopes reads all scopes"},
 		{StepPruner, "pruning does not catch up with a backlog"},
+		{LeasesOn, "a node that connects again waits for one read for each of its receipts"},
 	}
 }
 
@@ -249,6 +252,17 @@ func (f fallback) RecordsOf(ctx context.Context, scopes []scope.Scope) (records 
 		}
 	}
 	return records, nil
+}
+
+func (f fallback) LeasesOn(ctx context.Context, scopes []scope.Scope) (leases []lease.Lease, _ error) {
+	for _, s := range scopes {
+		view, err := f.store.Scope(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		leases = append(leases, view.Leases...)
+	}
+	return leases, nil
 }
 
 func (f fallback) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {

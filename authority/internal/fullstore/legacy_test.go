@@ -120,10 +120,12 @@ func TestComplete_FallbacksReadLikeIndexes(t *testing.T) {
 			reservations, errReservations := s.ReservationsOn(t.Context(), scopes)
 			records, errRecords := s.RecordsOf(t.Context(), []scope.Scope{held.Scope})
 			page, total, errPage := s.ScopesAfter(t.Context(), nil, prod, 1)
-			require.NoError(t, errors.Join(errSessions, errReservations, errRecords, errPage))
+			leases, errLeases := s.LeasesOn(t.Context(), scopes)
+			require.NoError(t, errors.Join(errSessions, errReservations, errRecords, errPage, errLeases))
+			require.Len(t, leases, 1)
 			require.Len(t, reservations, 2)
 			slices.SortFunc(reservations, func(a, b reservation.Reservation) int { return strings.Compare(a.On, b.On) })
-			return []any{sessions, reservations, records, page, total}
+			return []any{sessions, reservations, records, page, total, leases}
 		}
 		require.Equal(t, read(indexed), read(fullstore.Complete(releasedStore{indexed})))
 	})
@@ -198,7 +200,7 @@ func TestLogMissingParts_NamesWhatIsOff(t *testing.T) {
 	fullstore.LogMissingParts(zap.New(core), openReleasedStore(clock.System()), nil)
 	require.Equal(t, 1, logs.Len())
 	off := logs.All()[0].ContextMap()
-	require.Len(t, off, 15)
+	require.Len(t, off, 16)
 	require.Equal(t, "each failover is a data loss", off["Recovery"])
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // Store has every method that the authority calls. Complete makes one.
@@ -50,6 +51,13 @@ type Indexed interface {
 	store.RecordLookup
 	store.ScopePages
 	store.StepPruner
+	LeaseLookup
+}
+
+// LeaseLookup reads the leases of many scopes at once.
+type LeaseLookup interface {
+	// LeasesOn returns the leases of the scopes that have not ended, in any order. It takes no lock.
+	LeasesOn(ctx context.Context, scopes []scope.Scope) ([]lease.Lease, error)
 }
 
 // NodeDecisionWriter writes again the decisions about nodes that a data loss has lost.
@@ -85,6 +93,7 @@ const (
 	RecordLookup    Part = "RecordLookup"
 	ScopePages      Part = "ScopePages"
 	StepPruner      Part = "StepPruner"
+	LeasesOn        Part = "LeasesOn"
 )
 
 // SharedParts returns the parts of Shared.

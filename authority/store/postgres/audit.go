@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/authority/store/listsql"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -107,14 +108,12 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 	default:
 		q.addCondition(fmt.Sprintf(`at <= %[1]s AND (at < %[1]s OR seq < %s)`, q.addArg(after.At), q.addArg(after.Seq)))
 	}
-	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns(), q.where, order, limit), q.args...)
+	return queryRows(ctx, s.views, sqlread.ScanAuditLine, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns(), q.where, order, limit), q.args...)
 }
 
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
 	q := newAuditSearch(f)
-	var n int
-	err := s.pool.QueryRow(ctx, fmt.Sprintf(`SELECT count(*) FROM (SELECT 1 FROM audit WHERE %s LIMIT %d) a`, q.where, most), q.args...).Scan(&n)
-	return n, translateError(err)
+	return s.queryCount(ctx, listsql.Query{Text: fmt.Sprintf(`SELECT count(*) FROM (SELECT 1 FROM audit WHERE %s LIMIT %d) a`, q.where, most), Args: q.args})
 }
 
 // How SettledAudit waits for the transactions that write lines.
@@ -131,7 +130,7 @@ const auditWriters = `SELECT virtualtransaction FROM pg_locks WHERE locktype = '
 	AND relation = 'audit'::regclass AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, `SELECT `+lineColumns()+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
+	return queryRows(ctx, s.views, sqlread.ScanAuditLine, `SELECT `+lineColumns()+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
 }
 
 // SettledAudit implements store.Store. Transactions commit their numbers out of order, and one
@@ -165,11 +164,11 @@ func (s *Store) awaitAuditWriters(ctx context.Context) (bool, error) {
 }
 
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
-	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`))
+	return sqlread.FirstOrZero(queryRows(ctx, s.views, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`))
 }
 
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > $1 ORDER BY number LIMIT $2`, after, limit)
+	return queryRows(ctx, s.views, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > $1 ORDER BY number LIMIT $2`, after, limit)
 }
 
 // AppendAuditLink implements store.Store. It is one statement, so a paused replica
@@ -244,11 +243,11 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 }
 
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
-	return sqlread.FirstOrNil(queryRows(ctx, s.pool, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = $1`, id))
+	return sqlread.FirstOrNil(queryRows(ctx, s.views, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = $1`, id))
 }
 
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE scope = $1 AND at >= $2 AND turned_away ORDER BY at DESC, id DESC LIMIT $3`,
+	return queryRows(ctx, s.views, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE scope = $1 AND at >= $2 AND turned_away ORDER BY at DESC, id DESC LIMIT $3`,
 		sc.String(), since, limit)
 }
 
@@ -258,7 +257,7 @@ func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.
 	for sc, at := range since {
 		scopes, times = append(scopes, sc), append(times, at)
 	}
-	rows, err := s.pool.Query(ctx, `SELECT t.n, sum(c.requests)::bigint FROM unnest($1::text[], $2::timestamptz[]) WITH ORDINALITY AS t(scope, since, n)
+	rows, err := s.views.Query(ctx, `SELECT t.n, sum(c.requests)::bigint FROM unnest($1::text[], $2::timestamptz[]) WITH ORDINALITY AS t(scope, since, n)
 		JOIN refusal_count c ON c.scope = t.scope AND c.minute > t.since - interval '1 minute' AND c.at >= t.since GROUP BY t.n`,
 		columnArray(scopes, scope.Scope.String), times)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
-	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
+	err := s.views.inSnapshot(ctx, func(tx pgx.Tx) error {
 		err := decoder{tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`)}.Decode(&v.Generation, &v.CutAt, &v.Now)
 		if err == nil {
 			err = allocateSurvey(ctx, tx, &v, limit)

@@ -45,18 +45,17 @@ func newQueryRunner[T any](ctx context.Context, db querier, scan sqlread.ScanFun
 // readList reads all parts of a list in one snapshot.
 func readList[T any](ctx context.Context, s *Store, l listsql.List, scan sqlread.ScanFunc[T]) (out []T, err error) {
 	if len(l.Parts()) < 2 {
-		return listsql.Read(l, newQueryRunner(ctx, s.pool, scan))
+		return listsql.Read(l, newQueryRunner(ctx, s.views, scan))
 	}
-	err = s.inSnapshot(ctx, func(tx pgx.Tx) error {
+	err = s.views.inSnapshot(ctx, func(tx pgx.Tx) error {
 		out, err = listsql.Read(l, newQueryRunner(ctx, tx, scan))
 		return err
 	})
 	return out, err
 }
 
-func (s *Store) queryCount(ctx context.Context, q listsql.Query) (n int, err error) {
-	err = s.pool.QueryRow(ctx, q.Text, q.Args...).Scan(&n)
-	return n, translateError(err)
+func (s *Store) queryCount(ctx context.Context, q listsql.Query) (int, error) {
+	return sqlread.FirstOrZero(queryRows(ctx, s.views, sqlread.ScanValue[int], q.Text, q.Args...))
 }
 
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
@@ -76,7 +75,7 @@ func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, er
 }
 
 func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
-	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.pool, sqlread.ScanValue[string]))
+	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.views, sqlread.ScanValue[string]))
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +83,7 @@ func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservat
 }
 
 func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
-	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.pool, sqlread.ScanValue[string]))
+	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.views, sqlread.ScanValue[string]))
 	if err != nil {
 		return 0, err
 	}
@@ -104,18 +103,18 @@ func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error
 }
 
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
-	return sqlread.IndexCounts(newQueryRunner(ctx, s.pool, sqlread.ScanHeldCount)(listDialect().HeldBySession(of)))
+	return sqlread.IndexCounts(newQueryRunner(ctx, s.views, sqlread.ScanHeldCount)(listDialect().HeldBySession(of)))
 }
 
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
-	return sqlread.IndexCounts(newQueryRunner(ctx, s.pool, sqlread.ScanPosition)(listDialect().Positions(requests)))
+	return sqlread.IndexCounts(newQueryRunner(ctx, s.views, sqlread.ScanPosition)(listDialect().Positions(requests)))
 }
 
 const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM unnest($1::bytea[]) AS s(id),
 	LATERAL (SELECT * FROM lease WHERE scope_id = s.id ORDER BY epoch DESC LIMIT $2) l ORDER BY l.epoch DESC`
 
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
-	found, err := queryRows(ctx, s.pool, sqlread.ScanLease, lastLeases, columnArray(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
+	found, err := queryRows(ctx, s.views, sqlread.ScanLease, lastLeases, columnArray(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
 	for _, l := range found {
 		out[l.Scope] = append(out[l.Scope], l)
@@ -124,7 +123,7 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 }
 
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
+	return queryRows(ctx, s.views, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease = ANY(ARRAY(SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended')) ORDER BY e.id`)
 }
 
@@ -143,10 +142,12 @@ func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID
 }
 
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
+	return queryRows(ctx, s.views, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
 }
 
 const recordsOfScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id = ANY($1::bytea[])`
+
+const leasesOnScopes = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended'`
 
 const namedSessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ANY($1::text[])`
 
@@ -162,6 +163,12 @@ func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session
 func (s *Store) RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error) {
 	ids, _ := scopeArrays(scopes)
 	return queryRows(ctx, s.pool, sqlread.ScanRecord, recordsOfScopes, ids)
+}
+
+// LeasesOn implements fullstore.LeaseLookup.
+func (s *Store) LeasesOn(ctx context.Context, scopes []scope.Scope) ([]lease.Lease, error) {
+	ids, _ := scopeArrays(scopes)
+	return queryRows(ctx, s.pool, sqlread.ScanLease, leasesOnScopes, ids)
 }
 
 func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
@@ -184,7 +191,7 @@ const usageQuery = `SELECT id, false, session, split_part(scope, '/', 1) FROM le
 	SELECT p.waiter, true, p.session, (SELECT split_part(name, '/', 1) FROM scope WHERE id = p.scope_id) FROM place p WHERE p.standing <> 'past'`
 
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanUse, usageQuery)
+	return queryRows(ctx, s.views, sqlread.ScanUse, usageQuery)
 }
 
 func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
@@ -192,5 +199,5 @@ func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
 }
 
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.pool, sqlread.ScanRecord))
+	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.views, sqlread.ScanRecord))
 }

@@ -43,6 +43,7 @@ type Config struct {
 type Store struct {
 	cfg        Config
 	pool       readCommittedPool
+	views      viewPool
 	sockets    *sockets // of the pool
 	txSettings string   // the first statement of every transaction
 	// hadWaiters says that a scope of the last transaction had a queue. The next transaction then
@@ -89,6 +90,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open postgres store: %w: %w", store.ErrUnavailable, err)
 	}
+	s.views = newViewPool(s.pool)
 	if err := s.checkSchema(ctx); err != nil {
 		s.Close()
 		return nil, fmt.Errorf("open postgres store: %w", err)

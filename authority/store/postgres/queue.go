@@ -279,7 +279,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	var n int
 	var nearest []waitqueue.Waiter
 	id := sc.ID()
-	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
+	err := s.pool.inSnapshot(ctx, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`) a`, id[:], before.At, before.ID, most).Scan(&n)
 		if err != nil {
 			return translateError(err)
@@ -294,7 +294,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error) {
 	var waiters []waitqueue.Waiter
 	var held []lease.Lease
-	err := s.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
+	err := s.pool.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
 		if waiters, err = queryRows(ctx, tx, sqlread.ScanWaiter, deadlockCandidatesQuery); err != nil {
 			return err
 		}

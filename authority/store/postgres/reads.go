@@ -14,8 +14,8 @@ import (
 )
 
 // inSnapshot runs f on one snapshot.
-func (s *Store) inSnapshot(ctx context.Context, f func(pgx.Tx) error) error {
-	tx, err := s.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly})
+func (p readCommittedPool) inSnapshot(ctx context.Context, f func(pgx.Tx) error) error {
+	tx, err := p.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly})
 	if err != nil {
 		return translateError(err)
 	}
@@ -30,7 +30,7 @@ const sessionRequestsQuery = `SELECT w.body FROM waiter w WHERE w.session = $2 A
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
 	mine := s.self.currentRow() // before the snapshot, which then has all of these commits
-	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
+	err := s.pool.inSnapshot(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = $1`, session)
 		found, err := collectRows(rows, err, sqlread.ScanSession)
 		if err != nil || len(found) == 0 {
@@ -126,7 +126,7 @@ func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scop
 // epoch 0.
 func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, error) {
 	v := store.ScopeView{Record: lease.Record{Scope: sc, State: lease.Open}, Sessions: map[string]lease.Session{}}
-	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
+	err := s.pool.inSnapshot(ctx, func(tx pgx.Tx) error {
 		id := sc.ID()
 		recs, err := queryRows(ctx, tx, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = $1`, id[:])
 		if err != nil || len(recs) == 0 {
@@ -157,6 +157,6 @@ func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Sessio
 
 // Audit implements store.Store, newest first.
 func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanAudit, `SELECT `+sqlread.AuditColumns+` FROM audit
+	return queryRows(ctx, s.views, sqlread.ScanAudit, `SELECT `+sqlread.AuditColumns+` FROM audit
 		WHERE scope = $1 ORDER BY seq DESC LIMIT $2`, of, limit)
 }

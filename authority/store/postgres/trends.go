@@ -22,12 +22,12 @@ const addTrendSums = `WITH moved AS (
 	SELECT EXISTS (SELECT FROM moved)`
 
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
-	return queryRows(ctx, s.pool, sqlread.NewTrendLeaseScanner(), `SELECT `+sqlread.TrendLeaseColumns+` FROM lease l
+	return queryRows(ctx, s.views, sqlread.NewTrendLeaseScanner(), `SELECT `+sqlread.TrendLeaseColumns+` FROM lease l
 		WHERE l.state = 'ended' AND l.ended_at >= $1 AND l.ended_at < $2 ORDER BY l.ended_at LIMIT $3`, from, until, limit)
 }
 
 func (s *Store) TrendCursor(ctx context.Context) (string, error) {
-	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
+	return sqlread.FirstOrZero(queryRows(ctx, s.views, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
 }
 
 func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (bool, error) {
@@ -51,7 +51,7 @@ func (s *Store) ResetTrends(ctx context.Context, old string) error {
 }
 
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, err error) {
-	err = s.inSnapshot(ctx, func(tx pgx.Tx) error {
+	err = s.views.inSnapshot(ctx, func(tx pgx.Tx) error {
 		cursor, err = sqlread.FirstOrZero(queryRows(ctx, tx, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
 		if err != nil {
 			return err

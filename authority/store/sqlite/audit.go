@@ -230,7 +230,7 @@ func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time,
 
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
 	out := map[scope.Scope]int{}
-	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err := inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		count, err := tx.PrepareContext(ctx, `SELECT coalesce(sum(requests), 0) FROM refusal_count WHERE scope = ? AND minute >= ? AND +at >= ?`)
 		if err != nil {
 			return translateError(err)

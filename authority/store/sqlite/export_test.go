@@ -10,15 +10,15 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/storetest"
 )
 
-// Waited counts the transactions that ever had to wait for the one writer.
-func (s *Store) Waited() int64 { return s.write.Stats().WaitCount }
+// Waited counts the writes that wait for their turn, and the heartbeats that ever had to wait for the writer.
+func (s *Store) Waited() int64 { return max(s.writes.Load()-1, 0) + s.write.Stats().WaitCount }
 
 // Queries are those of every transaction, by which a grant gets slower with what is stored,
 // and those of lists.
 func Queries() []string {
 	out := append(writerStatements(), effectsOfScope, unsettledAnywhere, unsettledByID, dueScopesQuery,
 		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyReservations, surveySessions, namedSessions, surveyClosed, namedScopes, reservationsOnScopes,
-		declaredHooksQuery, busyScopes)
+		declaredHooksQuery, busyScopes, leasesOnScopes)
 	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {
 		out = append(out, q.Text)
 	}

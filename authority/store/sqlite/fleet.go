@@ -50,7 +50,7 @@ func nodeKeyArgs(name string, tenants []string) []any {
 }
 
 func (s *Store) Named(ctx context.Context, name string) ([]store.Node, error) {
-	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ?1 OR n.name > ?1 || '@' AND n.name < ?1 || 'A' ORDER BY n.tenants`, name)
+	return queryRows(ctx, s.nodeRead, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ?1 OR n.name > ?1 || '@' AND n.name < ?1 || 'A' ORDER BY n.tenants`, name)
 }
 
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {

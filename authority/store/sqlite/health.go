@@ -35,7 +35,7 @@ const (
 
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
-	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err := inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.CutAt)
 		v.Now = s.now()
 		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}

@@ -38,7 +38,7 @@ func newQueryRunner[T any](ctx context.Context, db querier, scan sqlread.ScanFun
 
 // readList reads all parts of a list in one snapshot.
 func readList[T any](ctx context.Context, s *Store, l listsql.List, scan sqlread.ScanFunc[T]) (out []T, err error) {
-	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err = inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		out, err = listsql.Read(l, newQueryRunner(ctx, tx, scan))
 		return err
 	})
@@ -147,6 +147,9 @@ func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]l
 
 const recordsOfScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
 
+const leasesOnScopes = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l
+	WHERE l.scope_id IN (SELECT unhex(value) FROM json_each(?)) AND l.state <> 'ended'`
+
 const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
 		WHERE r.scope_id IN (SELECT unhex(value) FROM json_each(?)) AND r.state IN ('pending', 'active')
 	UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
@@ -157,7 +160,12 @@ func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session
 }
 
 func (s *Store) RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error) {
-	return queryRows(ctx, s.read, sqlread.ScanRecord, recordsOfScopes, toJSON(formatScopeIDs(scopes)))
+	return queryRows(ctx, s.nodeRead, sqlread.ScanRecord, recordsOfScopes, toJSON(formatScopeIDs(scopes)))
+}
+
+// LeasesOn implements fullstore.LeaseLookup.
+func (s *Store) LeasesOn(ctx context.Context, scopes []scope.Scope) ([]lease.Lease, error) {
+	return queryRows(ctx, s.nodeRead, sqlread.ScanLease, leasesOnScopes, toJSON(formatScopeIDs(scopes)))
 }
 
 func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {

@@ -54,12 +54,18 @@ func (c Config) Validate() error {
 
 // Store is the embedded store.
 type Store struct {
-	cfg    Config
-	lock   *filelock.Lock
-	write  *sql.DB // one connection
-	read   *sql.DB
-	marker markerFile
-	schema int64 // the newest version that this program knows
+	cfg   Config
+	lock  *filelock.Lock
+	write *sql.DB // one connection
+	read  *sql.DB
+	// nodeRead is for the reads that a renewal needs, so that slow views cannot delay them.
+	nodeRead *sql.DB
+	// writeTurn lets one write at a time wait for the connection. Heartbeats bypass it, so each waits for one
+	// other commit at most.
+	writeTurn chan struct{}
+	writes    atomic.Int64 // that have the turn or wait for it
+	marker    markerFile
+	schema    int64 // the newest version that this program knows
 	// prepared are the statements of the writing connection.
 	prepared map[string]*sql.Stmt
 
@@ -113,6 +119,7 @@ func (s *Store) connectAndMigrate(ctx context.Context) error {
 		return err
 	}
 	s.write.SetMaxOpenConns(1)
+	s.writeTurn = make(chan struct{}, 1)
 	if err := checkNotMoved(ctx, s.write); err != nil {
 		return err
 	}
@@ -129,11 +136,20 @@ func (s *Store) connectAndMigrate(ctx context.Context) error {
 	if err := s.prepareStatements(ctx); err != nil {
 		return err
 	}
-	if s.read, err = connect(s.cfg.Path, "_txlock=deferred", "_pragma=query_only(1)"); err != nil {
+	if s.read, err = connectReaders(s.cfg.Path); err != nil {
 		return err
 	}
-	s.read.SetMaxOpenConns(4)
-	return nil
+	s.nodeRead, err = connectReaders(s.cfg.Path)
+	return err
+}
+
+func connectReaders(path string) (*sql.DB, error) {
+	db, err := connect(path, "_txlock=deferred", "_pragma=query_only(1)")
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(4)
+	return db, nil
 }
 
 func connect(path string, params ...string) (*sql.DB, error) {
@@ -180,7 +196,7 @@ func migrate(ctx context.Context, db *sql.DB) (int64, error) {
 
 func (s *Store) Close() error {
 	var errs []error
-	for _, db := range []*sql.DB{s.read, s.write} {
+	for _, db := range []*sql.DB{s.nodeRead, s.read, s.write} {
 		if db != nil {
 			errs = append(errs, db.Close())
 		}

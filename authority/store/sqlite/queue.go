@@ -187,7 +187,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	var n int
 	var nearest []waitqueue.Waiter
 	id := sc.ID()
-	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err := inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		err := tx.QueryRowContext(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`)`, id[:], toMicros(before.At), before.ID, most).Scan(&n)
 		if err != nil {
 			return translateError(err)
@@ -200,7 +200,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 }
 
 func (s *Store) Ring(ctx context.Context) (waiting []waitqueue.Waiter, held []lease.Lease, err error) {
-	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err = inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		waiting, held, err = queryDeadlockCandidates(ctx, tx)
 		return err
 	})

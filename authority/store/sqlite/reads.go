@@ -13,8 +13,8 @@ import (
 )
 
 // inSnapshot runs f on one snapshot.
-func (s *Store) inSnapshot(ctx context.Context, f func(*sql.Tx) error) error {
-	tx, err := s.read.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+func inSnapshot(ctx context.Context, db *sql.DB, f func(*sql.Tx) error) error {
+	tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 	if err != nil {
 		return translateError(err)
 	}
@@ -24,7 +24,7 @@ func (s *Store) inSnapshot(ctx context.Context, f func(*sql.Tx) error) error {
 
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
-	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err := inSnapshot(ctx, s.nodeRead, func(tx *sql.Tx) error {
 		found, err := sqlread.ScanSession(decoder{tx.QueryRowContext(ctx, sessionByID, session)})
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
@@ -118,7 +118,7 @@ func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scop
 // epoch 0.
 func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, error) {
 	v := store.ScopeView{Record: lease.Record{Scope: sc, State: lease.Open}}
-	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err := inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		id := sc.ID()
 		rec, err := sqlread.ScanRecord(decoder{tx.QueryRowContext(ctx, selectScope, id[:])})
 		if errors.Is(err, sql.ErrNoRows) {

@@ -179,7 +179,7 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 // so nothing is ever Skipped.
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, _ bool) (store.Beats, error) {
 	out := store.Beats{Pulses: make([]store.Pulse, len(beats))}
-	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inNextWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		st, err := readStatus(ctx, tx)
 		if err != nil {
 			return err

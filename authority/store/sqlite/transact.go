@@ -32,9 +32,22 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 	})
 }
 
-// inWriteTx runs f in the one write transaction. Its rollback is certain: until
-// COMMIT was sent nothing is in the file.
+// inWriteTx runs f in the one write transaction, after the writes that came before it.
 func (s *Store) inWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
+	s.writes.Add(1)
+	defer s.writes.Add(-1)
+	select {
+	case s.writeTurn <- struct{}{}:
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, ctx.Err())
+	}
+	defer func() { <-s.writeTurn }()
+	return s.inNextWriteTx(ctx, f)
+}
+
+// inNextWriteTx runs f in the next write transaction. Its rollback is certain: until
+// COMMIT was sent nothing is in the file.
+func (s *Store) inNextWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
 	conn, err := s.write.Conn(ctx) // waits its turn; the caller may give up here
 	if err != nil {
 		if ctx.Err() != nil {

@@ -66,7 +66,7 @@ func replaceTrendCursor(ctx context.Context, tx writeTx, old, next string) (bool
 }
 
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, err error) {
-	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
+	err = inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		cursor, err = sqlread.FirstOrZero(queryRows(ctx, tx, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
 		if err != nil {
 			return err
