@@ -10,6 +10,8 @@
 //   - with the first reading,
 //   - when the two clocks differ by more than lock_delay/4 from before; steps that are too
 //     small by themselves add up (TestSmallStepsAddUp),
+//   - when a response is so late that it cannot rule out such a step
+//     (TestObserve_PausesForALateResponseAndCountsNoStep),
 //   - when this replica could commit nothing for longer than one interval,
 //   - when the store may have lost data.
 //

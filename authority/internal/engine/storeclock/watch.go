@@ -15,7 +15,7 @@ const (
 	NoCause  Cause = ""
 	Start    Cause = "start"       // the first reading
 	Stepped  Cause = "parted"      // the store's clock moved against boottime
-	Stalled  Cause = "stalled"     // this replica could commit nothing for an interval
+	Stalled  Cause = "stalled"     // this replica could commit nothing for an interval, or a response was too late to rule out a step
 	DataLoss Cause = "history-cut" // another identity, or a verified witness ahead of the store
 )
 
@@ -59,7 +59,7 @@ func New(cfg Config) Watch { return Watch{cfg: cfg} }
 // Observe compares a reading with what was known. When it returns a cause, an
 // expiry pause began at the reading.
 func (w Watch) Observe(r Reading) (Watch, Cause) {
-	least, most := w.offsetBounds(r)
+	least, most := r.offsetBounds()
 	if !w.seen {
 		w.seen = true
 		w.minOffset = least
@@ -70,17 +70,26 @@ func (w Watch) Observe(r Reading) (Watch, Cause) {
 	}
 	gap := max(least-w.maxOffset, w.minOffset-most, 0) // between the known interval and the new one
 	w = w.accumulateSmallSteps(gap, r.Answered)
+	mayHideStep := w.mayHideStep(least)
 	w.minOffset, w.maxOffset = intersectOrLatest(w.minOffset, w.maxOffset, least, most)
 	switch {
 	case w.smallSteps > w.cfg.LockDelay/4:
 		w.smallSteps = 0
 		w.stepped = true
 		return w.beginPause(r.Answered), Stepped
-	case r.Answered.Sub(w.committed) > w.cfg.Interval:
+	case mayHideStep, r.Answered.Sub(w.committed) > w.cfg.Interval:
 		w.stepped = w.stepped && w.Remaining(r.Answered) > 0
 		return w.beginPause(r.Answered), Stalled
 	}
 	return w, NoCause
+}
+
+// mayHideStep reports whether a reading is too vague to rule out a step that the lock delay does not
+// cover. least is its lower bound. The rules decide by that bound, as if the clock was read just now.
+func (w Watch) mayHideStep(least time.Duration) bool {
+	back := w.maxOffset - least
+	forward := least - w.minOffset
+	return w.smallSteps+max(back, forward) > w.cfg.LockDelay*3/4
 }
 
 // accumulateSmallSteps adds up the steps that are each too small for a pause: a clock that is put
@@ -177,13 +186,10 @@ func (w Watch) beginPause(at boottime.Instant) Watch {
 	return w
 }
 
-// offsetBounds returns the bounds of the clocks' difference. A response that took longer than half
-// the lock delay counts as no older than that: a step back must not hide behind a slow transaction
-// for longer.
-func (w Watch) offsetBounds(r Reading) (least, most time.Duration) {
-	asked := max(r.Asked, r.Answered.Add(-w.cfg.LockDelay/2))
+// offsetBounds returns the bounds of the clocks' difference.
+func (r Reading) offsetBounds() (least, most time.Duration) {
 	wall := time.Duration(r.Store.UnixNano())
-	return wall - time.Duration(r.Answered), wall - time.Duration(asked)
+	return wall - time.Duration(r.Answered), wall - time.Duration(r.Asked)
 }
 
 // intersectOrLatest returns the intersection of two intervals, or the new one if they are disjoint.

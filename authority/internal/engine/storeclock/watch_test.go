@@ -89,8 +89,33 @@ func TestStepBackCannotHideBehindASlowTransaction(t *testing.T) {
 	t.Parallel()
 	slow := readingAt(3*time.Second, -1600*time.Millisecond)
 	slow.Asked = slow.Answered.Add(-2 * time.Second)
-	_, cause := newStartedWatch(t).Observe(slow)
+	w, cause := newStartedWatch(t).Observe(slow)
+	require.Equal(t, storeclock.Stalled, cause)
+	require.Zero(t, w.Pause(slow.Answered).Elapsed, "nothing expires by this reading")
+	_, cause = w.Observe(readingAt(3100*time.Millisecond, -1600*time.Millisecond))
 	require.Equal(t, storeclock.Stepped, cause)
+}
+
+// A heartbeat reads the clock, and then waits for its commit.
+func TestObserve_PausesForALateResponseAndCountsNoStep(t *testing.T) {
+	t.Parallel()
+	late := readingAt(time.Second, 0)
+	late.Answered = late.Answered.Add(2500 * time.Millisecond)
+	w, cause := newStartedWatch(t).Observe(late)
+	require.Equal(t, storeclock.Stalled, cause)
+	w, cause = w.Committed(late.Answered).Observe(readingAt(4*time.Second, 0))
+	require.Equal(t, storeclock.NoCause, cause)
+	require.True(t, w.IsTrusted(boottime.Instant(4*time.Second), wall.Add(4*time.Second)))
+}
+
+// The first reading has waited for a lock, so it cannot rule out that the second one follows a step.
+func TestObserve_PausesForAStepBehindAVagueFirstReading(t *testing.T) {
+	t.Parallel()
+	first := readingAt(5*time.Second, 0)
+	first.Asked = first.Answered.Add(-4 * time.Second)
+	w, _ := storeclock.New(config).Observe(first)
+	_, cause := w.Observe(readingAt(6*time.Second, 3*time.Second))
+	require.Equal(t, storeclock.Stalled, cause)
 }
 
 func TestStepAheadCannotHideBehindASlowTransaction(t *testing.T) {
