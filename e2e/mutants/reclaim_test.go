@@ -6,7 +6,7 @@ func reclaimRules() []mutant {
 	short := story("reclaim-after-a-short-failover")
 	return []mutant{
 		{"heartbeats go on during a recovery", "authority/internal/engine/heartbeat.go", "if !b.AcceptsProvisional ||", "if true ||", short},
-		{"the nodes of a dead replica reconnect during a recovery", "authority/internal/coordinator/nodes/session.go", "len(ch.Sessions) == 0 {", "len(ch.Sessions) < 0 {", short},
+		{"the nodes of a dead replica reconnect during a recovery", "authority/internal/coordinator/nodes/resume.go", "if !resumes ||", "if !resumes || true ||", short},
 		{"a node reclaims its leases", reclaims, "; l.IsReclaimable() {", "; false {", short},
 		{"a node reclaims a lost grant", reclaims, "if h.sealed != nil &&", "if false &&", story("reclaim-of-a-lost-grant")},
 		{"only a failover gives a lost grant back", lostGrant, "case !f.Failover || f.Domains", "case f.Domains", story("reclaim-of-a-lost-grant-at-older-replicas")},
