@@ -387,12 +387,12 @@ func replicaTimeout(s SessionConfig) time.Duration {
 	return max(s.UncertainAfter/3, 200*time.Millisecond)
 }
 
-// tunnelOptions notice a dead peer early enough to try another replica while
-// the session can still be saved. A ping is due just after the response to a heartbeat, which spares it.
+// tunnelOptions close a tunnel only when the session is uncertain: the uplink has tried another
+// replica by then. A ping is due just after the response to a heartbeat, which spares it.
 func tunnelOptions(s SessionConfig, log *zap.Logger) tunnel.Options {
 	return tunnel.Options{
 		KeepAlive:        max(s.Interval*11/10, 200*time.Millisecond),
-		WriteTimeout:     replicaTimeout(s),
+		WriteTimeout:     2 * replicaTimeout(s),
 		HandshakeTimeout: replicaTimeout(s),
 		Logger:           log,
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -42,6 +43,9 @@ type conn struct {
 	out     *outbox.Box[*pb.UpFrame]
 	news    func(node.News)
 	done    chan struct{}
+	// slowness has a value when another connection should be tried, and Run has not seen that yet.
+	slowness chan error
+	isSlow   atomic.Bool // from then on, until a heartbeat is renewed in time
 
 	session, nonce string   // registered on it, before any other request
 	abilities      []string // of the authority; set together with session
@@ -75,7 +79,7 @@ func openSessionStream(ctx context.Context, t *tunnel.Tunnel, addr string) (*con
 	return &conn{
 		addr: addr, server: t.Peer(), calls: calls, history: pb.NewHistoryServiceClient(cc),
 		stream: stream, cancel: func() { cancel(); cc.Close() },
-		out: outbox.New[*pb.UpFrame](), done: make(chan struct{}), waiting: map[uint64]func(*pb.DownFrame){},
+		out: outbox.New[*pb.UpFrame](), done: make(chan struct{}), slowness: make(chan error, 1), waiting: map[uint64]func(*pb.DownFrame){},
 	}, nil
 }
 

@@ -33,6 +33,8 @@
 //     (TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft,
 //     TestAReplicaThatRenewsNothingIsLeftForAnother, TestHeartbeat_TimesOutAfterItsCallerHasGivenUp,
 //     TestFC41_AnOverloadedReplicaIsGivenTheTimeThatItAsksFor).
+//   - A slow connection stays in use until another one has a session, and stays open until that has
+//     renewed it (TestSlowReplica_StaysInUseWhileNoOtherOneWorks).
 //   - Nothing is sent before the keeper has made a registration durable
 //     (TestNothingIsSentBeforeTheRegistrationIsDurable).
 //   - Attempts to connect use the next address each time, and back off with jitter. They wait

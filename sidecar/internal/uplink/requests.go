@@ -25,9 +25,8 @@ const (
 	protocolMax = 2
 )
 
-// registerTimeout bounds one registration, the durable write on this side
-// included.
-const registerTimeout = 10 * time.Second
+// registerTimeout bounds the wait for the response to a registration. A new session takes three commits.
+const registerTimeout = 30 * time.Second
 
 // registrationTimeout is shorter when HeartbeatTimeout is set: the next replica must still be
 // reached in time.
@@ -39,10 +38,8 @@ func (u *Uplink) registrationTimeout() time.Duration {
 }
 
 // registerSession opens or resumes the session on a new stream. A replica that does not respond in
-// time is abandoned for the next one.
+// time is abandoned for the next one. The disk of this node has no timeout: another replica would not help.
 func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
-	ctx, cancel := context.WithTimeout(ctx, u.registrationTimeout())
-	defer cancel()
 	r, err := u.cfg.Registrar.Registration()
 	if err != nil {
 		return err
@@ -85,6 +82,8 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 
 // sendRegistration sends a registration, and returns the response if it gives a session.
 func (u *Uplink) sendRegistration(ctx context.Context, c *conn, msg *pb.Register) (*pb.Registered, error) {
+	ctx, cancel := context.WithTimeout(ctx, u.registrationTimeout())
+	defer cancel()
 	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Register{Register: msg}})
 	if err != nil {
 		return nil, u.registrationError(c, cmp.Or(c.closeReason(), err)) // why the stream ended says more than that it did
@@ -156,9 +155,7 @@ func (u *Uplink) Send(ctx context.Context, cmd node.Command, done func(lease.Ans
 		}
 		go func() { done(u.retryCommand(ctx, command, down)) }()
 	}
-	u.mu.Lock()
-	c := u.current
-	u.mu.Unlock()
+	c := u.currentConn()
 	if c == nil || c.enqueueFrame(ctx, &pb.UpFrame{Body: &pb.UpFrame_Command{Command: command}}, answered) != nil {
 		answered(nil)
 	}

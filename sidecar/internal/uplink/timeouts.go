@@ -12,10 +12,10 @@ import (
 )
 
 var (
-	// errHeartbeatTimeout abandons a replica that is connected and does not respond: it is paused,
-	// or its store does not respond.
+	// errHeartbeatTimeout is for a replica that is connected and does not respond: it is paused,
+	// or its store is slow.
 	errHeartbeatTimeout = errors.New("a heartbeat timed out")
-	// errNoRenewals abandons a replica that responds, but renews nothing.
+	// errNoRenewals is for a replica that responds, but renews nothing.
 	errNoRenewals = errors.New("no heartbeat was renewed for too long")
 )
 
@@ -33,10 +33,34 @@ func (u *Uplink) doubleTimeoutFactor() {
 	u.timeoutFactor.Store(min(2*max(u.timeoutFactor.Load(), 1), maxTimeoutFactor))
 }
 
-// abandonReplica closes the connection, so that the next replica is tried.
-func (u *Uplink) abandonReplica(c *conn, why error) {
+// markSlow makes Run try the next replica. The connection stays in use until that has a session, because
+// all replicas may be slow.
+func (u *Uplink) markSlow(c *conn, why error) {
+	if c.isSlow.Swap(true) {
+		return
+	}
 	u.doubleTimeoutFactor()
-	c.closeWithError(why)
+	select {
+	case c.slowness <- why:
+	default:
+	}
+}
+
+// hasPromptConn reports whether the current connection needs no replacement any more.
+func (u *Uplink) hasPromptConn() bool {
+	c := u.currentConn()
+	return c != nil && !c.isClosed() && !c.isSlow.Load()
+}
+
+// awaitSlownessOrEnd blocks until the current connection needs a replacement, and returns why.
+func (u *Uplink) awaitSlownessOrEnd() error {
+	c := u.currentConn()
+	select {
+	case why := <-c.slowness:
+		return why
+	case <-c.done:
+		return c.closeReason()
+	}
 }
 
 func isTimeout(err error) bool {
@@ -45,7 +69,7 @@ func isTimeout(err error) bool {
 }
 
 // maxHandshakeTimeout bounds the scaled timeouts of a tunnel.
-const maxHandshakeTimeout = 5 * time.Second
+const maxHandshakeTimeout = 10 * time.Second
 
 func (u *Uplink) tunnelOptions() tunnel.Options {
 	o := u.cfg.Tunnel
@@ -55,8 +79,8 @@ func (u *Uplink) tunnelOptions() tunnel.Options {
 	return o
 }
 
-// sendTimedHeartbeat judges the replica by its response, even if ctx ends first. The keeper gives a heartbeat up
-// sooner than a scaled timeout passes, so the replica would otherwise never be left.
+// sendTimedHeartbeat judges the replica by its response, even if ctx ends first. The keeper can give a heartbeat
+// up sooner than a scaled timeout passes, so the replica would otherwise never be left.
 func (u *Uplink) sendTimedHeartbeat(ctx context.Context, c *conn, f *pb.UpFrame) (*pb.DownFrame, error) {
 	answered := u.startHeartbeatTimer(c)
 	reply := make(chan *pb.DownFrame, 1)
@@ -67,6 +91,9 @@ func (u *Uplink) sendTimedHeartbeat(ctx context.Context, c *conn, f *pb.UpFrame)
 			u.failOverIfNotRenewing(c, renewed)
 		}
 		reply <- down
+		if renewed && c == u.currentConn() {
+			u.closeFormerConn()
+		}
 	})
 	if err != nil {
 		answered(false)
@@ -75,7 +102,7 @@ func (u *Uplink) sendTimedHeartbeat(ctx context.Context, c *conn, f *pb.UpFrame)
 	return awaitResponse(ctx, reply)
 }
 
-// startHeartbeatTimer abandons the replica unless the returned function is called in time.
+// startHeartbeatTimer marks the connection as slow unless the returned function is called in time.
 func (u *Uplink) startHeartbeatTimer(c *conn) (answered func(renewed bool)) {
 	if u.cfg.HeartbeatTimeout <= 0 {
 		return func(bool) {}
@@ -90,7 +117,7 @@ func (u *Uplink) startHeartbeatTimer(c *conn) (answered func(renewed bool)) {
 			select {
 			case <-done: // it has answered, and this goroutine came late
 			default:
-				u.abandonReplica(c, errHeartbeatTimeout)
+				u.markSlow(c, errHeartbeatTimeout)
 			}
 		case <-done:
 		case <-c.done:
@@ -100,12 +127,13 @@ func (u *Uplink) startHeartbeatTimer(c *conn) (answered func(renewed bool)) {
 		close(done)
 		if renewed && u.cfg.Clock.Boot().Sub(began) < u.cfg.HeartbeatTimeout {
 			u.timeoutFactor.Store(1)
+			c.isSlow.Store(false)
 		}
 	}
 }
 
-// failOverIfNotRenewing abandons a replica that has renewed nothing for too long, if there is
-// another one to try. The replica does respond, so the next heartbeat may succeed: after a Postgres
+// failOverIfNotRenewing tries another replica, if there is one and this one has renewed nothing for
+// too long. The replica does respond, so the next heartbeat may succeed: after a Postgres
 // outage of a few seconds, staying is faster.
 func (u *Uplink) failOverIfNotRenewing(c *conn, served bool) {
 	now := u.cfg.Clock.Boot()
@@ -116,7 +144,7 @@ func (u *Uplink) failOverIfNotRenewing(c *conn, served bool) {
 	silent := now.Sub(c.lastRenewed)
 	c.mu.Unlock()
 	if u.cfg.HeartbeatTimeout > 0 && len(u.cfg.Addresses) > 1 && silent >= u.scaleTimeout(2*u.cfg.HeartbeatTimeout) {
-		u.abandonReplica(c, errNoRenewals)
+		u.markSlow(c, errNoRenewals)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -31,11 +32,48 @@ func TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft(t *testing.T) {
 	sent := f.beat(t.Context())
 	require.NotNil(t, s.frame().GetHeartbeat())
 	require.Equal(t, patience, f.pass(), "the patience with one heartbeat")
+	f.pass()
+	next := second.register(t, "s1")
+	f.connected(next)
+	require.Equal(t, second.addr, f.Address())
+	f.renew(next)
 	require.Error(t, receive(t, sent).err)
 	receive(t, s.gone)
+}
+
+func renewal(heartbeat *pb.UpFrame) *pb.DownFrame {
+	answer := &pb.HeartbeatAnswer{Code: string(lease.Renewed)}
+	return &pb.DownFrame{Seq: heartbeat.GetSeq(), Body: &pb.DownFrame_Heartbeat{Heartbeat: answer}}
+}
+
+func (f *fixture) renew(s *stream) {
+	f.t.Helper()
+	sent := f.beat(f.t.Context())
+	s.answer(renewal(s.frame()))
+	require.NoError(f.t, receive(f.t, sent).err)
+}
+
+func TestSlowReplica_StaysInUseWhileNoOtherOneWorks(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	first, second := serveReplica(t, pki), serveReplica(t, pki)
+	f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(first.addr, second.addr))
+	slow := first.register(t, "s1")
+	f.connected(slow)
+	sent := f.beat(t.Context())
+	heartbeat := slow.frame()
+	f.pass() // the timeout of the heartbeat
+	f.pass() // the pause before the next attempt
+	registering := second.next(t)
+	registration := registering.frame()
+	f.requireResponse(slow)
+
+	registering.answer(fault(registration.GetSeq(), false))
 	f.pass()
-	f.connected(second.register(t, "s1"))
-	require.Equal(t, second.addr, f.Address())
+	require.Equal(t, first.addr, f.Address())
+	f.connected(first.register(t, "s1"))
+	slow.answer(renewal(heartbeat))
+	require.NoError(t, receive(t, sent).err, "the late response still arrives")
 }
 
 // The keeper gives a heartbeat up before a doubled timeout has passed.
@@ -56,7 +94,8 @@ func TestHeartbeat_TimesOutAfterItsCallerHasGivenUp(t *testing.T) {
 			require.ErrorIs(t, receive(t, sent).err, context.Canceled)
 			if !respondsLate {
 				f.pass()
-				receive(t, s.gone)
+				f.pass()
+				f.connected(second.register(t, "s1"))
 				return
 			}
 			s.answer(fault(heartbeat.GetSeq(), false))
@@ -104,7 +143,6 @@ func TestAReplicaThatRenewsNothingIsLeftForAnother(t *testing.T) {
 				f.connected(s.same(f))
 				return
 			}
-			receive(t, s.gone)
 			receive(t, f.clock.asked) // of the last heartbeat
 			f.pass()
 			f.connected(second.register(t, "s1"))

@@ -83,8 +83,8 @@ type Config struct {
 	Tunnel     tunnel.Options
 	MaxPause   time.Duration // longest pause between two attempts to connect
 	// HeartbeatTimeout is how long a replica may take to respond to a heartbeat before the next one
-	// is tried. If there are other replicas, one that returns only faults is left after twice this
-	// time. 0: no timeout.
+	// is tried. If there are other replicas, the same happens after twice this time of faults.
+	// 0: no timeout.
 	HeartbeatTimeout time.Duration
 }
 
@@ -97,9 +97,11 @@ type Uplink struct {
 	dropsReports  atomic.Bool    // the authority has not taken the last report of rejected writes, and that is logged
 	acceptsRecent atomic.Bool    // the authority of the last registration has ability.RecentWrites
 	resetHooks    atomic.Pointer[[]ResetHook]
+	tunnels       sync.WaitGroup // that are open
 
 	mu      sync.Mutex
 	current *conn
+	former  *conn         // was too slow, and stays open until the current one has renewed the session
 	joining bool          // a registration was accepted; current follows when it is durable
 	changed chan struct{} // closed when current or generation changes
 
@@ -130,15 +132,18 @@ func (u *Uplink) SetResetHooks(hooks []ResetHook) {
 // firstPause is the pause after a first failure.
 const firstPause = 50 * time.Millisecond
 
-// Run connects, and connects again, until ctx ends.
+// Run connects until ctx ends. It connects again when the connection has ended or is too slow.
 func (u *Uplink) Run(ctx context.Context) error {
+	defer u.tunnels.Wait()
 	pause := clock.NewBackoff(firstPause, u.cfg.MaxPause, 0.5)
 	var fast fastRetries
 	for n, down := 0, 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]
 		wait := pause.NextBackOff()
-		registered, err := u.runConnection(ctx, addr)
+		err := u.connect(ctx, addr)
+		registered := err == nil || u.hasPromptConn()
 		if registered {
+			err = u.awaitSlownessOrEnd()
 			pause.Reset()
 			fast = 0
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
@@ -153,7 +158,11 @@ func (u *Uplink) Run(ctx context.Context) error {
 		if isRefusal && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
 			wait = min(max(refused.answer.RetryAfter, firstPause), u.cfg.MaxPause)
 		}
-		if err != nil && !registered && ctx.Err() == nil {
+		if u.IsRevoked() {
+			u.closeAllConns()
+		}
+		isConnected := u.dropClosedConn()
+		if !registered && !isConnected && ctx.Err() == nil {
 			u.reportConnectFailure(err)
 		}
 		wait = overloadBackoff(err, fast.shortenIfSiteWaits(err, wait, u.cfg.MaxPause))
@@ -165,11 +174,19 @@ func (u *Uplink) Run(ctx context.Context) error {
 			u.cfg.Registrar.Waiting(lease.Answer{Code: lease.Rejected, Reason: CertificateExpired, Detail: problem})
 		}
 		if ctx.Err() == nil {
-			u.cfg.Log.Warn("no uplink", zap.String("node", u.cfg.Node), zap.String("address", addr), zap.Duration("retry_in", wait), zap.Error(err))
+			u.logRetry(isConnected, addr, wait, err)
 		}
 		u.sleep(ctx, wait)
 	}
 	return nil
+}
+
+func (u *Uplink) logRetry(isConnected bool, addr string, wait time.Duration, err error) {
+	message := "no uplink"
+	if isConnected {
+		message = "the uplink is slow; it stays in use while another one is tried"
+	}
+	u.cfg.Log.Warn(message, zap.String("node", u.cfg.Node), zap.String("address", addr), zap.Duration("retry_in", wait), zap.Error(err))
 }
 
 // IsRevoked reports whether the authority refuses this node until an operator restores it.
@@ -213,32 +230,17 @@ func (e *registrationRefusedError) Error() string {
 	return fmt.Sprintf("register: %s (%s): %s", e.answer.Code, e.answer.Reason, e.answer.Detail)
 }
 
-// runConnection runs one connection from dialling to its end. registered says whether it got a
-// session.
-func (u *Uplink) runConnection(ctx context.Context, addr string) (registered bool, err error) {
-	host, _, err := net.SplitHostPort(addr)
+// connect opens a connection, and makes it the current one if it gets a session.
+func (u *Uplink) connect(ctx context.Context, addr string) error {
+	c, err := u.dial(ctx, addr)
 	if err != nil {
-		return false, fmt.Errorf("address %q: %w", addr, err)
+		return err
 	}
-	t, err := tunnel.Dial(ctx, addr, tunnel.OfferDirect(u.cfg.Credential.ClientTLS(host)), u.tunnelOptions())
-	if err != nil {
-		return false, explainDialFailure(err)
-	}
-	defer t.Close()
-	stop := serveNodeService(t, u.cfg)
-	defer stop()
-	c, err := openSessionStream(ctx, t, addr)
-	if err != nil {
-		return false, err
-	}
-	c.needed, c.news = u.needed, u.cfg.Registrar.News
-	defer c.closeWithError(errStreamEnded)
-	go c.runReadLoop()
-	go c.runWriteLoop()
 	declared := u.resetHooks.Load()
 	if err := u.registerSession(ctx, c); err != nil {
-		u.setCurrentConn(nil)
-		return false, err
+		c.closeWithError(errStreamEnded)
+		u.cancelJoining()
+		return err
 	}
 	u.isRevoked.Store(false)
 	u.failOverIfNotRenewing(c, true)
@@ -246,16 +248,43 @@ func (u *Uplink) runConnection(ctx context.Context, addr string) (registered boo
 	if declared != u.resetHooks.Load() { // SetResetHooks has found no connection to close
 		u.Reregister()
 	}
-	defer u.setCurrentConn(nil)
-	defer u.cfg.Registrar.Disconnected()
 	u.cfg.Log.Info("uplink registered", zap.String("node", u.cfg.Node), zap.String("address", addr),
 		zap.Strings("authority_lacks", ability.Lacking(c.abilities)))
-	select {
-	case <-ctx.Done():
-	case <-t.Done():
-	case <-c.done:
+	return nil
+}
+
+// dial opens a tunnel with a stream. Both end together, and with ctx.
+func (u *Uplink) dial(ctx context.Context, addr string) (*conn, error) {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, fmt.Errorf("address %q: %w", addr, err)
 	}
-	return true, c.closeReason()
+	t, err := tunnel.Dial(ctx, addr, tunnel.OfferDirect(u.cfg.Credential.ClientTLS(host)), u.tunnelOptions())
+	if err != nil {
+		return nil, explainDialFailure(err)
+	}
+	stop := serveNodeService(t, u.cfg)
+	c, err := openSessionStream(ctx, t, addr)
+	if err != nil {
+		stop()
+		t.Close()
+		return nil, err
+	}
+	c.needed = u.needed
+	c.news = u.cfg.Registrar.News
+	go c.runReadLoop()
+	go c.runWriteLoop()
+	u.tunnels.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-t.Done():
+		case <-c.done:
+		}
+		c.closeWithError(errStreamEnded)
+		stop()
+		t.Close()
+	})
+	return c, nil
 }
 
 // explainDialFailure names the usual cause of a server that wants to speak HTTP. The alert has no exported type.
@@ -264,66 +293,4 @@ func explainDialFailure(err error) error {
 		return fmt.Errorf("%w: this is not the port for sidecars. Change authority.addresses to listen.nodes of the authority, 7400 by default", err)
 	}
 	return err
-}
-
-func (u *Uplink) setCurrentConn(c *conn) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.current, u.joining = c, false
-	u.notifyChangedLocked()
-}
-
-func (u *Uplink) notifyChangedLocked() {
-	close(u.changed)
-	u.changed = make(chan struct{})
-}
-
-// markJoining makes requests wait for setCurrentConn instead of failing: the keeper sends as soon
-// as it has the session.
-func (u *Uplink) markJoining() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.joining = true
-}
-
-// Reregister implements keeper.Link. The next stream is one of a new
-// connection, which shows the certificate of that moment.
-func (u *Uplink) Reregister() {
-	u.mu.Lock()
-	c := u.current
-	u.mu.Unlock()
-	if c != nil {
-		c.closeWithError(errStreamEnded)
-	}
-}
-
-// Address is the replica that is connected; empty when none is.
-func (u *Uplink) Address() string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.current == nil {
-		return ""
-	}
-	return u.current.addr
-}
-
-// awaitConn returns the registered connection. It waits for one if wait is set, or if a
-// registration is about to complete.
-func (u *Uplink) awaitConn(ctx context.Context, wait bool) (*conn, error) {
-	for {
-		u.mu.Lock()
-		c, changed, joining := u.current, u.changed, u.joining
-		u.mu.Unlock()
-		if c != nil && !c.isClosed() { // one that has ended is still there until Run has seen it
-			return c, nil
-		}
-		if !wait && !joining {
-			return nil, keeper.ErrUnreachable
-		}
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %w", keeper.ErrUnreachable, ctx.Err())
-		case <-changed:
-		}
-	}
 }
