@@ -187,8 +187,8 @@ func TestFC57_AnAnswerToAnAttemptThatWasGivenUpChangesNothing(t *testing.T) {
 	require.Equal(t, session, b.keeper.Status().Session)
 }
 
-// TestI5_AStalledDiskLosesOwnershipByItself: no heartbeat without a durable
-// write, and the cut waits for no disk.
+// TestI5_AStalledDiskLosesOwnershipByItself: heartbeats go on for a ttl,
+// and the cut waits for no disk.
 func TestI5_AStalledDiskLosesOwnershipByItself(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -196,13 +196,18 @@ func TestI5_AStalledDiskLosesOwnershipByItself(t *testing.T) {
 	cut := b.cutOf(key)
 	resume := b.keeper.StallDisk()
 	defer resume()
+	for range b.budget.TTL / b.budget.Interval {
+		b.advance(b.budget.Interval)
+		b.beat()
+		b.confirmed()
+	}
 	b.advance(b.budget.Interval)
 	b.advance(b.budget.UncertainAfter - b.budget.Interval)
-	b.until(key, ownership.Uncertain)
+	require.Equal(t, ownership.SlowDisk, b.until(key, ownership.Uncertain).Reason)
 	b.advance(b.budget.HardDeadline() - b.budget.UncertainAfter)
 	b.until(key, ownership.Lost)
 	b.wait(cut, "the cut waits for the disk")
-	require.Zero(t, b.link.asked(beats), "a heartbeat left before its write was durable")
+	require.Zero(t, b.link.asked(beats), "a heartbeat left although the disk is dead")
 }
 
 // TestARefusedSessionLosesEverythingAndRegistersAnew.

@@ -348,7 +348,6 @@ func (d *diskWriter) commitPending() {
 
 // writeCache is one transaction on the cache.
 func (k *Keeper) writeCache(w node.Write) error {
-	k.cfg.Health.Writing(k.cfg.Clock.Boot())
 	err := k.flushKilledWork()
 	if err == nil {
 		err = k.cfg.Cache.Write(w)
@@ -358,8 +357,7 @@ func (k *Keeper) writeCache(w node.Write) error {
 		k.log.Error("write cache", zap.Error(err))
 	}
 	if errors.Is(err, cache.ErrNoCopy) {
-		err = nil
+		return nil
 	}
-	k.cfg.Health.Wrote(err, k.cfg.Clock.Boot())
 	return err
 }

@@ -94,7 +94,7 @@ func TestI6_KilledWorkIsDurableBeforeItsHoldIsDeleted(t *testing.T) {
 	before := b.commits.Load()
 	b.keeper.Silence(key)
 	b.link.next(releases)
-	again := node.Registered{Session: session, Resumed: true, LockDelay: b.budget.LockDelay}
+	again := node.Registered{Session: "another session", LockDelay: b.budget.LockDelay}
 	require.NoError(t, b.keeper.Registered(t.Context(), again)) // it returns after a write of the cache
 	require.Greater(t, b.commits.Load(), before)
 }

@@ -43,8 +43,11 @@
 //
 // Each names the test that shows it, here or in package keeper.
 //
-//   - A heartbeat is sent only after a durable write, so a node with a stalled disk loses
-//     its leases (TestI5_AStalledDiskLosesOwnershipByItself).
+//   - A heartbeat waits for no write. Only when none has succeeded for the ttl plus the grace does
+//     the node stop renewing (the stories "slow-disk-*" of e2e/sim,
+//     TestI5_AStalledDiskLosesOwnershipByItself).
+//   - A late renewal counts, from the time when its heartbeat was sent
+//     (TestFC57_ALateRenewalCountsFromItsOwnHeartbeat).
 //   - A set version is reported as applied only after the gates of the removed leases are
 //     closed and their connections are cut (DESIGN 3, Session 7b;
 //     TestFC91_ANewerSetExtendsNothingAndIsReportedOnlyAfterTheCut).

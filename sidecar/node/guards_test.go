@@ -91,14 +91,45 @@ func TestAGrantWaitsForACertainSession(t *testing.T) {
 	require.Equal(t, ownership.Acquiring, b.currentTerm(key).State)
 }
 
-func TestFC57_AHeartbeatThatWasGivenUpConfirmsNothing(t *testing.T) {
+func TestFC57_ALateRenewalCountsFromItsOwnHeartbeat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	before := b.node.Status().Confirmed
 	b.advanceClock(b.cfg.Budget.Interval)
+	sentAt := b.now.Boot
 	b.advanceClock(b.cfg.Budget.UncertainAfter)
 	b.renewSession()
-	require.Equal(t, before, b.node.Status().Confirmed)
+	require.Equal(t, sentAt, b.node.Status().Confirmed)
+}
+
+func TestFC57_ALateRefusalEndsNoSession(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.advanceClock(b.cfg.Budget.Interval)
+	late := b.takeMessage(isHeartbeat)
+	b.advanceClock(b.cfg.Budget.UncertainAfter)
+	b.applyEvent(node.Reply{To: late, Answer: lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown}})
+	require.NotEmpty(t, b.node.Status().Session)
+}
+
+func TestHeartbeat_SyncsOnlyAfterAChange(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.acquireHold()
+	before := b.syncs
+	for range 3 {
+		b.advanceClock(b.cfg.Budget.Interval)
+		b.renewSession()
+	}
+	require.Equal(t, before+1, b.syncs)
+}
+
+func TestResumedSession_RenewsWithoutAWrite(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.isDiskStalled = true
+	b.applyEvent(node.Disconnected{})
+	b.applyEvent(node.Registered{Session: b.node.Status().Session, Resumed: true, LockDelay: b.cfg.Budget.LockDelay})
+	require.True(t, b.hasPending(isHeartbeat))
 }
 
 func TestASessionThatWasNotStoredIsNotUsed(t *testing.T) {

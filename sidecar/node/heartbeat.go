@@ -10,12 +10,13 @@ import (
 // errTimeout ends an attempt that got no response in time, from the disk or from the authority.
 var errTimeout = errors.New("no response in time")
 
-// heartbeat renews the session. Each one waits for a write, so a node with a stalled disk loses its
-// leases by itself.
+// heartbeat renews the session. It waits for the disk only if that has stalled for the ttl plus the
+// grace, so a node with a dead disk loses its leases by itself.
 type heartbeat struct {
 	*Node
 	attempt uint64
-	message uint64 // of the attempt in flight. The response to any other comes too late (FC-57)
+	message uint64 // of the attempt in flight; 0: there is none, or it waits for the disk
+	renewed uint64 // the last message that has renewed the session
 }
 
 // attemptDeadline is when a heartbeat or a fetch that begins now times out. The holds then become
@@ -44,27 +45,38 @@ func (n *heartbeat) scheduleNext(at boottime.Instant) {
 
 func (n *heartbeat) onSessionEnded() { n.scheduleNext(0) }
 
+// startAttempt stores the last confirmation, and asks for the next one.
 func (n *heartbeat) startAttempt() {
 	n.attempt++
 	n.timers.set(nil, beatTimeout, n.attemptDeadline())
-	n.records.writeAndContinue(continuation{then: thenBeat, attempt: n.attempt}, n.session.latestRecord())
+	n.records.storeConfirmation(n.session.latestRecord())
+	if !n.records.isDiskDead() {
+		n.sendHeartbeat()
+	}
 }
 
-func (n *heartbeat) onSessionStored(attempt uint64, err error) {
-	if attempt != n.attempt || !n.isInFlight() { // the attempt was given up
+// onSessionStored continues an attempt that waits for the disk.
+func (n *heartbeat) onSessionStored(err error) {
+	waitsForDisk := n.isInFlight() && n.message == 0
+	if !waitsForDisk {
 		return
 	}
 	if err != nil {
 		n.onHeartbeatFailed(err)
 		return
 	}
+	n.sendHeartbeat()
+}
+
+// sendHeartbeat waits for the response for longer than the attempt lasts, because a late renewal still counts.
+func (n *heartbeat) sendHeartbeat() {
 	beat := &lease.Beat{
 		Session:            n.session.id,
 		Nonce:              n.session.nonce,
 		Applied:            n.quiescence.reportableVersion(),
 		AcceptsProvisional: true,
 	}
-	n.message = n.session.sendMessage(Message{Beat: beat, Until: n.timers.dueAt(nil, beatTimeout)})
+	n.message = n.session.sendMessage(Message{Beat: beat, Until: n.fromNow(n.cfg.Budget.HardDeadline())})
 }
 
 func (n *heartbeat) onHeartbeatFailed(err error) {
@@ -82,7 +94,8 @@ func (n *heartbeat) onHeartbeatFailed(err error) {
 }
 
 func (n *heartbeat) handleHeartbeatReply(r *Reply) {
-	if r.To.Number != n.message { // the attempt was given up
+	if r.To.Number != n.message {
+		n.handleLateReply(r)
 		return
 	}
 	a := &r.Answer
@@ -96,15 +109,30 @@ func (n *heartbeat) handleHeartbeatReply(r *Reply) {
 		n.addReport(Report{What: HeartbeatRefused})
 		n.session.onSessionRejected(a.Reason, a.Detail)
 	default:
-		n.addReport(Report{What: HeartbeatRenewed})
-		n.session.setSiteWaitReason("")
 		n.scheduleNext(r.To.SentAt.Add(n.cfg.Budget.Interval))
-		n.results.onGeneration(a.Version.Generation)
-		n.plannedEnds.onGeneration(a.Version.Generation)
-		n.accounts.countAllOwedEffects()
-		n.useReports.sendReports()
-		n.delegations.closeOverdue()
-		n.sets.fetchIfPending()
-		n.trust.extendTrust(newConfirmation(r.To, a.Version, a.Remaining))
+		n.applyRenewal(r)
 	}
+}
+
+// handleLateReply takes the response to an attempt that was given up. Only a renewal counts, and only
+// from the time when its own heartbeat was sent (FC-57).
+func (n *heartbeat) handleLateReply(r *Reply) {
+	isRenewal := r.Err == nil && r.Answer.Code == lease.Renewed
+	if isRenewal && r.To.Number > n.renewed && n.session.isActive() {
+		n.applyRenewal(r)
+	}
+}
+
+func (n *heartbeat) applyRenewal(r *Reply) {
+	a := &r.Answer
+	n.renewed = r.To.Number
+	n.addReport(Report{What: HeartbeatRenewed})
+	n.session.setSiteWaitReason("")
+	n.results.onGeneration(a.Version.Generation)
+	n.plannedEnds.onGeneration(a.Version.Generation)
+	n.accounts.countAllOwedEffects()
+	n.useReports.sendReports()
+	n.delegations.closeOverdue()
+	n.sets.fetchIfPending()
+	n.trust.extendTrust(newConfirmation(r.To, a.Version, a.Remaining))
 }

@@ -46,7 +46,7 @@ func (n *losses) expireAllHolds() {
 // expireHold loses a lease at its hard deadline.
 func (n *losses) expireHold(h *hold) {
 	detail := "not confirmed by the authority before the hard deadline"
-	problem := n.records.writeError
+	problem := n.records.describeDiskProblem()
 	t := n.holds.currentTerm(h)
 	switch {
 	case t.EndsAt != 0 && n.hasPassed(n.limits.hardDeadline(t.EndsAt)):

@@ -25,6 +25,11 @@ func TestAFullDiskOpensNoGateAndIsNamed(t *testing.T) {
 	require.Contains(t, b.notices[key].Detail, "no space left")
 	require.False(t, b.hasPending(isClaim))
 	require.True(t, b.hasPending(isRelease), "the grant goes back")
+	for range b.cfg.Budget.TTL/b.cfg.Budget.Interval - 1 {
+		b.advanceClock(b.cfg.Budget.Interval)
+		b.renewSession()
+	}
+	require.Equal(t, ownership.Owned, b.currentTerm(held).State)
 	b.advanceClock(b.cfg.Budget.HardDeadline())
 	require.False(t, b.hasPending(isHeartbeat))
 	require.Equal(t, ownership.Lost, b.notices[held].State)

@@ -109,7 +109,7 @@ func (n *requests) onWaitTimeout(r *request) {
 	case r.hasAnyGrant() && r.Claims && !r.callerClaimed:
 		detail := "its turn came, but the waiting process was paused and did not claim the scope in time"
 		n.failRequest(r, ownership.WaitTimeout, detail, nil)
-	case n.records.writeError != "" && (noResponse || r.hasAnyGrant()): // without a write, the session is not renewed
+	case n.records.writeError != "" && (noResponse || r.hasAnyGrant()): // a new session and a claim both need a write
 		n.failRequest(r, ownership.AuthorityUnreachable, n.records.writeError, nil)
 	case r.covers == storingCovers:
 		n.failRequest(r, ownership.AuthorityUnreachable, "the request was not sent, because a write to the sidecar's data directory took too long; check its disk", nil)

@@ -131,9 +131,13 @@ func (n *session) handleRegistered(r Registered) {
 		record.ConfirmedAt = n.latestRecord().ConfirmedAt
 		record.History = n.suspension.history
 	}
+	n.lockDelay = max(n.lockDelay, r.LockDelay)
+	if r.Resumed && n.id == r.Session { // this process has stored it before
+		n.useSession(record)
+		return
+	}
 	n.attempts++
 	n.joining = &record
-	n.lockDelay = max(n.lockDelay, r.LockDelay)
 	n.records.writeAndContinue(continuation{then: thenJoin, attempt: n.attempts}, record)
 }
 
@@ -148,14 +152,19 @@ func (n *session) onSessionStored(attempt uint64, err error) {
 		n.work.Joined = &Result{fmt.Errorf("store session: %w", err)}
 		return
 	}
+	n.useSession(*record)
+}
+
+// useSession starts to send on a new connection. A heartbeat that is in flight went to the former one.
+func (n *session) useSession(record SessionRecord) {
 	first := n.id == ""
 	n.id = record.ID
-	n.record = *record
+	n.record = record
 	n.connected = true
 	n.detail = ""
 	n.work.Joined = &Result{}
 	n.setSiteWaitReason("")
-	n.heartbeat.sendSoon()
+	n.heartbeat.scheduleNext(n.now.Boot)
 	n.endedLeases.restartPolling()
 	n.sets.requestFetch()
 	if first {
@@ -321,6 +330,9 @@ func (n *session) setSiteWaitReason(why string) {
 func (n *session) uncertaintyReason() (ownership.Reason, string) {
 	if n.siteWaitReason != "" {
 		return ownership.SiteWaits, n.siteWaitReason
+	}
+	if n.records.isDiskDead() && n.now.Delayed == ownership.NoReason {
+		return ownership.SlowDisk, "not renewed: " + n.records.describeDiskProblem()
 	}
 	return n.now.uncertaintyReason()
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -200,7 +201,7 @@ type WaitingRecord struct {
 // records writes what a restart needs, and holds back what must not happen before that is on disk:
 //
 //   - the nonce, before the node registers
-//   - the session, before anything is sent under it, and again before each heartbeat
+//   - the session, before anything is sent under it
 //   - the covers of a request, before it may be granted without a claim
 //   - a hold and its cover, before its lease is claimed
 type records struct {
@@ -209,6 +210,8 @@ type records struct {
 	continuations []continuation
 	writeError    string           // of the last Write
 	failedAt      boottime.Instant // when a Write last failed; zero: never
+	isDirty       bool             // a change was written or has failed since the last heartbeat
+	pendingSince  boottime.Instant // when the first awaited Write after the last successful one began; zero: none has
 }
 
 // continuation is an action that waits for a Write.
@@ -216,7 +219,7 @@ type continuation struct {
 	write   uint64
 	then    nextAction
 	lease   string   // thenClaim, thenEndUse
-	attempt uint64   // thenJoin, thenBeat
+	attempt uint64   // thenJoin
 	request string   // thenAcquire
 	covered []string // thenAcquire: its leases
 }
@@ -235,6 +238,16 @@ const (
 // addChanges adds changes to the transaction of this step.
 func (n *records) addChanges(changes ...Change) {
 	n.work.Write.Changes = append(n.work.Write.Changes, changes...)
+	n.isDirty = true
+}
+
+// storeConfirmation is the write of a heartbeat. It also makes the changes since the last one durable. An idle
+// node syncs nothing: after a power loss, a confirmation means nothing.
+func (n *records) storeConfirmation(record SessionRecord) {
+	needsSync := n.isDirty
+	n.appendAndContinue(continuation{then: thenBeat}, record)
+	n.work.Write.Sync = n.work.Write.Sync || needsSync
+	n.isDirty = false
 }
 
 // writeAndContinue adds changes like addChanges, and runs a once the transaction is durable.
@@ -249,7 +262,23 @@ func (n *records) appendAndContinue(a continuation, changes ...Change) {
 	a.write = n.last + 1
 	n.work.Write.Awaited = true
 	n.continuations = append(n.continuations, a)
+	n.pendingSince = cmp.Or(n.pendingSince, n.now.Boot)
 }
+
+// isDiskDead reports whether no write has succeeded for as long as a job outlasts an outage.
+func (n *records) isDiskDead() bool {
+	return n.pendingSince != 0 && n.hasPassed(n.pendingSince.Add(n.cfg.Budget.TTL+n.cfg.Grace))
+}
+
+// describeDiskProblem returns why the node cannot write, or "" if it can.
+func (n *records) describeDiskProblem() string {
+	if n.writeError == "" && n.isDiskDead() {
+		return diskTooSlow
+	}
+	return n.writeError
+}
+
+const diskTooSlow = "the sidecar could not write to its data directory in time"
 
 func (n *records) hasFailedSince(at boottime.Instant) bool {
 	return n.failedAt != 0 && n.failedAt >= at
@@ -263,10 +292,13 @@ func (n *records) assignWriteNumber() {
 }
 
 func (n *records) handleWritten(e Written) {
-	n.writeError = ""
-	if e.Err != nil {
+	if e.Err == nil {
+		n.writeError = ""
+		n.pendingSince = 0
+	} else {
 		n.writeError = "the sidecar cannot write to its data directory: " + e.Err.Error()
 		n.failedAt = n.now.Boot
+		n.isDirty = true
 		n.delegations.closeAll() // the record of a use that has ended may still be there
 	}
 	for len(n.continuations) > 0 && n.continuations[0].write <= e.Number {
@@ -278,7 +310,7 @@ func (n *records) handleWritten(e Written) {
 		case thenJoin:
 			n.session.onSessionStored(a.attempt, e.Err)
 		case thenBeat:
-			n.heartbeat.onSessionStored(a.attempt, e.Err)
+			n.heartbeat.onSessionStored(e.Err)
 		case thenAcquire:
 			n.requests.onCoversStored(a, e.Err)
 		case thenClaim:

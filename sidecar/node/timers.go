@@ -39,7 +39,7 @@ func (m Moment) describeDelay() string {
 	case ownership.StoodStill:
 		return "the sidecar did not run; it was stopped, or its machine was paused or overloaded"
 	case ownership.SlowDisk:
-		return "the sidecar could not write to its data directory in time"
+		return diskTooSlow
 	}
 	return ""
 }

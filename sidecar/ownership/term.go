@@ -41,7 +41,7 @@ const (
 	Revoked              Reason = "revoked"               // the authority ended the lease early, as after a force release or a data loss
 	AuthorityUnreachable Reason = "authority-unreachable" // the authority does not respond
 	StoodStill           Reason = "stood-still"           // the sidecar was paused, and could not renew in time
-	SlowDisk             Reason = "slow-disk"             // the disk write before a heartbeat was slow or failed
+	SlowDisk             Reason = "slow-disk"             // no write to the data directory has succeeded for the ttl plus the grace
 	ClockEvent           Reason = "clock-event"           // the clock jumped, or the machine was suspended
 	CacheDamaged         Reason = "cache-damaged"         // reserved
 	Restarted            Reason = "restarted"             // the sidecar restarted, and has not confirmed the lease since or no longer knows it

@@ -7,6 +7,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
+// slowestSync is the longest sync of a slow disk. A commit can wait for another sync before its own.
+const slowestSync = 3500 * time.Millisecond
+
 // target is where and when a fault strikes.
 type target struct {
 	at        time.Duration
@@ -86,7 +89,7 @@ func (a *generator) machineFault(kind story.Verb, t target) story.Verb {
 	case story.PowerCut:
 		return story.PowerCut{Node: node, For: d}
 	case story.SlowDisk:
-		return story.SlowDisk{Node: node, For: d}
+		return story.SlowDisk{Node: node, For: d + drawValueOrZero(a, 3, a.drawDuration()), Each: drawValueOrZero(a, 2, a.UpTo(slowestSync))}
 	case story.FullDisk:
 		return story.FullDisk{Node: node, For: d}
 	case story.Wipe:
@@ -116,6 +119,9 @@ func (a *generator) authorityFault(kind story.Verb, t target) story.Verb {
 	case story.FreezeReplica:
 		return story.FreezeReplica{Authority: name, Replica: replica, For: d}
 	case story.SlowStore:
+		if a.OneIn(2) {
+			return story.SlowStore{Authority: name, For: d, By: a.UpTo(2 * slowestSync), Commits: true}
+		}
 		return story.SlowStore{Authority: name, For: d, By: a.UpTo(700 * time.Millisecond)}
 	case story.FailStore:
 		return story.FailStore{Authority: name, For: d}

@@ -20,6 +20,7 @@ type disk struct {
 	cacheLostAt          time.Time
 	journal              journalFile
 	slowUntil, fullUntil time.Duration
+	slowBy               time.Duration                 // zero: no write completes before slowUntil
 	keptReleases         map[ownership.Key]node.Ending // of runs that have found no sidecar
 }
 
@@ -30,24 +31,40 @@ type writer struct {
 }
 
 type write struct {
-	apply func()
-	done  func(error)
+	apply          func()
+	done           func(error)
+	isConfirmation bool // it stores only the session
+	began          time.Duration
 }
 
-func (w *writer) write(apply func(), done func(error)) {
-	w.queue = append(w.queue, write{apply, done})
+// hasPendingChanges reports whether a write is pending that a message may wait for.
+func (w *writer) hasPendingChanges() bool {
+	return slices.ContainsFunc(w.queue, func(one write) bool { return !one.isConfirmation })
+}
+
+// earliestEnd returns when a slow disk lets a write complete.
+func (d *disk) earliestEnd(w write) time.Duration {
+	if d.slowBy == 0 {
+		return d.slowUntil
+	}
+	return min(w.began+d.slowBy, d.slowUntil)
+}
+
+func (w *writer) write(next write) {
+	next.began = w.agenda.Now()
+	w.queue = append(w.queue, next)
 	if len(w.queue) == 1 {
 		w.After(w.drawLatency(), w.completeWrite)
 	}
 }
 
 func (w *writer) completeWrite() {
-	if stall := w.disk.slowUntil - w.agenda.Now(); stall > 0 {
+	first := w.queue[0]
+	if stall := w.disk.earliestEnd(first) - w.agenda.Now(); stall > 0 {
 		w.notes.Struck(story.SlowDisk{})
 		w.After(stall, w.completeWrite)
 		return
 	}
-	first := w.queue[0]
 	w.queue = slices.Delete(w.queue, 0, 1)
 	if len(w.queue) > 0 {
 		w.After(w.drawLatency()/4, w.completeWrite)
@@ -176,7 +193,7 @@ func (j *journal) open(p *process, retell []string) {
 	}
 }
 
-func (j *journal) flush(done func(error)) { j.file.write(j.store, done) }
+func (j *journal) flush(done func(error)) { j.file.write(write{apply: j.store, done: done}) }
 
 func (j *journal) store() {
 	file := &j.file.disk.journal

@@ -267,6 +267,7 @@ func (m *Machine) Do(verb story.Verb) {
 		n.partition(v)
 	case story.SlowDisk:
 		m.disk.slowUntil = now + v.For
+		m.disk.slowBy = v.Each
 	case story.FullDisk:
 		m.disk.fullUntil = now + v.For
 	case story.BreakHook:

@@ -329,7 +329,7 @@ func (p *process) applyProcessWork(w *node.Work) {
 }
 
 func (p *process) writeCache(w node.Write, written func(error)) {
-	p.cache.write(func() {
+	apply := func() {
 		if p.journal.hasUnsavedKilledWork {
 			p.journal.store()
 		}
@@ -339,12 +339,22 @@ func (p *process) writeCache(w node.Write, written func(error)) {
 		if w.Sync {
 			p.disk.synced = p.disk.cache.Clone()
 		}
-	}, func(err error) {
+	}
+	done := func(err error) {
 		p.handleEvent(node.Written{Number: w.Number, Err: err})
 		if written != nil && !p.Dead() {
 			written(err)
 		}
-	})
+	}
+	p.cache.write(write{apply: apply, done: done, isConfirmation: isConfirmation(w)})
+}
+
+func isConfirmation(w node.Write) bool {
+	if len(w.Changes) != 1 {
+		return false
+	}
+	_, isSession := w.Changes[0].(node.SessionRecord)
+	return isSession
 }
 
 // logReports notes what the core reports of its holds.

@@ -27,6 +27,7 @@ type uplink struct {
 	*process
 	started       bool
 	current       *connection
+	former        *connection       // was too slow, and stays open until the current one has renewed
 	turn          int               // of the replicas
 	pause         time.Duration     // before the next attempt
 	timeoutFactor time.Duration     // of the timeout, after replicas that were too slow
@@ -44,6 +45,17 @@ func (u *uplink) isInPhase(p phase) bool { return u.current != nil && u.current.
 
 func (u *uplink) isUsable() bool { return u.isInPhase(joined) }
 
+// carrier returns the connection on which messages leave, or nil.
+func (u *uplink) carrier() *connection {
+	switch {
+	case u.isUsable():
+		return u.current
+	case u.former != nil && u.former.phase == joined && u.former.isCarrier:
+		return u.former
+	}
+	return nil
+}
+
 func (u *uplink) responseTimeout() time.Duration { return u.budget.UncertainAfter / 3 }
 
 // disconnectUnless gives a connection up if something has not happened in time.
@@ -56,6 +68,42 @@ func (u *uplink) disconnectUnless(c *connection, happened func() bool) {
 	})
 }
 
+// replaceUnless opens another connection if a heartbeat has no response in time.
+func (u *uplink) replaceUnless(c *connection, responded func() bool) {
+	u.After(u.responseTimeout()*u.timeoutFactor, func() {
+		if responded() || c != u.current || c.phase == ended {
+			return
+		}
+		u.timeoutFactor = min(2*u.timeoutFactor, maxStretch)
+		u.endFormer()
+		u.former = c
+		c.isCarrier = true
+		u.dial()
+	})
+}
+
+func (u *uplink) endFormer() {
+	if u.former != nil {
+		u.former.end()
+	}
+}
+
+// onFormerEnded moves the commands of a connection that was replaced to the current one.
+func (u *uplink) onFormerEnded(c *connection) {
+	for _, q := range u.pending {
+		switch {
+		case q.on != c:
+		case q.Command == nil:
+			u.After(0, func() { u.failMessage(q) })
+		default:
+			u.send(q)
+		}
+	}
+	if !u.isUsable() {
+		u.postEvent(node.Disconnected{})
+	}
+}
+
 func (u *uplink) dial() {
 	r, ok := u.node.Registration()
 	if !ok {
@@ -64,7 +112,7 @@ func (u *uplink) dial() {
 	u.turn++
 	c, sentAt := &connection{uplink: u, replica: u.Site.Replica(u.turn)}, u.clocks.Boot()
 	u.current, r.Receipts = c, slices.Clone(u.disk.cache.Receipts)
-	u.disconnectUnless(c, func() bool { return c.phase == joined })
+	u.disconnectUnless(c, func() bool { return c.phase != registering })
 	c.toReplica(func(ctx context.Context) func() {
 		conn, answer, err := nodetest.Connect(ctx, c.replica.Replica, c.peer(), r)
 		c.conn = conn
@@ -80,6 +128,9 @@ func (u *uplink) onRegistered(answer node.Registered, err error) {
 	if err == nil {
 		u.notes.Say("%s is registered (resumed: %t)", u.name, answer.Resumed)
 		u.current.phase = joining
+		if u.former != nil {
+			u.former.isCarrier = false
+		}
 		u.judge.NoteHooks(u.settings.Name, !u.settings.NoHook, len(u.listDeclaredHooks()) > 0)
 		if !answer.Resumed {
 			u.watch.extendAllowedDeadline(answer.SentAt, u.budget.TTL)
@@ -116,8 +167,10 @@ func (u *uplink) onDisconnected(was phase) {
 }
 
 func (u *uplink) disconnect() {
-	if u.current != nil {
-		u.current.close()
+	for _, c := range []*connection{u.former, u.current} {
+		if c != nil {
+			c.close()
+		}
 	}
 }
 
@@ -126,13 +179,18 @@ func (u *uplink) applyWork(w *node.Work) {
 	if w.SessionEnded {
 		u.pending = nil
 	}
+	if w.Reregister {
+		u.endFormer()
+	}
 	switch {
 	case w.Reregister && u.isUsable(), w.Joined != nil && w.Joined.Err != nil && u.isInPhase(joining):
 		u.current.end()
 	case w.Joined != nil && u.isInPhase(joining):
 		u.current.phase = joined
 		for _, q := range u.pending {
-			u.send(q)
+			if !q.isOnOpenConnection() {
+				u.send(q)
+			}
 		}
 	}
 	for _, m := range w.Send {
@@ -153,6 +211,7 @@ type connection struct {
 	conn        *nodetest.Conn // the end at the replica, once it has accepted the registration
 	phase       phase
 	lastArrival time.Duration
+	isCarrier   bool // it is the former one, and no later one has registered
 }
 
 type phase int
@@ -213,9 +272,15 @@ func (c *connection) toProcess(deliver func()) {
 func (c *connection) scheduleDisconnect() { c.After(c.dice.UpTo(c.responseTimeout()), c.end) }
 
 func (c *connection) end() {
-	if was := c.phase; was != ended {
-		c.close()
+	was := c.phase
+	if was == ended {
+		return
+	}
+	c.close()
+	if c == c.current {
 		c.onDisconnected(was)
+	} else {
+		c.onFormerEnded(c)
 	}
 }
 
@@ -264,11 +329,13 @@ type pendingMessage struct {
 	on          *connection     // that carries the present attempt
 }
 
+func (q *pendingMessage) isOnOpenConnection() bool { return q.on != nil && q.on.phase != ended }
+
 func (u *uplink) sendMessage(m node.Message) {
 	q := &pendingMessage{Message: m, firstSentAt: u.agenda.Now()}
 	u.pending = append(u.pending, q)
 	u.watch.onMessage(m)
-	if m.Command == nil && !u.isUsable() && !u.isInPhase(joining) {
+	if m.Command == nil && u.carrier() == nil && !u.isInPhase(joining) {
 		u.After(0, func() { u.failMessage(q) })
 		return
 	}
@@ -281,14 +348,14 @@ func (u *uplink) sendMessage(m node.Message) {
 func (u *uplink) isAwaiting(q *pendingMessage) bool { return slices.Contains(u.pending, q) }
 
 func (u *uplink) send(q *pendingMessage) {
-	c := u.current
-	if !u.isUsable() || q.on == c || !u.isAwaiting(q) {
+	c := u.carrier()
+	if c == nil || q.on == c || !u.isAwaiting(q) {
 		return
 	}
 	q.on = c
 	if q.Beat != nil {
 		q.effects = u.journal.collectUnreported()
-		u.disconnectUnless(c, func() bool { return !u.isAwaiting(q) })
+		u.replaceUnless(c, func() bool { return !u.isAwaiting(q) })
 	}
 	c.toReplica(func(ctx context.Context) func() {
 		if q.Command != nil && q.Command.Result != nil {
@@ -354,6 +421,9 @@ func (u *uplink) onResponse(q *pendingMessage, r *node.Reply, taken bool) {
 		u.timeoutFactor = 1
 	}
 	u.pending = without(u.pending, q)
+	if r.Answer.Code == lease.Renewed && q.on == u.current {
+		u.endFormer()
+	}
 	u.logReply("hears", r)
 	u.watch.onResponse(r)
 	u.watch.trackContact(q, r)
@@ -378,7 +448,7 @@ func (u *uplink) failMessage(q *pendingMessage) {
 // failPendingMessages fails what is not sent again on the next connection.
 func (u *uplink) failPendingMessages() {
 	for _, q := range u.pending {
-		if q.Command == nil {
+		if q.Command == nil && !q.isOnOpenConnection() {
 			u.After(0, func() { u.failMessage(q) })
 		}
 	}

@@ -233,7 +233,7 @@ func (w *watch) trackContact(q *pendingMessage, r *node.Reply) {
 	case r.Err != nil || isRejected || r.Answer.Code == lease.Provisional:
 		w.contact = contact{}
 	case q.Beat == nil:
-	case len(w.uplink.pending) > 0 || len(w.cache.queue) > 0 || w.agenda.Now()-q.firstSentAt > time.Second: // the core may have given it up
+	case len(w.uplink.pending) > 0 || w.cache.hasPendingChanges() || w.agenda.Now()-q.firstSentAt > time.Second: // the core may have given it up
 		w.contact = contact{}
 	default:
 		for _, g := range w.contact.ended {

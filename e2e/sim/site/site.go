@@ -169,7 +169,8 @@ func (s *Site) Do(verb story.Verb) {
 	case story.FreezeReplica:
 		s.Replica(v.Replica).injectFault(v, func(r *Replica) { r.freeze(v.For) })
 	case story.SlowStore:
-		db.slowUntil, db.slowBy = s.agenda.Now()+v.For, v.By
+		db.slowUntil = s.agenda.Now() + v.For
+		db.slowness = v
 	case story.FailStore:
 		db.failUntil = s.agenda.Now() + v.For
 	case story.StepStoreClock:
@@ -279,7 +280,8 @@ type database struct {
 	calledAt   map[any]time.Duration // of the request or sweep that each task serves
 	committers map[any]*Replica      // of the same
 
-	pace, slowBy         time.Duration
+	pace                 time.Duration
+	slowness             story.SlowStore
 	slowUntil, failUntil time.Duration
 	awayUntil            time.Duration
 }
@@ -312,14 +314,25 @@ func (db *database) now() time.Time { return agenda.Date(db.site.agenda.Now() + 
 // drawStepDuration returns how long a step takes. The reads of a sweep take no time unless the database is slow.
 func (db *database) drawStepDuration(p memory.Point) time.Duration {
 	s := db.site
+	isSlow := s.agenda.Now() < db.slowUntil
 	switch {
-	case s.agenda.Now() < db.slowUntil:
+	case isSlow && !db.slowness.Commits:
 		s.notes.Struck(story.SlowStore{})
-		return s.dice.UpTo(db.slowBy)
+		return s.dice.UpTo(db.slowness.By)
+	case isSlow && waitsForSync(p):
+		s.notes.Struck(story.SlowStore{})
+		return db.slowness.By
 	case p.Call == "Transact", p.Call == "Heartbeat", p.Call == "Set", p.Call == "Enlist", p.Call == "SaveSites", p.Call == "ReadSites" && s.other != nil:
 		return s.dice.UpTo(db.pace)
 	}
 	return 0
+}
+
+// waitsForSync reports whether a real database waits for its disk at a step. A single statement has no
+// step for its commit, so its response is late instead.
+func waitsForSync(p memory.Point) bool {
+	isSingleWrite := p.Call == "Heartbeat" || p.Call == "Renew" || p.Call == "SeeNode" || p.Call == "CountClockStep"
+	return p.Step == memory.StepCommit || isSingleWrite && p.Step == memory.StepAnswer
 }
 
 // shouldFail reports whether a step fails.

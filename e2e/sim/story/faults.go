@@ -53,6 +53,7 @@ type (
 	SlowDisk struct {
 		Node string
 		For  time.Duration
+		Each time.Duration // every write completes after this long instead
 	}
 	// FullDisk fails every write.
 	FullDisk struct {
@@ -135,6 +136,7 @@ type (
 		Authority string
 		For       time.Duration
 		By        time.Duration
+		Commits   bool // only commits are slow, and each takes By
 	}
 	// FailStore fails transactions at any step, also after their commit.
 	FailStore struct {

@@ -29,9 +29,9 @@ func (c *Cache) Load() (node.Stored, error) {
 // Apply makes changes durable, all of them or none. They are durable also if it returns ErrNoCopy.
 func (c *Cache) Apply(changes ...node.Change) error { return c.writeChanges(changes, true, true) }
 
-// Write does a write of the node in the same way. Changes of holds go to the log. A change of the
-// session goes to the file and flushes the log, and so does every heartbeat. If the file has no room, the
-// log takes that change too.
+// Write does a write of the node in the same way. Changes of holds go to the log. The end of the
+// session, and a synced change of it, go to the file and flush the log. If the file has no room, the
+// log takes those too.
 func (c *Cache) Write(w node.Write) error { return c.writeChanges(w.Changes, w.Sync, false) }
 
 func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err error) {
@@ -43,7 +43,8 @@ func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err erro
 			return err
 		}
 	}
-	if !toFile && !b.touchesSession && c.tryAppendToLog(b.edits, sync) {
+	belongsInLog := !b.touchesSession || !sync && len(b.emptied) == 0
+	if !toFile && belongsInLog && c.tryAppendToLog(b.edits, sync) {
 		c.noteLogged(b.edits)
 		c.receipts.Store(b.receipts)
 		return nil

@@ -5,8 +5,10 @@
 //
 //   - A write survives the end of the process when the call returns, and with Sync a power loss
 //     too (TestAKilledProcessKeepsEveryWrite). DESIGN 6.2 lists what waits for a write.
-//   - Changes of holds go to a log, which each heartbeat moves into bbolt. A version without the log
+//   - Changes of holds go to a log, which the next heartbeat moves into bbolt. A version without the log
 //     never uses a file that lacks some of it (TestAFileWithALogIsNotForOlderVersions).
+//   - The heartbeats of an idle node go to the log too, and sync nothing until it is full
+//     (TestWrite_CommitsNothingForAnIdleNode).
 //   - If the log cannot be written, writes go to bbolt until a heartbeat can begin a new one
 //     (TestAHeartbeatBringsTheLogBack).
 //   - On a full disk the cache opens, and takes writes while its log has room

@@ -108,7 +108,7 @@ func TestAHeartbeatBringsTheLogBack(t *testing.T) {
 	var problem error
 	c, _, err := cache.Open(cache.Config{Dir: dir, OnLog: func(err error) { problem = err }})
 	require.NoError(t, err)
-	beat := node.Write{Changes: []node.Change{node.SessionRecord{ID: "S"}}, Sync: true}
+	beat := node.Write{Changes: []node.Change{node.SessionRecord{ID: "S"}}}
 	require.NoError(t, c.Write(node.Write{Changes: []node.Change{holdNumber(t, 1)}}))
 	require.NoError(t, c.Write(beat))
 	require.ErrorContains(t, problem, "cache.log")

@@ -84,10 +84,7 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 	before, certain := m.trust, next.Doubt == ownership.NoReason
 	overdue := !now.Before(before.UncertainAt)
 	if before.Doubt == ownership.NoReason && (overdue || !certain && !ended) {
-		m.open = &uncertainPeriod{start: min(before.UncertainAt, now)}
-		if next.Doubt == ownership.ClockEvent {
-			m.open.cause = nodehealth.ClockEvent
-		}
+		m.open = &uncertainPeriod{start: min(before.UncertainAt, now), cause: causeOf(next.Doubt)}
 	}
 	if m.open != nil && before.Deadline != 0 && !now.Before(before.Deadline) {
 		m.open.lost = true
@@ -97,7 +94,7 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 	}
 	if m.trust = next; certain {
 		m.failedOver = false
-		m.lost.reset(next.UncertainAt.Add(m.cfg.Budget.Interval - m.cfg.Budget.UncertainAfter))
+		m.lost = localDelays{due: next.UncertainAt.Add(m.cfg.Budget.Interval - m.cfg.Budget.UncertainAfter)}
 	}
 }
 

@@ -1,7 +1,6 @@
 package renewals_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -102,25 +101,16 @@ func TestAnUncertainPeriodNamesItsCause(t *testing.T) {
 			k.pass(8 * time.Second)
 			return k.Woke(k.now.Add(-time.Second), k.now)
 		}, ownership.NoReason, nodehealth.Past{Lasted: 2001 * ms, Cause: nodehealth.Unreachable}},
-		"stopped during a write": {func(k *keeper) ownership.Reason {
+		"the process is stopped": {func(k *keeper) ownership.Reason {
 			planned := k.now.Add(time.Second)
-			k.Writing(k.now)
 			k.pass(20 * time.Second)
-			k.Wrote(nil, k.now)
 			return k.Woke(planned, k.now)
 		}, ownership.StoodStill, nodehealth.Past{Lasted: 14001 * ms, Cause: nodehealth.StoodStill, Lost: true}},
-		"a write hangs": {func(k *keeper) ownership.Reason {
-			k.Writing(k.now)
+		"the disk is dead": {func(k *keeper) ownership.Reason {
 			k.pass(7 * time.Second)
-			defer k.Wrote(nil, k.now)
+			k.doubt(ownership.SlowDisk)
 			return k.Woke(k.now, k.now)
-		}, ownership.SlowDisk, nodehealth.Past{Lasted: 1001 * ms, Cause: nodehealth.SlowDisk}},
-		"a write fails": {func(k *keeper) ownership.Reason {
-			k.Writing(k.now)
-			k.Wrote(errors.New("no space"), k.now)
-			k.pass(7 * time.Second)
-			return k.Woke(k.now, k.now)
-		}, ownership.SlowDisk, nodehealth.Past{Lasted: 1001 * ms, Cause: nodehealth.SlowDisk}},
+		}, ownership.NoReason, nodehealth.Past{Lasted: 1001 * ms, Cause: nodehealth.SlowDisk}},
 		"the clock is set": {func(k *keeper) ownership.Reason {
 			k.doubt(ownership.ClockEvent)
 			return k.Woke(k.now, k.now)

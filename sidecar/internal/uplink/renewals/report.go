@@ -36,8 +36,7 @@ type Renewal struct {
 }
 
 // Renewed takes a confirmed heartbeat. Its delay counts from when it was due, so that it includes
-// the write before it and failed attempts. An uncertain period does not count as a delay too, nor
-// does a failover.
+// failed attempts. An uncertain period does not count as a delay too, nor does a failover.
 func (m *Monitor) Renewed(r Renewal) {
 	if m == nil {
 		return
@@ -48,7 +47,7 @@ func (m *Monitor) Renewed(r Renewal) {
 		m.reported = r.Carried
 	}
 	trip := r.Answered.Sub(r.SentAt)
-	delay := trip + m.lost.lastWrite
+	delay := trip
 	if m.due != 0 {
 		delay = max(delay, r.Answered.Sub(m.due))
 	}
