@@ -21,7 +21,15 @@ fi
 if grep -qsx "$name" "$folder/fail-at"; then
     exit 1
 fi
-while grep -qsx "$name" "$folder/hold-at"; do
-    echo "$name" >>"$folder/started"
-    sleep 0.2
-done
+if ! grep -qsx "$name" "$folder/hold-at"; then
+    exit 0
+fi
+# One process waits. A loop of bash would survive a Ctrl-C that comes just when its child ends.
+exec perl -e '
+    my ($folder, $name) = @ARGV;
+    while (-e "$folder/hold-at") {
+        open my $started, ">>", "$folder/started" or die "$folder/started: $!";
+        print $started "$name\n";
+        close $started;
+        select undef, undef, undef, 0.2;
+    }' "$folder" "$name"
