@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -123,7 +124,7 @@ func CheckStore(ctx context.Context, cfg Config) error {
 	if cfg.Store.Kind != StorePostgres {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	return postgres.Check(ctx, cfg.Store.URL)
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	mathrand "math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/http/httpproxy"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -233,7 +233,8 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 		return nil, nil, err
 	}
 	options := tunnelOptions(s.cfg.Session, s.log)
-	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: new(net.Dialer).DialContext, Clock: s.clock}
+	dialer := lookup.Dialer{Cache: new(lookup.Cache)}
+	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: dialer.DialContext, Clock: s.clock}
 	return uplink.New(uplink.Config{
 		Addresses:        shuffledCopy(a.Addresses),
 		Credential:       cred,

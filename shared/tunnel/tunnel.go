@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -23,9 +24,9 @@ import (
 type Options struct {
 	KeepAlive        time.Duration // of silence, before the peer is probed; default 5 s
 	WriteTimeout     time.Duration // for a write or a probe to get through; default 5 s
-	HandshakeTimeout time.Duration // for TLS; default 5 s
+	HandshakeTimeout time.Duration // for TCP and TLS, without the lookup of a name; default 5 s
 	Logger           *zap.Logger
-	// Dialer opens the TCP connection of Dial; default: a net.Dialer.
+	// Dialer opens the TCP connection of Dial; default: one that waits for each lookup.
 	Dialer interface {
 		DialContext(ctx context.Context, network, address string) (net.Conn, error)
 	}
@@ -44,7 +45,7 @@ func (o Options) withDefaults() Options {
 		o.Logger = zap.NewNop()
 	}
 	if o.Dialer == nil {
-		o.Dialer = new(net.Dialer)
+		o.Dialer = lookup.Dialer{}
 	}
 	return o
 }
@@ -65,7 +66,7 @@ type Tunnel struct {
 // the handshake, not the life of the tunnel.
 func Dial(ctx context.Context, addr string, tlsConfig *tls.Config, opts Options) (*Tunnel, error) {
 	opts = opts.withDefaults()
-	ctx, cancel := context.WithTimeout(ctx, opts.HandshakeTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, opts.HandshakeTimeout)
 	defer cancel()
 	raw, err := opts.Dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {

@@ -53,6 +53,7 @@ func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text stri
 	if err != nil {
 		return err
 	}
+	pc.ConnConfig.LookupFunc = n.store.pool.Config().ConnConfig.LookupFunc // it knows the last addresses
 	conn, err := pgx.ConnectConfig(ctx, pc.ConnConfig)
 	if err != nil {
 		return fmt.Errorf("listen: %w: %w", store.ErrUnavailable, err)

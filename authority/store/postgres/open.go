@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/lookup"
 )
 
 // callTimeout bounds one transaction from outside, whatever its caller's
@@ -108,6 +109,7 @@ func newPoolConfig(cfg Config) (*pgxpool.Config, error) {
 		pc.PingTimeout = pingTimeout
 	}
 	pc.ConnConfig.DialFunc = newDialer(pc.ConnConfig.ConnectTimeout).DialContext
+	pc.ConnConfig.LookupFunc = new(lookup.Cache).LookupHost // a new connection does not wait for a slow name server
 	preferPrimary(&pc.ConnConfig.Config)
 	pc.ConnConfig.ConnectTimeout = cmp.Or(pc.ConnConfig.ConnectTimeout, callTimeout)
 	// Unnamed statements with cached descriptions: nothing stays in the server's session, as a
