@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
@@ -76,11 +77,11 @@ func parseHTTPSOrigin(text string) (*url.URL, bool) {
 
 // loadSigninConfig reads the files that c names. address is that of the dashboard.
 func (c OIDCConfig) loadSigninConfig(address string) (signin.OIDCConfig, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport := lookup.NewTransport(nil)
 	out := signin.OIDCConfig{
 		Issuer: c.Issuer, ClientID: c.ClientID, Callback: address + dashboard.CallbackPath, Scopes: c.Scopes,
 		NameClaim: cmp.Or(c.NameClaim, "email"), GroupsClaim: cmp.Or(c.GroupsClaim, "groups"), TrustEmail: c.TrustEmail,
-		Client: &http.Client{Transport: transport, Timeout: providerTimeout},
+		Client: &http.Client{Transport: lookup.TimedTransport{Transport: transport, Timeout: providerTimeout}},
 	}
 	if len(out.Scopes) == 0 {
 		out.Scopes = []string{"email", "profile"}

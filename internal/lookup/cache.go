@@ -15,8 +15,7 @@ const lateAfter = 250 * time.Millisecond
 // Cache keeps the last result for each name, and never forgets a name. It is for the few servers that a
 // configuration names. Each use still asks the resolver. The zero value is ready for use.
 type Cache struct {
-	// Resolve is Addresses if it is nil.
-	Resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	resolve func(ctx context.Context, network, host string) ([]netip.Addr, error) // nil: Addresses
 
 	mu    sync.Mutex
 	names map[string]*cachedName
@@ -96,7 +95,7 @@ func (c *Cache) startLookup(host string) (_ *cachedName, ready <-chan struct{}) 
 }
 
 func (c *Cache) runLookup(name *cachedName, host string) {
-	resolve := c.Resolve
+	resolve := c.resolve
 	if resolve == nil {
 		resolve = Addresses
 	}

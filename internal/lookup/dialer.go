@@ -84,8 +84,8 @@ func dialInTurn(ctx context.Context, addresses []netip.Addr, dial dialFunc) (net
 		attempt, cancel := withShareOfDeadline(ctx, len(addresses)-i)
 		conn, err := dial(attempt, address)
 		cancel()
-		if err == nil {
-			return conn, nil
+		if err == nil || ctx.Err() != nil {
+			return conn, err
 		}
 		firstErr = cmp.Or(firstErr, err)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/lookup"
 )
 
 // pageTimeout bounds all that one page reads and decides.
@@ -85,7 +86,7 @@ func (d *Dashboard) publicHandler(name string, h handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := d.Clock.Boot()
-		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
+		ctx, cancel := lookup.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		q := &request{Request: r.WithContext(ctx), d: d, out: w}
 		v, err := h(q)

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -283,7 +284,7 @@ func (s *Service) runPeriodically(ctx context.Context, what string, woken <-chan
 		case <-timer.C():
 		case <-woken:
 		}
-		bounded, cancel := context.WithTimeout(ctx, roundTimeout)
+		bounded, cancel := lookup.WithTimeout(ctx, roundTimeout)
 		err := round(bounded)
 		cancel()
 		isExpected := ctx.Err() != nil || errors.Is(err, domaincache.ErrWaits)

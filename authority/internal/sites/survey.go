@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -153,7 +154,7 @@ func (s *Service) surveyPartners(ctx context.Context, r domaincache.Records, row
 		site := row.Partner(r.State.Site)
 		asked[site] = append(asked[site], string(row.Pattern))
 	}
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	var mu sync.Mutex

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"golang.org/x/net/http/httpproxy"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 )
 
 // Authority is an authority as the owner of a token sees it.
@@ -55,7 +57,7 @@ func (c config) connect(file string) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("address %q in %s: must be host:port", c.Address, file)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+c.Address,
+	conn, err := grpcdial.NewClient(grpcdial.Config{Address: c.Address, Proxies: httpproxy.FromEnvironment()},
 		grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, host))),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithChainUnaryInterceptor(traceReservationCall),

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -55,17 +56,27 @@ func fetchRoot(ctx context.Context, address, host, fingerprint string) (root *x5
 		root, err = verifyByFingerprint(state.PeerCertificates, host, fingerprint)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	err = shakeHands(ctx, address, config)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("no response within %s", handshakeTimeout)
 	}
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.Close() // the handshake was all
 	return root, nil
+}
+
+// shakeHands completes a TLS handshake, and closes the connection.
+func shakeHands(ctx context.Context, address string, config *tls.Config) error {
+	raw, err := lookup.Dialer{}.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	conn := tls.Client(raw, config)
+	defer conn.Close()
+	return conn.HandshakeContext(ctx)
 }
 
 // verifyByFingerprint returns the CA in chain that has the fingerprint, if it verifies the server for host.

@@ -13,17 +13,20 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/net/http/httpproxy"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )
 
@@ -85,7 +88,9 @@ func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued,
 		if round == 0 {
 			e.Log.Warn("no replica enrols this node yet", zap.String("node", e.Node), zap.Duration("retry_for", patience), zap.Error(err))
 		}
-		if !e.Clock.Boot().Before(deadline) || clock.Wait(ctx, e.Clock, pauses.NextBackOff()) != nil {
+		// The authority may need longer than one round to look up an issuer and fetch its keys.
+		isOutOfPatience := round > 0 && !e.Clock.Boot().Before(deadline)
+		if isOutOfPatience || clock.Wait(ctx, e.Clock, pauses.NextBackOff()) != nil {
 			return issued, err
 		}
 	}
@@ -131,16 +136,16 @@ func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (
 	}
 	transport := &observedTLS{TransportCredentials: credentials.NewTLS(identity.ClientTLS(nil, pool, ""))}
 	timing := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}
-	options := []grpc.DialOption{grpc.WithTransportCredentials(transport), grpc.WithConnectParams(timing)}
-	if e.NoProxy {
-		options = append(options, grpc.WithNoProxy())
+	server := grpcdial.Config{Address: address}
+	if !e.NoProxy {
+		server.Proxies = httpproxy.FromEnvironment()
 	}
-	cc, err := grpc.NewClient(address, options...)
+	cc, err := grpcdial.NewClient(server, grpc.WithTransportCredentials(transport), grpc.WithConnectParams(timing))
 	if err != nil {
 		return nil, err
 	}
 	defer cc.Close()
-	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	answer, err := pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
 		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob, Site: e.Site,

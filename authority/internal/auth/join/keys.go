@@ -16,13 +16,14 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 const (
-	// fetchTimeout is below the time that a sidecar waits, so that it learns the reason.
+	// fetchTimeout is below the time that a sidecar waits, so that it learns the reason. Lookups come on top.
 	fetchTimeout = 8 * time.Second
 	// minFetchGap keeps callers, who need no credential, from flooding the issuer.
 	minFetchGap = 5 * time.Second
@@ -76,6 +77,7 @@ type keyCache struct {
 	issuer issuerAddress
 	clock  clock.Clock
 	log    *zap.Logger
+	names  lookup.Cache // so that a join with a known key does not wait for a silent name server
 
 	mu        sync.Mutex // held during a fetch, so that there is one at a time
 	keys      []jose.JSONWebKey
@@ -103,9 +105,9 @@ func (c *keyCache) hasKey(id string, maxAge time.Duration) bool {
 }
 
 func (c *keyCache) refresh(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout) // other callers wait for the result
+	ctx, cancel := lookup.WithTimeout(context.WithoutCancel(ctx), fetchTimeout) // other callers wait for the result
 	defer cancel()
-	keys, err := c.issuer.fetchKeys(ctx)
+	keys, err := c.issuer.fetchKeys(ctx, &c.names)
 	c.err, c.nextFetch = err, c.clock.Mono()+minFetchGap
 	if err != nil {
 		c.log.Warn("the keys of an issuer cannot be fetched", zap.String("issuer", c.issuer.url), zap.Error(err))
@@ -115,8 +117,8 @@ func (c *keyCache) refresh(ctx context.Context) {
 }
 
 // fetchKeys follows OpenID Connect Discovery 1.0.
-func (a issuerAddress) fetchKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
+func (a issuerAddress) fetchKeys(ctx context.Context, names *lookup.Cache) ([]jose.JSONWebKey, error) {
+	transport := lookup.NewTransport(names)
 	defer transport.CloseIdleConnections()
 	if a.caFile != "" {
 		pool, err := identity.LoadPool(a.caFile)

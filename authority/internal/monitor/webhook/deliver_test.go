@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/internal/lookup"
 )
 
 // retryDelay is the backoff that the last attempt has stored.
@@ -135,7 +137,7 @@ func TestAHangingReceiverDelaysNothing(t *testing.T) {
 		})
 		healthy := newReceiver(t)
 		healthy.respondWith(func(http.ResponseWriter, *http.Request) { delivered <- struct{}{} })
-		f.sender.client.Timeout = 0 // whatever waits for the receiver now waits for ever
+		f.sender.client.Transport = lookup.NewTransport(nil) // whatever waits for the receiver now waits for ever
 		ctx, stop := context.WithCancel(t.Context())
 		stopped := make(chan struct{})
 		go func() {

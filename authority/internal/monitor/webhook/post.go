@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/forgeyard/concurrency/internal/lookup"
 )
 
 // requestTimeout is within the 15 to 30 s that Standard Webhooks recommends.
@@ -31,7 +33,7 @@ type deliveryError struct {
 // newHTTPClient follows no redirect: it would turn the POST into a GET, or send it to another host.
 func newHTTPClient() *http.Client {
 	return &http.Client{
-		Transport: http.DefaultTransport.(*http.Transport).Clone(), Timeout: requestTimeout,
+		Transport:     lookup.TimedTransport{Transport: lookup.NewTransport(nil), Timeout: requestTimeout},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

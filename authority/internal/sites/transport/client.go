@@ -10,12 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
@@ -37,7 +37,7 @@ type card struct {
 // Hello implements sites.Link. It takes any certificate: the card proves its key, and an operator
 // compares that.
 func (l *Link) Hello(ctx context.Context, address string) (domain.Card, error) {
-	c, _, err := fetchCard(ctx, address, skipVerifyTLSConfig())
+	c, _, err := l.fetchCard(ctx, address, skipVerifyTLSConfig())
 	return c, err
 }
 
@@ -45,12 +45,12 @@ func skipVerifyTLSConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}
 }
 
-func fetchCard(ctx context.Context, address string, tlsConfig *tls.Config) (domain.Card, envelope, error) {
-	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
+func (l *Link) fetchCard(ctx context.Context, address string, tlsConfig *tls.Config) (domain.Card, envelope, error) {
+	ctx, cancel := lookup.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 	nonce := rand.Text()
 	r := request{method: http.MethodGet, address: address + cardPath + "?nonce=" + nonce, limit: maxCard}
-	text, err := doRequest(ctx, tlsConfig, r)
+	text, err := l.doRequest(ctx, tlsConfig, r)
 	if err != nil {
 		return domain.Card{}, envelope{}, err
 	}
@@ -76,25 +76,25 @@ func isSelfSigned(c card, e envelope) bool {
 
 // Reach fails if Ask would fail for the certificate of a site, and says what to do.
 func (l *Link) Reach(ctx context.Context, to domain.Peer) error {
-	_, _, err := fetchCard(ctx, to.Address, l.tlsConfigTrusting(to.Trust))
+	_, _, err := l.fetchCard(ctx, to.Address, l.tlsConfigTrusting(to.Trust))
 	return addCertificateHint(to, err)
 }
 
 // Ask implements sites.Link. If the certificate is of an unknown CA, it checks whether a known key of
 // the site has signed that CA just now.
 func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (sites.Letter, error) {
-	ctx, cancel := context.WithTimeout(ctx, messageTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, messageTimeout)
 	defer cancel()
 	r, err := l.buildQuestionRequest(to, question)
 	if err != nil {
 		return sites.Letter{}, err
 	}
-	text, err := doRequest(ctx, l.tlsConfigTrusting(to.Trust), r)
+	text, err := l.doRequest(ctx, l.tlsConfigTrusting(to.Trust), r)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		c, e, cardErr := fetchCard(ctx, to.Address, skipVerifyTLSConfig())
+		c, e, cardErr := l.fetchCard(ctx, to.Address, skipVerifyTLSConfig())
 		isSignedByKnownKey := cardErr == nil && c.Name == to.Name && e.verifySignature(to.Credentials) == nil
 		if isSignedByKnownKey {
-			text, err = doRequest(ctx, l.tlsConfigTrusting(c.Trust), r)
+			text, err = l.doRequest(ctx, l.tlsConfigTrusting(c.Trust), r)
 		}
 	}
 	if err != nil {
@@ -149,7 +149,7 @@ func addCertificateHint(to domain.Peer, err error) error {
 
 // doRequest uses a connection of its own: calls are rare, and one that a broken link has left behind would
 // delay the next question.
-func doRequest(ctx context.Context, tlsConfig *tls.Config, q request) ([]byte, error) {
+func (l *Link) doRequest(ctx context.Context, tlsConfig *tls.Config, q request) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, q.method, q.address, bytes.NewReader(q.body))
 	if err != nil || r.URL.Scheme != "https" {
 		return nil, errors.New("the address must begin with https://")
@@ -161,7 +161,7 @@ func doRequest(ctx context.Context, tlsConfig *tls.Config, q request) ([]byte, e
 	client := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext:            (&net.Dialer{Timeout: stepTimeout}).DialContext,
+			DialContext:            lookup.Dialer{Timeout: stepTimeout, Cache: &l.names}.DialContext,
 			TLSClientConfig:        tlsConfig,
 			TLSHandshakeTimeout:    stepTimeout,
 			ResponseHeaderTimeout:  stepTimeout,

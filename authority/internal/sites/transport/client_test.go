@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
+	"github.com/forgeyard/concurrency/internal/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -117,4 +118,21 @@ func TestANewCAIsBelievedOnlyIfAKnownKeySignsIt(t *testing.T) {
 		})
 		require.Equal(t, by == 1, asked.Load())
 	}
+}
+
+func TestHello_OutlastsSlowLookups(t *testing.T) {
+	exectest.SkipIfShort(t)
+	west, keys := link(t, 2), link(t, 1).Credentials()
+	east := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, card(1, keys, r.FormValue("nonce"))) })
+	address := strings.Replace(east.Address, "127.0.0.1", "east.example", 1)
+	names := lookuptest.Start(t)
+	sayHello := func(c *assert.CollectT) {
+		_, err := west.Hello(t.Context(), address)
+		require.NoError(c, err)
+	}
+
+	names.SetDelay(6 * time.Second) // longer than the whole call may take
+	eventually(t, sayHello)
+	names.Silence()
+	eventually(t, sayHello)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
@@ -41,6 +42,7 @@ type Link struct {
 	own   domain.Credentials
 	roots []*x509.Certificate
 	clock clock.Clock
+	names lookup.Cache // of the other sites
 }
 
 var _ sites.Link = (*Link)(nil)

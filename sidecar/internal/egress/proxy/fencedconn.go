@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
@@ -201,7 +202,7 @@ func (f *fencedConn) enableReset() bool {
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // orDefault returns f, or the function of d if f is nil.
-func (f DialFunc) orDefault(d *net.Dialer) DialFunc {
+func (f DialFunc) orDefault(d lookup.Dialer) DialFunc {
 	if f == nil {
 		return d.DialContext
 	}

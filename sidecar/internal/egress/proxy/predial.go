@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
@@ -22,7 +23,7 @@ const maxUnusedAge = time.Second
 func (t *Table) Predialer(provider string) func(context.Context) error {
 	u := t.byName[provider]
 	return func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		ctx, cancel := lookup.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		c, err := u.predial(ctx, "tcp", u.address)
 		if err == nil {

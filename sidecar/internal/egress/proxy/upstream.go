@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -46,8 +47,8 @@ type upstream struct {
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
 	secure := newTLSClient(p, cfg.Log)
-	forWrites := cfg.Dial.orDefault(&net.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)})
-	forReads := cfg.Dial.orDefault(&net.Dialer{})
+	forWrites := cfg.Dial.orDefault(lookup.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)})
+	forReads := cfg.Dial.orDefault(lookup.Dialer{})
 	u := &upstream{
 		provider:    p,
 		url:         strings.TrimSuffix(p.URL.String(), "/"),

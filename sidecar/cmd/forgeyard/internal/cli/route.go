@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
 )
 
@@ -132,7 +133,7 @@ func (r *Route) Redirect(name, refusal string, revisit bool, say func(string, ..
 
 // checkPlace runs the check with its timeout.
 func (r *Route) checkPlace(ctx context.Context, p Place) error {
-	ctx, cancel := context.WithTimeout(ctx, OwnerCheckTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, OwnerCheckTimeout)
 	defer cancel()
 	err := r.check(ctx, p)
 	if status.Code(err) == codes.DeadlineExceeded {

@@ -1,0 +1,77 @@
+package lookup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// dialFake plays a network in which the last byte of an address says what it does.
+func dialFake(ctx context.Context, to netip.Addr) (net.Conn, error) {
+	switch {
+	case strings.HasSuffix(to.String(), "1"):
+		conn, _ := net.Pipe()
+		return conn, nil
+	case strings.HasSuffix(to.String(), "2"):
+		return nil, syscall.ECONNREFUSED
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestDialer_PassesAnAddressThatIsSilent(t *testing.T) {
+	t.Parallel()
+	const works, refuses, silent, silentIPv6 = "192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::3"
+	for _, c := range []struct {
+		addresses []string
+		inTurn    bool
+		want      string
+	}{
+		{addresses: []string{silent, works}, want: "<nil> after 300ms"},
+		{addresses: []string{refuses, works}, want: "<nil> after 0s"},
+		{addresses: []string{silentIPv6, silentIPv6, silentIPv6, works}, want: "<nil> after 300ms"},
+		{addresses: []string{refuses, silent}, want: "connection refused after 10s"},
+		{addresses: []string{silent, works}, inTurn: true, want: "<nil> after 5s"},
+		{addresses: []string{refuses, works}, inTurn: true, want: "<nil> after 0s"},
+		{addresses: []string{silent, silent}, inTurn: true, want: "context deadline exceeded after 10s"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var addresses []netip.Addr
+			for _, a := range c.addresses {
+				addresses = append(addresses, netip.MustParseAddr(a))
+			}
+			began := time.Now()
+			_, err := Dialer{Timeout: 10 * time.Second, InTurn: c.inTurn}.dialAny(t.Context(), addresses, dialFake)
+			require.Equal(t, c.want, fmt.Sprintf("%v after %s", err, time.Since(began)), "%+v", c)
+		})
+	}
+}
+
+func TestDialer_ClosesAConnectionThatComesSecond(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		slow, fast := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+		second, server := net.Pipe()
+		first, _ := net.Pipe()
+		conn, err := Dialer{}.dialAny(t.Context(), []netip.Addr{slow, fast}, func(ctx context.Context, to netip.Addr) (net.Conn, error) {
+			if to == fast {
+				return first, nil
+			}
+			<-ctx.Done()
+			return second, nil
+		})
+		require.NoError(t, err)
+		require.Same(t, first, conn)
+		_, err = server.Read(make([]byte, 1))
+		require.Equal(t, io.EOF, err)
+	})
+}

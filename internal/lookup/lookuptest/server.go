@@ -1,0 +1,111 @@
+package lookuptest
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/net/dns/dnsmessage"
+)
+
+// Server says that every name has the address 127.0.0.1.
+type Server struct {
+	ended context.Context
+
+	mu    sync.Mutex
+	delay time.Duration
+	lost  dnsmessage.Type // of the queries that time out
+}
+
+// Start makes a new Server the only name server, until the test ends.
+func Start(t *testing.T) *Server {
+	t.Setenv("LOOKUPTEST", "1") // it fails in a parallel test
+	s := &Server{ended: t.Context()}
+	former := net.DefaultResolver
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: s.dial}
+	t.Cleanup(func() { net.DefaultResolver = former })
+	return s
+}
+
+// SetDelay makes each later lookup take that long, whatever timeouts the resolver has.
+func (s *Server) SetDelay(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.delay = d
+}
+
+// Silence makes each later lookup last until the test ends.
+func (s *Server) Silence() { s.SetDelay(time.Hour) }
+
+// TimeOutFor makes each later query of a type time out at once.
+func (s *Server) TimeOutFor(queries dnsmessage.Type) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lost = queries
+}
+
+func (s *Server) dial(context.Context, string, string) (net.Conn, error) {
+	s.mu.Lock()
+	delay := s.delay
+	lost := s.lost
+	s.mu.Unlock()
+	select {
+	case <-time.After(delay):
+	case <-s.ended.Done():
+		return nil, net.ErrClosed
+	}
+	client, server := net.Pipe()
+	go func() {
+		defer server.Close()
+		if err := respond(server, lost); err != nil {
+			_ = client.SetDeadline(time.Unix(1, 0)) // the resolver may have closed it
+			_, _ = io.Copy(io.Discard, server)
+		}
+	}()
+	return patientConn{client}, nil
+}
+
+// patientConn ignores the deadline of the resolver.
+type patientConn struct{ net.Conn }
+
+func (patientConn) SetDeadline(time.Time) error { return nil }
+
+// respond serves one query, framed as over TCP.
+func respond(c net.Conn, lost dnsmessage.Type) error {
+	var size uint16
+	if err := binary.Read(c, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	query := make([]byte, size)
+	if _, err := io.ReadFull(c, query); err != nil {
+		return err
+	}
+	var m dnsmessage.Message
+	if err := m.Unpack(query); err != nil {
+		return err
+	}
+	if m.Questions[0].Type == lost {
+		return os.ErrDeadlineExceeded
+	}
+	m.Response = true
+	m.RecursionAvailable = true
+	if q := m.Questions[0]; q.Type == dnsmessage.TypeA {
+		m.Answers = []dnsmessage.Resource{{
+			Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
+			Body:   &dnsmessage.AResource{A: netip.MustParseAddr("127.0.0.1").As4()},
+		}}
+	}
+	response, err := m.Pack()
+	if err != nil {
+		return err
+	}
+	framed := binary.BigEndian.AppendUint16(nil, uint16(len(response)))
+	_, err = c.Write(append(framed, response...))
+	return err
+}
