@@ -6,6 +6,7 @@ import "testing"
 func fenceGuards() []mutant {
 	const (
 		jobs, permit, release = "sidecar/node/jobs.go", "sidecar/internal/egress/permit.go", "sidecar/internal/egress/release.go"
+		book, resolver        = "sidecar/internal/egress/forward/addressbook.go", "sidecar/internal/egress/forward/hostresolver.go"
 		forwarder, proxy      = "./sidecar/internal/egress/forward -run=", "./sidecar/internal/egress/proxy -run="
 	)
 	return []mutant{
@@ -29,6 +30,11 @@ func fenceGuards() []mutant {
 		{"only a stated success settles connections", "sidecar/node/releases.go", "if !h.statesSuccess || ", "if ", node + " -run=TestJobSuccess_"},
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
 		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "if stated.dest.provider.isPattern() {", "if false {", forwarder + "TestSelectTarget_"},
+		{"no address leads past a listed host that is unresolved", book, "if compareChecks(possible, chosen) < 0 {", "if possible.isUnlisted {", forwarder + "TestAddressBook_Refuses"},
+		{"a confined job passes no listed host that is unresolved", "sidecar/internal/egress/forward/job.go", "t.unresolved = unresolved", "_ = unresolved", forwarder + "TestAddressBook_Refuses"},
+		{"a failed lookup is no answer", resolver, "if result.err == nil || isAbsent {", "if result.err == nil || isAbsent || problem == noResponse {", forwarder + "TestAddressBook_"},
+		{"a reload keeps the addresses of listed hosts", resolver, "maps.Copy(addresses, former.addresses)", "maps.Copy(addresses, hostAddresses{})", forwarder + "TestAddressBook_Keeps"},
+		{"a lookup that times out lets no job choose an address", "sidecar/internal/egress/forward/jobroute.go", "if lookup.IsTimeout(err) {", "if false {", forwarder + "TestDialCheckedAddress_"},
 	}
 }
 

@@ -22,6 +22,8 @@ type jobTarget struct {
 	holds  []ownership.Term
 	to     netip.AddrPort
 	names  []jobnet.Name // the likeliest first. One without spellings stands for the address itself
+	// unresolved are listed hosts that may have the address too.
+	unresolved []string
 
 	isPlaceholder bool // the address only stands for the first name
 	isOnMachine   bool // it is on loopback, or an address of the sidecar's machine
@@ -120,7 +122,7 @@ func (t jobTarget) readAll() []reading {
 	for i, name := range t.names {
 		readings[i] = t.readName(name)
 	}
-	return readings
+	return t.tables.named.addUnresolvedRefusal(readings, t.holds, t.to, t.unresolved)
 }
 
 // chooseBeforeGreeting returns the reading by which the sidecar dials. It is not allowed only if none is.
@@ -181,13 +183,17 @@ func findStrictest(readings []reading) reading {
 
 // compareReadings puts the stricter one first.
 func compareReadings(a, b reading) int {
+	return cmp.Or(compareChecks(a, b), cmp.Compare(b.dest.provider.narrowness(), a.dest.provider.narrowness()))
+}
+
+// compareChecks puts the reading first that lets a job do less.
+func compareChecks(a, b reading) int {
 	p, q := a.dest.provider, b.dest.provider
 	return cmp.Or(
 		trueFirst(a.refused != nil, b.refused != nil),
 		trueFirst(!a.isUnlisted, !b.isUnlisted),
 		trueFirst(!p.ReadOnly, !q.ReadOnly),
 		trueFirst(p.Take != nil, q.Take != nil),
-		cmp.Compare(q.narrowness(), p.narrowness()),
 	)
 }
 

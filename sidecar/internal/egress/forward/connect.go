@@ -70,7 +70,7 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 	stated := chooseAmong(matches, holds, host, port)
 	readings := []reading{stated}
 	if stated.dest.provider.isPattern() {
-		readings = append(readings, w.tables.addresses.readAddress(holds, host, port)...)
+		readings = w.tables.addresses.addAddressReadings(readings, holds, host, port)
 		if w.targets != w.tables.named { // a pattern does not lead past a provider that lists the host, whatever its scheme
 			readings = slices.Insert(readings, 1, w.tables.named.chooseProvider(holds, []string{host}, port))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 )
@@ -33,7 +34,7 @@ func (w destination) dial(ctx context.Context, control socketControl) (socketCon
 
 // dialFromSidecar connects directly, or through the HTTP proxy of the provider.
 func (w destination) dialFromSidecar(ctx context.Context, address string, control socketControl) (socketConn, error) {
-	d := net.Dialer{Timeout: dialTimeout, FallbackDelay: -1, Control: control}
+	d := lookup.Dialer{Timeout: dialTimeout, InTurn: true, Control: control}
 	if w.provider.HTTPProxy == nil {
 		d.Control = func(network, address string, raw syscall.RawConn) error {
 			if err := w.checkDialedAddress(address); err != nil {
@@ -145,9 +146,7 @@ func isOfThisMachine(ip netip.Addr) (bool, error) {
 
 // MayBeThisMachine is false if a host has only addresses of other machines.
 func MayBeThisMachine(ctx context.Context, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	addresses, err := lookUpHost(ctx, host)
+	addresses, err := lookup.Addresses(ctx, "ip", host)
 	return err != nil || slices.ContainsFunc(addresses, func(ip netip.Addr) bool {
 		isOwn, err := isOfThisMachine(ip)
 		return isOwn || err != nil

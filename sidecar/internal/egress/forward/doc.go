@@ -52,6 +52,11 @@
 // reading. The name is compared with the configuration, and the address that it resolves
 // to is checked when it is dialled (TestTrap19_OnlyAllowedTargetsAreDialled).
 //
+// A slow lookup never widens what a job may reach. A job that dials an address waits for the lookups of the
+// listed hosts at that port (TestAddressBook_WaitsForASlowLookup). If one fails, the known addresses count, also
+// after a reload (TestAddressBook_KeepsAddressesAcrossAReload). If none are known, the job is refused wherever
+// that host could forbid more (TestAddressBook_RefusesWhatAnUnresolvedHostMayForbid).
+//
 // A confined job reaches every provider under its real name, by ServeJob. The sidecar dials before the job's
 // connect returns, and then has the job's own socket (TestServeJob_CutsTheJobsOwnSocketAtALoss). Only such a job
 // reaches its own machine through a pattern (TestRead_GivesAJobItsOwnMachine). A connection to a provider that is

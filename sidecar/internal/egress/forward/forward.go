@@ -63,12 +63,13 @@ type Config struct {
 
 // Forwarder gives each hold listeners of its own. Use New, then Serve.
 type Forwarder struct {
-	cfg     Config
-	first   *Tables
-	effects egress.Effects
-	running sync.WaitGroup
-	ending  context.Context // connections are asked to end
-	end     context.CancelFunc
+	cfg      Config
+	first    *Tables
+	resolver *hostResolver
+	effects  egress.Effects
+	running  sync.WaitGroup
+	ending   context.Context // connections are asked to end
+	end      context.CancelFunc
 
 	mu        sync.Mutex
 	listeners map[ownership.Key]holdListeners
@@ -94,6 +95,7 @@ func New(cfg Config) (*Forwarder, error) {
 		f.cfg.Listen = net.Listen
 	}
 	f.ending, f.end = context.WithCancel(context.Background())
+	f.resolver = newHostResolver(f.ending, cfg.Log)
 	var err error
 	removeErr := os.RemoveAll(cfg.Dir)
 	f.first, err = f.NewTables(cfg.Providers, cfg.Named)

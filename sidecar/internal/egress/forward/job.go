@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -99,9 +100,7 @@ func (f *Forwarder) lookUpForJob(ctx context.Context, holds []ownership.Term, r 
 	found.IsProxied = slices.ContainsFunc(providers, func(p Provider) bool { return p.HTTPProxy != nil })
 	isListed := slices.ContainsFunc(providers, func(p Provider) bool { return !p.isAnyHost() })
 	if isListed && !found.IsProxied {
-		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-		defer cancel()
-		found.Addresses, _ = lookUpHost(ctx, r.Lookup) // without any, the job gets the failure of its own lookup
+		found.Addresses, _ = lookup.Addresses(ctx, "ip", r.Lookup) // without any, the job gets the failure of its own lookup
 	}
 	return found
 }
@@ -131,7 +130,9 @@ func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r 
 	if len(t.names) == 0 {
 		t.names = []jobnet.Name{{}}
 	}
-	for _, host := range t.tables.addresses.listHosts(r.To) {
+	hosts, unresolved := t.tables.addresses.listHosts(r.To)
+	t.unresolved = unresolved
+	for _, host := range hosts {
 		t.names = append(t.names, jobnet.Name{Spellings: []string{host}, IsForeign: true})
 	}
 	return t, nil

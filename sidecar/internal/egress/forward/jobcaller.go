@@ -171,7 +171,7 @@ func (j *jobCaller) readGreeting(ctx context.Context, provider socketConn) error
 		greeted = jobnet.PeekServerName(tcp)
 		_ = tcp.SetReadDeadline(time.Time{})
 	}
-	leadsThere := func(host string) bool { return j.target.tables.addresses.hasAddress(j.ctx, host, j.target.to.Addr()) }
+	leadsThere := func(host string) bool { return hasAddress(j.ctx, host, j.target.to.Addr()) }
 	j.chosen = new(j.target.chooseByGreeting(greeted, leadsThere))
 	return nil
 }

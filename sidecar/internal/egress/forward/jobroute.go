@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -35,7 +36,7 @@ type jobRoute struct {
 
 // dialForJob ends early if the job gives up.
 func (w destination) dialForJob(ctx context.Context, control socketControl) (socketConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := lookup.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(w.job.run.ctx, cancel)()
 	switch w.job.way {
@@ -56,12 +57,15 @@ func (w destination) dialForJob(ctx context.Context, control socketControl) (soc
 // network that the job has not.
 func (w destination) dialCheckedAddress(ctx context.Context, control socketControl) (socketConn, error) {
 	host, _, _ := net.SplitHostPort(w.address) // chooseProvider has joined it
-	addresses, err := lookUpHost(ctx, host)
+	addresses, err := lookup.Addresses(ctx, "ip", host)
 	if slices.Contains(addresses, w.job.address.Addr()) {
 		return w.dialFromSidecar(ctx, w.job.address.String(), control)
 	}
 	if err == nil { // some name servers give each lookup other addresses
 		return w.dialFromSidecar(ctx, w.address, control)
+	}
+	if lookup.IsTimeout(err) {
+		return nil, err // a slow lookup must not let the job choose the address
 	}
 	// Only the network of the job knows the name, as in a pod.
 	if err := w.checkDialedAddress(w.job.address.String()); err != nil {

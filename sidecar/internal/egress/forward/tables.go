@@ -29,7 +29,7 @@ func (f *Forwarder) NewTables(providers, named []Provider) (*Tables, error) {
 	}
 	t := &Tables{providers: providers, named: newProviderTable(listNamed(providers, named)), sockets: newSocketTable(providers)}
 	t.forConnect = newProviderTable(slices.DeleteFunc(slices.Clone(providers), func(p Provider) bool { return !p.isForConnect() }))
-	t.addresses = newAddressBook(t.named, f.cfg.Clock)
+	t.addresses = newAddressBook(t.named, f.resolver, f.cfg.Clock)
 	if len(providers) > 0 {
 		errs = append(errs, os.MkdirAll(f.cfg.Dir, 0o700))
 	}

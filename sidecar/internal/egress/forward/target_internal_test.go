@@ -1,15 +1,12 @@
 package forward
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -77,10 +74,9 @@ func TestSelectTarget_LetsNoAddressLeadPastItsName(t *testing.T) {
 		{Name: "prod", URL: "tcp://prod.example:22", Scopes: onlyProd(t)}, {Name: "web", URL: "tcp://web.example:22"},
 		{Name: "all", URL: "connect://*", ReadOnly: true},
 	})
-	addresses := newAddressBook(providers, clocktest.New(time.Unix(0, 0)))
-	addresses.lookUp = func(_ context.Context, host string) ([]netip.Addr, error) {
-		return []netip.Addr{netip.MustParseAddr(map[string]string{"prod.example": "192.0.2.1", "web.example": "192.0.2.2"}[host])}, nil
-	}
+	names := newFakeNames(t)
+	names.addresses = map[string]string{"prod.example": "192.0.2.1", "web.example": "192.0.2.2"}
+	addresses := newAddressBook(providers, names.forwarder.resolver, names.clock)
 	for target, want := range map[string]string{
 		"192.0.2.1:22": "refused", "[::ffff:192.0.2.1]:22": "refused", "192.0.2.2:22": "all",
 		"192.0.2.3:22": "all without a fence", "192.0.2.1:80": "all without a fence",
@@ -100,7 +96,7 @@ func TestSelectTarget_LetsNoDomainLeadPastAHostOfAnotherScheme(t *testing.T) {
 	for target, want := range map[string]string{
 		"prod.shop.example:22": "refused", "web.shop.example:22": "shop", "other.shop.example:22": "shop without a fence",
 	} {
-		w := destination{targets: newProviderTable([]Provider{domain}), tables: &Tables{named: all, addresses: newAddressBook(all, nil)}, hold: staging(t)}
+		w := destination{targets: newProviderTable([]Provider{domain}), tables: &Tables{named: all, addresses: newAddressBook(all, nil, nil)}, hold: staging(t)}
 		refused := w.selectTarget(target)
 		require.Equal(t, want, describeReading(reading{dest: w, refused: refused}), target)
 	}
