@@ -14,5 +14,6 @@
 //   - An address that drops packets does not use up the time of the next one
 //     (TestDialer_PassesAnAddressThatIsSilent).
 //
-// Not guaranteed: that an address from a Cache is current. Never decide by it what a job may reach.
+// Not guaranteed: that an address from a Cache is current. Never decide by it what a job may reach. A deadline
+// of package context still counts lookups, as is right for one that a user sets for a whole call.
 package lookup
