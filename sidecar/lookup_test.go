@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/internal/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 )
 

@@ -12,7 +12,6 @@ func checkLayerImports(t *Tree) []string {
 	forbidden := map[string][]string{
 		"shared": {"authority", "sidecar", "e2e"}, "authority": {"sidecar", "e2e"},
 		"sidecar": {"authority", "e2e"}, "proto": {"shared", "authority", "sidecar", "e2e"},
-		"internal": {"authority", "sidecar", "e2e"},
 	}
 	var out []string
 	for _, p := range t.Packages {

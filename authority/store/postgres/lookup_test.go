@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store/postgres"
-	"github.com/forgeyard/concurrency/internal/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/forgeyard/concurrency/internal/lookup"
-	"github.com/forgeyard/concurrency/internal/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 )
 

@@ -20,12 +20,12 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/internal/lookup"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/lookup"
+	"github.com/forgeyard/concurrency/shared/lookup"
 )
 
 // requestTimeout is within the 15 to 30 s that Standard Webhooks recommends.

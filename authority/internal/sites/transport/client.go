@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 

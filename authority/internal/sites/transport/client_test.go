@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
-	"github.com/forgeyard/concurrency/internal/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
 )
 
 // eventually repeats a call, because a busy machine lets one time out.

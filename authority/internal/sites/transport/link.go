@@ -8,11 +8,11 @@ import (
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/lookup"
 )
 
 // Limits of sealed texts, in bytes.

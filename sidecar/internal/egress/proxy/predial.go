@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/lookup"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/forgeyard/concurrency/internal/lookup"
-	"github.com/forgeyard/concurrency/internal/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
 )
 
 func TestIsNotFound_TellsAnAnswerFromSilence(t *testing.T) {
