@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	mathrand "math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -233,7 +233,8 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 		return nil, nil, err
 	}
 	options := tunnelOptions(s.cfg.Session, s.log)
-	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: new(net.Dialer).DialContext, Clock: s.clock}
+	dialer := lookup.Dialer{Cache: new(lookup.Cache)}
+	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: dialer.DialContext, Clock: s.clock}
 	return uplink.New(uplink.Config{
 		Addresses:        shuffledCopy(a.Addresses),
 		Credential:       cred,

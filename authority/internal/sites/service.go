@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lookup"
 )
 
 // DefaultDownFor is how long a site must have been down before a takeover, so that none of its replicas still
@@ -283,7 +284,7 @@ func (s *Service) runPeriodically(ctx context.Context, what string, woken <-chan
 		case <-timer.C():
 		case <-woken:
 		}
-		bounded, cancel := context.WithTimeout(ctx, roundTimeout)
+		bounded, cancel := lookup.WithTimeout(ctx, roundTimeout)
 		err := round(bounded)
 		cancel()
 		isExpected := ctx.Err() != nil || errors.Is(err, domaincache.ErrWaits)

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/lookup"
 )
 
 // Limits of sealed texts, in bytes.
@@ -41,6 +42,7 @@ type Link struct {
 	own   domain.Credentials
 	roots []*x509.Certificate
 	clock clock.Clock
+	names lookup.Cache // of the other sites
 }
 
 var _ sites.Link = (*Link)(nil)
