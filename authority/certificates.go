@@ -161,24 +161,19 @@ func listNodesOfFormerCA(ctx context.Context, cfg Config, ca *identity.CA, now t
 	return out, nil
 }
 
-// RenewServer replaces the server's certificate and key by new ones of the CA that
-// issues, for the given hosts or, without any, for those of the present certificate.
-// An authority uses them at its next start. Unless force is set it fails with
-// *StillNeededError while a node trusts the former CA only: that node could not
-// connect any more.
+// RenewServer replaces the server's certificate and key by new ones of the CA that issues. They are valid
+// for the hosts of the present certificate and for the given ones. An authority uses them at its next start.
+// It fails with *StillNeededError while a node trusts the former CA only: that node could not connect any more.
+//
+// With force it does not check the nodes, and the given hosts, if there are any, replace the present ones.
 func RenewServer(ctx context.Context, cfg Config, hosts []string, now time.Time, force bool) (setup.Hosts, error) {
 	ca, err := loadNodeCA(cfg.TLS)
 	if err != nil {
 		return setup.Hosts{}, err
 	}
-	to, err := setup.ParseHosts(hosts)
+	to, err := chooseServerHosts(cfg.TLS, hosts, force)
 	if err != nil {
 		return setup.Hosts{}, err
-	}
-	if len(hosts) == 0 {
-		if to, err = ServerHosts(cfg.TLS); err != nil {
-			return setup.Hosts{}, err
-		}
 	}
 	if len(ca.Predecessors()) > 0 && !force {
 		nodes, err := listNodesOfFormerCA(ctx, cfg, ca, now)
@@ -190,6 +185,22 @@ func RenewServer(ctx context.Context, cfg Config, hosts []string, now time.Time,
 		}
 	}
 	return to, setup.WriteServer(ca, to, now, setup.ServerLife, cfg.TLS.Certificate, cfg.TLS.Key)
+}
+
+// chooseServerHosts returns the hosts of the next certificate. A runner that connects by a dropped name is cut off.
+func chooseServerHosts(t TLSConfig, hosts []string, force bool) (setup.Hosts, error) {
+	if len(hosts) == 0 {
+		return ServerHosts(t)
+	}
+	given, err := setup.ParseHosts(hosts)
+	if err != nil || force {
+		return given, err
+	}
+	present, err := ServerHosts(t)
+	if err != nil {
+		return setup.Hosts{}, fmt.Errorf("%w. To replace it anyway, give every name with --host, and add --force", err)
+	}
+	return present.Add(given), nil
 }
 
 // ServerHosts returns the hosts that the present certificate of the server is valid for.

@@ -103,14 +103,20 @@ func newRenewServerCommand(l *configLoader) *cobra.Command {
 	force, hosts := false, []string(nil)
 	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "renew-server", Short: "Replace the certificate of the server; fails while a node trusts only a former CA"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
+			former, _ := authority.ServerHosts(cfg.TLS) // RenewServer reports the error if it needs them
 			to, err := authority.RenewServer(cmd.Context(), cfg, hosts, time.Now(), force)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "The new certificate is valid for %s.\nNext: copy %s and %s to every replica and restart them.\n", to, cfg.TLS.Certificate, cfg.TLS.Key)
+			out := cmd.OutOrStdout()
+			fmt.Fprintf(out, "The new certificate is valid for %s.\n", to)
+			if !to.Contain(former) {
+				fmt.Fprintf(out, "It is no longer valid for %s. After the restart, nobody can connect by such a name or address.\n", former.Without(to))
+			}
+			fmt.Fprintf(out, "Next: copy %s and %s to every replica and restart them.\n", cfg.TLS.Certificate, cfg.TLS.Key)
 			return nil
 		})
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`name` or address by which sidecars and operators reach the authority; separate several by commas (default: those of the present certificate)")
-	cmd.Flags().BoolVar(&force, "force", false, "replace it even if nodes can no longer connect; they must enrol again")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`name` or address to add to those of the present certificate; separate several by commas")
+	cmd.Flags().BoolVar(&force, "force", false, "drop the names that --host does not list, and replace the certificate even if nodes trust only a former CA; those must enrol again")
 	return cmd
 }

@@ -132,7 +132,7 @@ func TestARepeatedInitNamesTheFlagsThatItIgnores(t *testing.T) {
 	out := repeat("--data-dir", dir+"/other", "--host", "b.example,192.0.2.7", "--admin", "op1", "--store", "postgres://u:hunter2@db/x")
 	config := dir + "/authority.yaml"
 	for _, want := range []string{
-		"--host was ignored. To replace the server certificate: forgeyard-authority ca renew-server -c '" + config + "' --host b.example,192.0.2.7\n",
+		"--host was ignored. To add names to the server certificate: forgeyard-authority ca renew-server -c '" + config + "' --host b.example,192.0.2.7\n",
 		"--store was ignored: change store in " + config + " instead\n", "--data-dir was ignored: ", "--admin was ignored: ",
 	} {
 		require.Contains(t, out, want)
@@ -178,10 +178,42 @@ func TestTheServersCertificateIsRenewedForTheSameHosts(t *testing.T) {
 	require.Regexp(t, "(?s)ca renew-server.*ca retire", out)
 	_, err = ca(t, "retire", "-c", config)
 	require.ErrorContains(t, err, "it issued tls.certificate; replace that certificate first with `forgeyard-authority ca renew-server`")
-	out, err = ca(t, "renew-server", "-c", config, "--host", "other.example.com")
+	_, err = ca(t, "renew-server", "-c", config)
 	require.NoError(t, err, "no node depends on the former CA")
-	require.Contains(t, out, "valid for localhost, other.example.com, 127.0.0.1, ::1.")
 	_, err = ca(t, "retire", "-c", config)
+	require.NoError(t, err)
+}
+
+func TestRenewServer_DropsANameOnlyWithForce(t *testing.T) {
+	t.Parallel()
+	dir, _ := initialised(t, "--host", "old.example.com,192.0.2.7")
+	renew := func(flags ...string) (string, error) {
+		return ca(t, append([]string{"renew-server", "-c", dir + "/authority.yaml"}, flags...)...)
+	}
+	storedHosts := func() string {
+		hosts, err := authority.ServerHosts(authority.TLSConfig{Certificate: dir + "/server.pem", Key: dir + "/server-key.pem"})
+		require.NoError(t, err)
+		return hosts.String()
+	}
+
+	out, err := renew("--host", "new.example.com,OLD.example.com")
+	require.NoError(t, err)
+	require.NotContains(t, out, "no longer")
+	require.Equal(t, "localhost, old.example.com, new.example.com, 127.0.0.1, ::1, 192.0.2.7", storedHosts())
+
+	_, err = renew("--force")
+	require.NoError(t, err)
+	require.Contains(t, storedHosts(), "old.example.com", "without --host, nothing is dropped")
+
+	out, err = renew("--host", "new.example.com", "--force")
+	require.NoError(t, err)
+	require.Contains(t, out, "It is no longer valid for old.example.com, 192.0.2.7.")
+	require.Equal(t, "localhost, new.example.com, 127.0.0.1, ::1", storedHosts())
+
+	require.NoError(t, os.WriteFile(dir+"/server.pem", []byte("damaged"), 0o600))
+	_, err = renew("--host", "new.example.com")
+	require.ErrorContains(t, err, "give every name with --host, and add --force")
+	_, err = renew("--host", "new.example.com", "--force")
 	require.NoError(t, err)
 }
 

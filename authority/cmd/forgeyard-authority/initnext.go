@@ -47,7 +47,7 @@ func (o initOptions) describeIgnoredFlags(want setup.Options, cfg authority.Conf
 	config := want.In(setup.ConfigFile)
 	var out []string
 	if hosts, err := authority.ServerHosts(cfg.TLS); given("host") && (err != nil || !hosts.Contain(want.Hosts)) {
-		out = append(out, fmt.Sprintf("--host was ignored. To replace the server certificate: %s",
+		out = append(out, fmt.Sprintf("--host was ignored. To add names to the server certificate: %s",
 			places.CommandLine("forgeyard-authority", "ca", "renew-server", "-c", config, "--host", strings.Join(o.hosts, ","))))
 	}
 	if given("site") && cfg.Site.Name == "" && o.site != "" {

@@ -92,6 +92,22 @@ func (h Hosts) Contain(others Hosts) bool {
 	return true
 }
 
+// Add returns the hosts of h, followed by those of others that h lacks.
+func (h Hosts) Add(others Hosts) Hosts {
+	added := others.Without(h)
+	return Hosts{Names: slices.Concat(h.Names, added.Names), Addresses: slices.Concat(h.Addresses, added.Addresses)}
+}
+
+// Without returns the hosts of h that others lacks.
+func (h Hosts) Without(others Hosts) Hosts {
+	hasName := func(name string) bool { return others.Contain(Hosts{Names: []string{name}}) }
+	hasAddress := func(ip net.IP) bool { return others.Contain(Hosts{Addresses: []net.IP{ip}}) }
+	return Hosts{
+		Names:     slices.DeleteFunc(slices.Clone(h.Names), hasName),
+		Addresses: slices.DeleteFunc(slices.Clone(h.Addresses), hasAddress),
+	}
+}
+
 // String lists the names, then the addresses.
 func (h Hosts) String() string {
 	out := append([]string{}, h.Names...)
