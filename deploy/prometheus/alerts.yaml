@@ -119,15 +119,35 @@ groups:
           summary: "A reservation is not used, or cannot be used."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/queues.md#a-reservation-is-orphaned
 
-  - name: forgeyard-authority
+  # No lease is renewed while one of these holds for every replica, and the grace of an installed sidecar
+  # ends after 134 s. They wait for as long as a usual failover of 35 s can be seen, and no longer.
+  - name: forgeyard-outages
+    interval: 15s
     rules:
       - alert: ForgeyardAuthorityDown
         expr: max by (job) (up{job=~"forgeyard-authority.*"}) == 0 or absent(up{job=~"forgeyard-authority.*"})
-        for: 3m
+        for: 45s
         labels: {severity: critical}
         annotations:
-          summary: "No replica of the authority responds. Jobs lose their leases."
+          summary: "No replica of the authority responds. Running jobs end when their grace is over."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-replica-is-stuck
+      - alert: ForgeyardStoreFails
+        expr: max by (job, check) (forgeyard_doctor_severity{check=~"store|idempotency-store"} == 3)
+        for: 45s
+        labels: {severity: critical}
+        annotations:
+          summary: "The check {{ $labels.check }} fails: the store does not respond or rejects writes."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
+      - alert: ForgeyardReplicaServesNoNode
+        expr: forgeyard_site_serves_nodes == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} renews no session, because its site does not know what it owns."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-replica-serves-no-node
+
+  - name: forgeyard-authority
+    rules:
       - alert: ForgeyardReplicaDown
         expr: up{job=~"forgeyard-authority.*"} == 0 and on (job) max by (job) (up) == 1
         for: 10m
@@ -135,13 +155,6 @@ groups:
         annotations:
           summary: "The replica {{ $labels.instance }} does not respond."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-replica-is-stuck
-      - alert: ForgeyardStoreFails
-        expr: max by (job, check) (forgeyard_doctor_severity{check=~"store|idempotency-store"} == 3)
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "The check {{ $labels.check }} fails: the store does not respond or rejects writes."
-          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
       - alert: ForgeyardStoreSlow
         expr: max by (job, check) (forgeyard_doctor_severity{check=~"idempotency-store|store"} == 1)
         for: 10m
@@ -278,13 +291,6 @@ groups:
         annotations:
           summary: "The site grants nothing in a domain until another site has responded."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-domain-waits-for-an-answer
-      - alert: ForgeyardReplicaServesNoNode
-        expr: forgeyard_site_serves_nodes == 0
-        for: 3m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} renews no session, because its site does not know what it owns."
-          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-replica-serves-no-node
       - alert: ForgeyardSiteNotHeard
         expr: max by (job) (forgeyard_doctor_severity{check="sites"} == 1)
         for: 10m
@@ -346,7 +352,7 @@ groups:
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#the-domains-have-no-outside-memory
 
   # These must fire while the grace of a node lasts, so they do not wait. The authority names no node
-  # that has had no time to renew since an outage.
+  # while its store commits nothing, nor one that has had no time to renew since an outage.
   - name: forgeyard-uncertain-nodes
     interval: 15s
     rules:

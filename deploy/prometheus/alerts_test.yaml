@@ -5,10 +5,11 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  - name: a routine restart of the only replica and of a sidecar fires nothing
+  - name: a routine restart of a replica and of a sidecar fires nothing
     interval: 1m
     input_series:
       - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x29 0 0 1x30}
+      - {series: 'up{job="forgeyard-authority",instance="authority-2"}', values: 1x62}
       - {series: 'up{job="forgeyard-sidecar",instance="node-a"}', values: 1x29 0 0 1x30}
       - {series: 'process_start_time_seconds{job="forgeyard-authority",instance="authority-1"}', values: 0x29 stale _ 1920x30}
       - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="store"}', values: 0x29 stale _ 2 0x29}

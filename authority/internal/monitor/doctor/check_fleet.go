@@ -67,10 +67,10 @@ func isNotRenewing(st nodehealth.Status) bool {
 	return st.Condition == nodehealth.Silent || st.Condition == nodehealth.Uncertain
 }
 
-// hadTimeToRenew is false shortly after an expiry pause has begun. Before that, the node may have had nobody
-// to renew with.
+// hadTimeToRenew is false while the store commits nothing, and shortly after an expiry pause has begun.
+// Before that, the node may have had nobody to renew with.
 func (f *facts) hadTimeToRenew(st nodehealth.Status) bool {
-	return f.Now.Sub(f.pause.from) >= st.UncertainAfter
+	return !f.wasSilent && f.Now.Sub(f.pause.from) >= st.UncertainAfter
 }
 
 func checkClocks(f *facts) verdict {

@@ -55,6 +55,7 @@ type runResult struct {
 	at       time.Time // zero: there was no run yet
 	endedAt  boottime.Instant
 	records  int       // that it has read
+	isSilent bool      // the store has committed nothing for longer than an interval
 	verdicts []verdict // in the order of checks()
 	replicas []Replica
 	store    StoreState
@@ -77,17 +78,32 @@ func New(cfg Config) *Doctor {
 // Run runs the checks at once, then on a timer and when Fresh asks, until ctx is done.
 func (d *Doctor) Run(ctx context.Context) {
 	defer close(d.stopped)
-	timer := d.core.Clock.NewTimer(d.runInterval(0))
-	defer timer.Stop()
-	for {
+	for ctx.Err() == nil {
 		d.runChecks(ctx)
-		timer.Reset(d.runInterval(d.currentRun().records))
+		d.awaitNextRun(ctx)
+	}
+}
+
+// awaitNextRun blocks until a run is due or requested, or ctx is done. A long interval ends early when the
+// store stops or resumes its commits, because the alert about that must come within the grace.
+func (d *Doctor) awaitNextRun(ctx context.Context) {
+	last := d.currentRun()
+	shortest := d.runInterval(0)
+	timer := d.core.Clock.NewTimer(shortest)
+	defer timer.Stop()
+	for left := d.runInterval(last.records) - shortest; ; left -= shortest {
 		select {
 		case <-ctx.Done():
 			return
-		case <-timer.C():
 		case <-d.runRequested:
+			return
+		case <-timer.C():
 		}
+		isSilent := d.core.Engine.History().Silent > d.cfg.Timing.Interval
+		if left <= 0 || isSilent != last.isSilent {
+			return
+		}
+		timer.Reset(min(left, shortest))
 	}
 }
 
@@ -153,6 +169,7 @@ func (d *Doctor) runChecks(ctx context.Context) {
 		Kind: d.core.StoreKind, Version: f.database.Version, Answers: f.storeErr == nil, AnsweredIn: f.storeLatency,
 		Generation: f.history.Generation, CutAt: f.CutAt, Pause: f.history.Pause, PauseCause: string(f.history.PauseCause),
 	}}
+	r.isSilent = f.silent
 	for _, c := range allChecks() {
 		v := c.run(f)
 		slices.SortFunc(v.findings, func(a, b finding) int {

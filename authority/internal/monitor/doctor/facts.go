@@ -39,6 +39,7 @@ type facts struct {
 	history      engine.History
 	restrictions engine.RestrictionStatus
 	silent       bool // this replica has committed nothing for longer than its interval
+	wasSilent    bool // the same at the end of the survey
 	pause        span // the last expiry pause, by the store's clock
 
 	peers        []peer // this replica first

@@ -173,7 +173,9 @@ func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	}
 	f.records, f.rules = indexSurvey(s), d.cfg.Core.Facts(s.Now)
 	f.rules.Generation = s.Generation
-	f.pause = d.carried.trackExpiryPause(s.Now, d.core.Engine.History().Pause, d.core.MaxTTL+d.core.LockDelay)
+	history := d.core.Engine.History()
+	f.wasSilent = history.Silent > d.cfg.Timing.Interval
+	f.pause = d.carried.trackExpiryPause(s.Now, history.Pause, d.core.MaxTTL+d.core.LockDelay)
 	f.queuesBefore, f.queuesHalfway = d.carried.sampleQueueLengths(d.core.Clock.Boot(), f.queues, d.cfg.Limits.QueueWindow)
 }
 
