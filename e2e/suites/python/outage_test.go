@@ -119,6 +119,25 @@ func TestGrace_EndsWithoutAConfirmation(t *testing.T) {
 	})
 }
 
+func TestOutage_DoesNotBlameASidecarThatResponds(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	socket := filepath.Join(s.opts.Dir, "mock.sock")
+	listener, err := net.Listen("unix", socket)
+	require.NoError(t, err)
+	mock := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/status" {
+			fmt.Fprint(w, `{"state": "uncertain"}`)
+			return
+		}
+		http.Error(w, `{"message": "no luck"}`, http.StatusServiceUnavailable)
+	})}
+	go func() { _ = mock.Serve(listener) }() // it ends with Close
+	t.Cleanup(func() { mock.Close() })
+	require.Regexp(t, `^UnreachableError authority-unreachable: the sidecar is running, but its authority does not serve it: no luck`,
+		s.startHolder(socket, arguments{"scope": board}).finish())
+}
+
 func TestGrace_CountsOnlyForAHoldThatHasAsked(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "free")

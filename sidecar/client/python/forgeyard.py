@@ -51,6 +51,7 @@ _RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
 _RESPONSE_TIMEOUT = 60.0  # after the end of the wait, for a sidecar that is paused
 _RELEASE_TIMEOUT = 5.0  # after the deadline of the hold; without its authority, a sidecar responds only then
 _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
+_PROBE_TIMEOUT = 2.0  # for the status of the sidecar, after a call has failed
 
 _MAX_CANCELS = 100  # in one release
 _NETLINK_SOCK_DIAG = 4
@@ -318,6 +319,24 @@ class _Sidecar:
             "sidecar-unreachable",
         )
 
+    def diagnose_failure(self, why: str) -> UnreachableError:
+        """Return the error for a call that the sidecar or its authority has failed. The status tells which."""
+        probe = _Sidecar(self.path)  # this one may be closed
+        try:
+            with probe._connect() as connection:
+                connection.sock.settimeout(_PROBE_TIMEOUT)
+                connection.request("GET", "/v1/status")
+                with connection.getresponse() as response:
+                    status = json.loads(response.read())
+        except (OSError, ValueError, http.client.HTTPException):
+            return self.build_unreachable_error(why)
+        advice = "See `forgeyard sidecar status`"
+        if response.status == 200 and not (status.get("connected") and status.get("state") == "confirmed"):
+            text = f"the sidecar is running, but its authority does not serve it: {why}. {advice}"
+            return UnreachableError(text, "authority-unreachable")
+        text = f"the sidecar is running, but the call has failed: {why}. {advice}"
+        return UnreachableError(text, "sidecar-unreachable")
+
     @contextlib.contextmanager
     def _connect(self) -> Iterator[http.client.HTTPConnection]:
         with _process_sockets.create() as sock:
@@ -342,7 +361,7 @@ class _Sidecar:
         problem = json.loads(response.read())
         message = problem.get("message", response.reason)
         if response.status >= 499:  # 499: a sidecar that stops has cancelled the call
-            raise self.build_unreachable_error(message)
+            raise self.diagnose_failure(message)
         event = (problem.get("details") or [{}])[0]
         reason, cause = event.get("reason", "refused"), event.get("cause", "")
         raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason, cause)
@@ -697,7 +716,7 @@ class _Acquisition:
                 continue
             except UnreachableError:
                 if self._closed:  # by _expire_if_due
-                    raise self._sidecar.build_unreachable_error(f"{self._name} was not released, and expires") from None
+                    raise self._sidecar.diagnose_failure(f"{self._name} was not released, and expires") from None
             time.sleep(_RETRY_PAUSE)
 
     def _close(self) -> None:

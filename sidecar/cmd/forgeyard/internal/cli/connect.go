@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 
@@ -69,7 +68,7 @@ func (a *App) callAtOwningSite(at Place, f func(grpc.ClientConnInterface) error)
 		if outage.leaves {
 			at = a.leaveSiteIfDown(route, at, outage.isList)
 		}
-		err := withAuthority(at, func(c *operator.Authority) error { return f(c.Conn()) })
+		err := withAuthority(at, func(c *operator.Authority) error { return markIfResponded(c.Conn(), f(c.Conn())) })
 		refusal := findSiteRedirect(err)
 		if refusal == nil {
 			err = a.addConnectionAdvice(err, at.At, at.File)
@@ -119,6 +118,10 @@ func (a *App) leaveSiteIfDown(route *Route, at Place, isList bool) Place {
 
 // addConnectionAdvice returns the error of a call for users. config is the file that has the address.
 func (a *App) addConnectionAdvice(err error, address, config string) error {
+	if _, hasResponded := errors.AsType[*respondedError](err); hasResponded {
+		text := fmt.Sprintf("the authority at %s responds, but cannot serve the call: %s. See `forgeyard doctor`", address, status.Convert(errors.Unwrap(err)).Message())
+		return &ExitError{Code: ExitUnreachable, Text: text}
+	}
 	err = toUserError(err, "authority at "+address)
 	if absent := (*ExitError)(nil); errors.As(err, &absent) && absent.Code == ExitUnreachable {
 		if strings.Contains(absent.Text, "missing selected ALPN") { // only the operator API negotiates a protocol
@@ -149,10 +152,8 @@ func (a *App) LocalConn(f func(grpc.ClientConnInterface) error) error {
 	}
 	defer cc.Close()
 	err = f(cc)
-	if status.Code(err) == codes.Unavailable {
-		if why := NoSidecar(socket); why != "" {
-			return &ExitError{Code: ExitUnreachable, Text: why}
-		}
+	if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {
+		return &ExitError{Code: ExitUnreachable, Text: DescribeOutage(socket, status.Convert(err).Message())}
 	}
 	return toUserError(err, "sidecar at "+socket)
 }
@@ -161,17 +162,6 @@ func (a *App) LocalConn(f func(grpc.ClientConnInterface) error) error {
 func dialSidecar(socket string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)))
-}
-
-// NoSidecar says why no sidecar accepts connections at a socket, and what to do. It is empty if one
-// does.
-func NoSidecar(socket string) string {
-	conn, err := net.Dial("unix", socket)
-	if err != nil {
-		return places.NoSidecar(socket, err)
-	}
-	conn.Close()
-	return ""
 }
 
 // toUserError turns a status into one line for users.

@@ -130,7 +130,7 @@ func (c sidecarClient) expandFilter(ctx context.Context, filter string) ([]strin
 	}
 	first, err := stream.Recv()
 	if status.Code(err) == codes.DeadlineExceeded { // the stream is silent while the authority is unreachable
-		return nil, status.Errorf(codes.Unavailable, "it or its authority did not respond within %s", sidecarTimeout)
+		return nil, status.Errorf(codes.Unavailable, "no list of blocked scopes within %s", sidecarTimeout)
 	}
 	var names []string
 	for _, s := range first.GetScopes() {

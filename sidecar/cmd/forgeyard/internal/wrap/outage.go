@@ -243,7 +243,7 @@ func DescribeUnreachable(socket string, err error) string {
 	}
 	var answered interface{ GRPCStatus() *status.Status }
 	if errors.As(err, &answered) {
-		return fmt.Sprintf("the sidecar or the authority did not respond (%s); check `forgeyard sidecar status`", answered.GRPCStatus().Message())
+		return cli.DescribeOutage(socket, answered.GRPCStatus().Message())
 	}
 	return strings.TrimPrefix(err.Error(), client.ErrUnreachable.Error()+": ")
 }

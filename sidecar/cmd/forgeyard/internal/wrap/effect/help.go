@@ -44,7 +44,7 @@ The command's environment, beside that of the run:
 
 Exit codes: that of the command or, with a last line that starts with "forgeyard:",
   114, 115     the scope was lost; the command was ended or not started
-  116          the sidecar did not respond; the command was not started
+  116          the sidecar or the authority did not respond; the command was not started
   117          the effect was refused; the command was not started
   118          the command was told to end and ended with 0, so its outcome is unknown
   127          the command was not found or could not be started

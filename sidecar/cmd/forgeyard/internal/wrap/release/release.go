@@ -49,7 +49,7 @@ const helpEnd = `Exit codes:
   0     the scopes are released, or nothing was acquired and --succeeded is not given
   115   the lease had ended before, or was lost in an outage, so the last steps may have
         worked without it
-  116   the sidecar did not respond
+  116   the sidecar or the authority did not respond
   117   --succeeded could not keep a scope that was acquired with --keep-for,
         or --lineage alone names several jobs
   2     invalid arguments`
