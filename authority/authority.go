@@ -24,6 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
@@ -202,6 +203,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name
 		JoinRules:   rights.join,
 		Quotas:      rights.limiter,
 	}
+	core.Relay = a.newRelay(s, core)
 	e, c := replica.Assemble(replica.Config{
 		Core:              core,
 		Policies:          policies,
@@ -235,6 +237,19 @@ func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name
 		metrics:  newReloadMetrics(a.registry),
 	}
 	return components{engine: e, core: c, site: site, servers: apiServers, notifier: f, reloader: reloads, sweeper: a.newSweeper(c)}, nil
+}
+
+func (a *Authority) newRelay(s *openedStore, core coordinator.Config) *relay.Relay {
+	return relay.New(relay.Config{
+		Connections: core.Connections,
+		Channel:     s.messages,
+		Roster:      s,
+		Live:        a.cfg.Timing.Live(),
+		Keys:        core.Sealer.AllKeys(),
+		Incarnation: core.Incarnation,
+		Replica:     core.Replica,
+		Log:         a.log.Named("relay"),
+	})
 }
 
 func (a *Authority) newSweeper(core *coordinator.Core) *sweeper.Sweeper {

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/move"
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
@@ -27,6 +28,7 @@ type openedStore struct {
 	fullstore.Store
 	markerChecker
 	notices      notify.Notices   // the channel between the replicas; nil: there can be only one
+	messages     relay.Channel    // the same, for questions to the nodes of another replica
 	inapplicable []fullstore.Part // this kind of store does not need them
 }
 
@@ -62,7 +64,8 @@ func openUncheckedStore(ctx context.Context, cfg Config, clk clock.Clock) (*open
 		if err != nil {
 			return nil, err
 		}
-		return &openedStore{Store: fullstore.Complete(s), markerChecker: s, notices: s.Notices(cfg.Store.ListenURL)}, nil
+		notices := s.Notices(cfg.Store.ListenURL)
+		return &openedStore{Store: fullstore.Complete(s), markerChecker: s, notices: notices, messages: notices}, nil
 	}
 	s, err := sqlite.Open(ctx, sqlite.Config{
 		Path: cfg.Store.Path, MemoryPath: cfg.Store.restoreMarkerPath(), Clock: clk, MaxTTL: maxTTL,

@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
@@ -56,6 +57,9 @@ func New(cfg Config) *Core {
 	}
 	if cfg.Sleep == nil {
 		cfg.Sleep = func(d time.Duration) { <-cfg.Clock.NewTimer(d).C() }
+	}
+	if cfg.Relay == nil {
+		cfg.Relay = relay.New(relay.Config{Connections: cfg.Connections})
 	}
 	if cfg.Devices == nil {
 		cfg.Devices = &inventory.Current{}
@@ -135,6 +139,7 @@ type Config struct {
 	Store       fullstore.Store
 	Engine      Engine
 	Connections *connections.Registry
+	Relay       *relay.Relay         // asks nodes for the views of operators; nil: only those of Connections
 	NotifyMoved func([]decide.Moved) // notifies the nodes of these sessions; must not block
 	Policies    Policies
 	Sealer      decide.Sealer

@@ -148,7 +148,7 @@ func describePlannedEnd(x Explanation) string {
 
 func describeSidecarReport(x Explanation) []string {
 	if !x.Reached && x.Via != "" {
-		return []string{"Its sidecar is connected to the replica " + x.Via + ": ask there for its present state."}
+		return []string{"Its sidecar is connected to the replica " + x.Via + ", " + whySilent + ". Ask there for its present state."}
 	}
 	if !x.Reached {
 		return []string{"Its sidecar is not connected to this authority or did not respond, so its present state is unknown."}
@@ -440,8 +440,8 @@ func describeResetHooks(x Explanation) string {
 	switch {
 	case len(x.Cleaners) > 0:
 		return "These nodes have a reset hook for it, and the next free one runs it: " + strings.Join(x.Cleaners, ", ") + "."
-	case x.Policy.ResetHook != lease.NoResetHook:
-		return "A node has declared a reset hook for it, but has not asked this replica for work lately."
+	case len(x.HookNodes) > 0:
+		return "These nodes have declared a reset hook for it, and one runs it when it is connected and free: " + strings.Join(x.HookNodes, ", ") + "."
 	}
 	return "No node that is connected to this replica has a reset hook for it. Configure one where the device can be reached: `cleaning` in the sidecar's configuration."
 }

@@ -60,6 +60,7 @@ type Explanation struct {
 	PolicyFrom string
 	TimePause  time.Duration
 	Cleaners   []string             // connected nodes that have a reset hook for it, where the policy wants one
+	HookNodes  []string             // the nodes that have declared such a hook, to whichever replica
 	Reset      *Reset               // nil unless it is blocked until a reset
 	IsChecked  bool                 // its holder is a health check
 	Device     *Device              // nil: it is not in the inventory
@@ -110,6 +111,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	x.Policy, x.PolicyFrom = c.core.Inventory().AdjustPolicy(view.Record, found.Policy), found.Source
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
 	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten
+	x.HookNodes = c.core.ListResetNodes(x.Scope)
 	x.Manual = x.LostData && c.cfg.Engine.DataLoss().IsManual()
 	if x.Silent, err = c.core.SilentNodes(ctx, view.Record); err != nil {
 		return Explanation{}, err
@@ -174,11 +176,13 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 		x.State = StateDraining
 		x.Drain = &Drain{Reason: l.EndReason, By: l.EndedBy, Detail: l.EndDetail, In: x.EndsIn}
 	}
-	reports, _ := c.cfg.Connections.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{})
-	if len(reports) == 0 {
-		x.Via = c.findOtherReplica(ctx, s, x.Holder.Alive)
+	asked := c.cfg.Relay.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{}, 0)
+	if len(asked.Reports) == 0 {
+		if via := c.findOtherReplica(ctx, s, x.Holder.Alive); c.isSilentReplica(asked, via) {
+			x.Via = via
+		}
 	}
-	for _, r := range reports {
+	for _, r := range asked.Reports {
 		x.Reached = true
 		for _, h := range r.Holds {
 			if h.Lease == l.ID { // others of that node may wait for it
@@ -314,12 +318,11 @@ func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error)
 }
 
 // fetchLatestEffects asks the sidecar of l for the latest effects on its scope, also those of other leases.
-// ok is false if the sidecar has not responded to this replica in time.
+// ok is false if the sidecar has not responded in time.
 func (c *Coordinator) fetchLatestEffects(ctx context.Context, l lease.Lease) (_ []effect.Effect, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
-	defer cancel()
 	who := []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}
-	reports, _ := c.cfg.Connections.Inspect(ctx, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()})
+	question := connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()}
+	reports := c.cfg.Relay.Inspect(ctx, who, question, sidecarQueryTimeout).Reports
 	if len(reports) == 0 {
 		return nil, false
 	}

@@ -254,11 +254,12 @@ func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Person, 
 		}
 	}
 	limit := page.Request{Limit: q.Limit}.Within(defaultEffects, maxEffects).Limit
-	reports, missing := c.cfg.Connections.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State})
-	out.Unreachable = c.namesWithReplicaHint(missing, nodes)
-	for _, r := range reports {
-		if len(r.Effects) > limit {
-			r.Effects, out.Cut = r.Effects[:limit], append(out.Cut, r.Node)
+	asked := c.cfg.Relay.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State}, 0)
+	out.Unreachable = c.nameMissingNodes(asked, nodes)
+	for _, r := range asked.Reports {
+		if len(r.Effects) > limit || r.IsCut {
+			r.Effects = r.Effects[:min(len(r.Effects), limit)]
+			out.Cut = append(out.Cut, r.Node)
 		}
 		for _, e := range r.Effects {
 			if p.Reads(e.Scope) && (s.IsZero() || e.Scope == s) && (q.State == "" || string(e.State) == q.State) {

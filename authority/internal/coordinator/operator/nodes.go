@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
@@ -173,20 +174,30 @@ func (c *Coordinator) addLeaseCounts(ctx context.Context, p access.Person, rows 
 	return err
 }
 
-// namesWithReplicaHint is the names of nodes, with the replica to ask for those that are connected to
-// another one.
-func (c *Coordinator) namesWithReplicaHint(nodes []connections.Node, rows []NodeRow) []string {
+// nameMissingNodes returns the names of the nodes that have not reported. It adds what to do where the
+// replica of a node is at fault.
+func (c *Coordinator) nameMissingNodes(asked relay.Result, rows []NodeRow) []string {
 	var out []string
-	for _, n := range nodes {
+	for _, n := range asked.Missing {
 		name := n.Name
 		for _, r := range rows {
-			if r.Name == n.Name && lease.SameNode(r.Session.Tenants, n.Tenants) && r.Connected && r.Via != c.cfg.Replica {
-				name += " (ask replica " + r.Via + ")"
+			isThatNode := r.Name == n.Name && lease.SameNode(r.Session.Tenants, n.Tenants)
+			if isThatNode && c.isSilentReplica(asked, r.Via) {
+				name += " (ask replica " + r.Via + ", " + whySilent + ")"
 			}
 		}
 		out = append(out, name)
 	}
 	return out
+}
+
+// whySilent follows the name of a replica for which isSilentReplica is true.
+// Peer 0.5: it passes on no question.
+const whySilent = "which has not passed the question on: it is older than 0.6 or down, or the check `notifications` of the doctor fails"
+
+// isSilentReplica reports whether via names another replica, and that has not responded.
+func (c *Coordinator) isSilentReplica(asked relay.Result, via string) bool {
+	return via != "" && via != c.cfg.Replica && !slices.Contains(asked.Responded, via)
 }
 
 // Health says how well the node renews its session. now is the store's clock: Coordinator.StoreNow.

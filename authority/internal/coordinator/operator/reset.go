@@ -204,10 +204,7 @@ func (c *Coordinator) showResetsUnderJobLeases(ctx context.Context, rows []Devic
 	if len(nodes) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
-	defer cancel()
-	reports, _ := c.cfg.Connections.Inspect(ctx, nodes, connections.Question{})
-	for _, report := range reports {
+	for _, report := range c.cfg.Relay.Inspect(ctx, nodes, connections.Question{}, sidecarQueryTimeout).Reports {
 		for _, h := range report.Holds {
 			if row := byLease[h.Lease]; row != nil && h.State == StateCleaning {
 				l := row.Leases[0]

@@ -30,7 +30,8 @@ type Pusher interface {
 	Push(decide.Moved) bool
 }
 
-// Question selects what Inspect returns beside the holds.
+// Question selects what Inspect returns beside the holds. Package relay sends it to other replicas as JSON,
+// as it does Report, Hold and Node. So rename no field of them.
 type Question struct {
 	Effects bool
 	Limit   int // newest effects; 0: the sidecar's default
@@ -49,6 +50,8 @@ type Report struct {
 	// Complete: the node knows of every effect since its first lease, and Effects
 	// has all that were asked for. Older sidecars never say so.
 	Complete bool
+	// IsCut says that another replica has left out the older effects.
+	IsCut bool
 }
 
 // Hold is a sidecar's view of one lease.
@@ -73,6 +76,7 @@ type Node struct {
 type Registry struct {
 	spawn       func(func())                                                // runs a call of a node
 	withTimeout func(context.Context) (context.Context, context.CancelFunc) // bounds it
+	timeout     time.Duration
 	count       prometheus.Gauge
 
 	mu    sync.Mutex
@@ -97,7 +101,8 @@ func New(timeout time.Duration, reg prometheus.Registerer) *Registry {
 		withTimeout: func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(ctx, timeout)
 		},
-		nodes: map[string][]*connection{},
+		timeout: timeout,
+		nodes:   map[string][]*connection{},
 		count: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_nodes_connected", Help: "Sessions connected to this replica.",
 		}),
@@ -111,6 +116,9 @@ func NewSerial() *Registry {
 	r.spawn, r.withTimeout = func(f func()) { f() }, context.WithCancel
 	return r
 }
+
+// Timeout returns the time that a node has for a response. It is 0 for NewSerial.
+func (r *Registry) Timeout() time.Duration { return r.timeout }
 
 // Join adds a connection; leave takes it out again and is idempotent.
 func (r *Registry) Join(node Node, session string, remote Remote) (leave func()) {

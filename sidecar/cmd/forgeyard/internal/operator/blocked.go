@@ -289,7 +289,7 @@ func printEffects(a *cli.App, list *pb.ListEffectsResponse) error {
 	err := a.Print(list, func(g *show.Grid) {
 		writeEffectRows(g, list.GetEffects())
 		for _, n := range list.GetUnreachableNodes() {
-			g.Line("node %s did not respond; its effects are missing from this list", n)
+			g.Line("no response from node %s; its effects are missing from this list", n)
 		}
 	})
 	if cut := list.GetCutNodes(); len(cut) > 0 {
