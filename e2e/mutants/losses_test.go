@@ -31,6 +31,7 @@ func restoreRules() []mutant {
 		{"I6: a timeline that lacks more than a log has is a restore", "authority/internal/engine/recovery/checkin.go", "return w.Log.reachesBackTo(own.Commits)", "return own.Commits >= 0", storyBreaks("failover-that-loses-too-much", "expect")},
 		{"I6: an idle scope closes at its first use", unseen, " || r.Epoch.Generation() < first", " && first >= 0", storyBreaks("restore-and-idle-scope", "I6")},
 		{"I6: an idle scope closes in a domain that is ahead", contract, "d.Generation = max(d.Generation, row.Generation+1)", "_ = row", inMemoryTest("TestRestore_ClosesTheIdleScopesOfASite")},
+		{"FC-99: a change makes up for a skipped renewal", "authority/store/sqlite/renew.go", "if !s.renewals.isOwed() {", "if true {", "./authority/store/sqlite -run=TestFC99_ACopyFromAnIdleTime"},
 		{"I6: no tenant is freed during the pause", "authority/internal/replica/sweeper/unseen.go", " || c.cfg.Engine.History().MayLackLeases", "", inMemoryTest("TestRestore_WaitsForANodeThatConnects")},
 	}
 }

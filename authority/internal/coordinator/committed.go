@@ -30,6 +30,7 @@ func (c *Core) HandleCommit(commands []decide.Command, out decide.Outcome) {
 	}
 	c.cfg.Quotas.Committed(out.Ended, out.Served)
 	c.refusals.Note(out.Refused)
+	c.auditLog.ExtendSoon()
 	c.cfg.NotifyMoved(out.Moved)
 }
 

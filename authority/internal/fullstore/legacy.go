@@ -33,6 +33,7 @@ type adapter struct {
 	store.RecordLookup
 	store.ScopePages
 	store.StepPruner
+	WorkProber
 
 	missing []Part
 }
@@ -60,6 +61,7 @@ func Complete(s Required) Store {
 	a.RecordLookup = choosePart[store.RecordLookup](a, RecordLookup, f)
 	a.ScopePages = choosePart[store.ScopePages](a, ScopePages, f)
 	a.StepPruner = choosePart[store.StepPruner](a, StepPruner, f)
+	a.WorkProber = choosePart[WorkProber](a, ProbeWork, f)
 	return a
 }
 
@@ -106,6 +108,7 @@ func listConsequences() []consequence {
 		{RecordLookup, "the search for idle devices reads each device on its own"},
 		{ScopePages, "each page of the list of scopes reads all scopes"},
 		{StepPruner, "pruning does not catch up with a backlog"},
+		{ProbeWork, "each sweep of an idle authority makes all its reads"},
 	}
 }
 
@@ -269,3 +272,5 @@ func (f fallback) PruneSteps(keep store.Retention) []store.PruneStep {
 	prune := func(ctx context.Context, _ int) (int, error) { return 0, f.store.Prune(ctx, keep, wholePruneBatch) }
 	return []store.PruneStep{{Table: "all", Delete: prune}}
 }
+
+func (fallback) ProbeWork(context.Context) (Work, error) { return AllWork(), nil }

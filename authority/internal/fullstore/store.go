@@ -50,6 +50,7 @@ type Indexed interface {
 	store.RecordLookup
 	store.ScopePages
 	store.StepPruner
+	WorkProber
 }
 
 // NodeDecisionWriter writes again the decisions about nodes that a data loss has lost.
@@ -63,6 +64,26 @@ type NodeDecisionWriter interface {
 type JoinTokenLimiter interface {
 	// LimitJoinToken lowers the uses that a token has left. It never raises them.
 	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
+}
+
+// WorkProber lets a sweep skip the reads that would find nothing.
+type WorkProber interface {
+	// ProbeWork is one statement, whose cost does not grow with what is stored.
+	ProbeWork(ctx context.Context) (Work, error)
+}
+
+// Work says what a store may have. A field is false only if the store has none of that.
+type Work struct {
+	HasClosedScopes   bool
+	HasWaiters        bool
+	HasRefusedNodes   bool
+	HasResetHooks     bool
+	HasUnchainedAudit bool
+}
+
+// AllWork returns the Work that lets a sweep skip nothing.
+func AllWork() Work {
+	return Work{HasClosedScopes: true, HasWaiters: true, HasRefusedNodes: true, HasResetHooks: true, HasUnchainedAudit: true}
 }
 
 // Part names an optional interface, or an optional method that has no released interface.
@@ -85,6 +106,7 @@ const (
 	RecordLookup    Part = "RecordLookup"
 	ScopePages      Part = "ScopePages"
 	StepPruner      Part = "StepPruner"
+	ProbeWork       Part = "ProbeWork"
 )
 
 // SharedParts returns the parts of Shared.

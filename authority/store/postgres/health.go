@@ -97,7 +97,8 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 	p := &pgx.Batch{}
 	p.Queue(`SELECT set_config('synchronous_commit', 'off', true)`) // the pipeline is one transaction
-	p.Queue(`INSERT INTO replica_note (incarnation, note) VALUES ($1, $2) ON CONFLICT (incarnation) DO UPDATE SET note = excluded.note`, incarnation, note)
+	p.Queue(`INSERT INTO replica_note (incarnation, note) VALUES ($1, $2) ON CONFLICT (incarnation) DO UPDATE SET note = excluded.note
+		WHERE replica_note.note <> excluded.note`, incarnation, note)
 	p.Queue(`DELETE FROM replica_note WHERE incarnation IN (
 		SELECT n.incarnation FROM replica_note n WHERE n.incarnation NOT IN (SELECT id FROM incarnation) FOR UPDATE SKIP LOCKED)`)
 	return translateError(s.pool.SendBatch(ctx, p).Close())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -120,6 +121,11 @@ const dueScopesQuery = `
 
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanScope, dueScopesQuery, grace, s.cfg.MaxTTL, limit)
+}
+
+// ProbeWork tells the authority which reads of a sweep can find something.
+func (s *Store) ProbeWork(ctx context.Context) (fullstore.Work, error) {
+	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanWork, sqlread.WorkQuery))
 }
 
 // Scope implements store.Store. A scope that nobody asked for yet is open with

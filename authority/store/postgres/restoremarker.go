@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/authority/store/internal/overwrite"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -29,6 +30,7 @@ type replicaState struct {
 	record  enlist.Record // Replica is empty before Enlist
 	foreign error         // the file is not a restore marker, so it must not be replaced
 	writing sync.Mutex
+	inPlace overwrite.Writer
 
 	lock     *filelock.Lock // nil: not held
 	lockName string
@@ -102,11 +104,14 @@ func (o *replicaState) recordRenewal(st store.Standing) error {
 	o.mu.Lock()
 	o.record.Generation, o.record.At, o.record.Longest = st.Generation, st.Now, st.Longest
 	o.mu.Unlock()
-	return o.saveMarker()
+	return o.writeMarker(true)
 }
 
-// saveMarker writes the restore marker. The marker is never ahead of the database.
-func (o *replicaState) saveMarker() error {
+// saveMarker writes the restore marker as a new file.
+func (o *replicaState) saveMarker() error { return o.writeMarker(false) }
+
+// writeMarker writes the restore marker. The marker is never ahead of the database.
+func (o *replicaState) writeMarker(mayOverwrite bool) error {
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	o.mu.Lock()
@@ -118,6 +123,9 @@ func (o *replicaState) saveMarker() error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("write restore marker file: %w", err)
+	}
+	if mayOverwrite && o.inPlace.Try(o.path, text) {
+		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(o.path), 0o700); err != nil {
 		return fmt.Errorf("write restore marker file: %w", err)

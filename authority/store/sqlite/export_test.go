@@ -16,7 +16,7 @@ func (s *Store) Waited() int64 { return s.write.Stats().WaitCount }
 // Queries are those of every transaction, by which a grant gets slower with what is stored,
 // and those of lists.
 func Queries() []string {
-	out := append(writerStatements(), effectsOfScope, unsettledAnywhere, unsettledByID, dueScopesQuery,
+	out := append(writerStatements(), effectsOfScope, unsettledAnywhere, unsettledByID, dueScopesQuery, sqlread.WorkQuery,
 		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyReservations, surveySessions, namedSessions, surveyClosed, namedScopes, reservationsOnScopes,
 		declaredHooksQuery, busyScopes)
 	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {

@@ -88,7 +88,9 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 
 func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
-		if _, err := tx.ExecContext(ctx, `INSERT OR REPLACE INTO replica_note (incarnation, note) VALUES (?, ?)`, incarnation, note); err != nil {
+		const putIfChanged = `INSERT INTO replica_note (incarnation, note) VALUES (?, ?)
+			ON CONFLICT (incarnation) DO UPDATE SET note = excluded.note WHERE note <> excluded.note`
+		if _, err := tx.ExecContext(ctx, putIfChanged, incarnation, note); err != nil {
 			return translateError(err)
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM replica_note WHERE incarnation NOT IN (SELECT id FROM incarnation)`)

@@ -65,6 +65,7 @@ type Store struct {
 
 	markerLock *filelock.Lock                // nil if the folder of the marker is missing
 	lastMarker atomic.Pointer[restoreMarker] // what was last written to the restore marker
+	renewals   renewals
 }
 
 // fullstore.Shared does not apply: one process has the file, so there is no other replica and no failover.

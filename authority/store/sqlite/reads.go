@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -112,6 +113,11 @@ func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scop
 	return queryRows(ctx, s.read, sqlread.ScanScope, dueScopesQuery,
 		sql.Named("now", toMicros(s.now())), sql.Named("grace", grace.Microseconds()),
 		sql.Named("far", s.cfg.MaxTTL.Microseconds()), sql.Named("limit", limit))
+}
+
+// ProbeWork tells the authority which reads of a sweep can find something.
+func (s *Store) ProbeWork(ctx context.Context) (fullstore.Work, error) {
+	return sqlread.FirstOrZero(queryRows(ctx, s.read, sqlread.ScanWork, sqlread.WorkQuery))
 }
 
 // Scope implements store.Store. A scope that nobody asked for yet is open with

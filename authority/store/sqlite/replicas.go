@@ -28,7 +28,7 @@ func readStatus(ctx context.Context, q querier) (st store.Standing, err error) {
 func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
 	var written restoreMarker
-	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inUncountedTx(ctx, func(ctx context.Context, tx writeTx) error {
 		marker, err := s.marker.load()
 		if err != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
@@ -78,7 +78,9 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	if err != nil {
 		return store.Standing{}, err
 	}
-	return st, s.saveMarker(written, written.Renewals)
+	s.renewals.saving.Lock()
+	defer s.renewals.saving.Unlock()
+	return st, s.saveMarker(s.marker, written, written.Renewals)
 }
 
 // previousRun is what the file has recorded before this start.
@@ -105,12 +107,13 @@ func readPreviousRun(ctx context.Context, tx writeTx, lockDelay time.Duration) (
 }
 
 // saveMarker writes the progress of the database to the restore marker.
-func (s *Store) saveMarker(r restoreMarker, renewals int64) error {
+func (s *Store) saveMarker(file markerFile, r restoreMarker, renewals int64) error {
 	r.Renewals, r.Starting, r.WrittenAt = renewals, false, s.now()
 	s.lastMarker.Store(&r)
-	if err := s.marker.save(r); err != nil {
+	if err := file.save(r); err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))
 	}
+	s.renewals.saved.Store(renewals)
 	return nil
 }
 
@@ -139,35 +142,6 @@ func (s *Store) writeStatus(ctx context.Context, tx writeTx, inc store.Incarnati
 	return translateError(err)
 }
 
-func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	var st store.Standing
-	var renewals int64
-	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
-		var err error
-		if st, err = readStatus(ctx, tx); err != nil {
-			return err
-		}
-		st.Now = s.now()
-		done, err := tx.ExecContext(ctx, `UPDATE incarnation SET renewed_at = ? WHERE id = ?`, toMicros(st.Now), inc.ID)
-		if err != nil {
-			return translateError(err)
-		}
-		n, err := done.RowsAffected()
-		if err != nil {
-			return translateError(err)
-		}
-		st.Missing = n == 0
-		return translateError(tx.QueryRowContext(ctx, `UPDATE authority SET renewals = renewals + 1 RETURNING renewals`).Scan(&renewals))
-	})
-	if err != nil {
-		return store.Standing{}, err
-	}
-	if r := s.lastMarker.Load(); r != nil && !st.Missing {
-		err = s.saveMarker(*r, renewals)
-	}
-	return st, err
-}
-
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE authority SET pausing = 0 WHERE generation = ?`, g)
@@ -176,10 +150,10 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 }
 
 // Heartbeat implements store.Store. The one writer never finds a locked row,
-// so nothing is ever Skipped.
+// so nothing is ever Skipped. It waits for one commit only: the next sweep updates the restore marker.
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, _ bool) (store.Beats, error) {
 	out := store.Beats{Pulses: make([]store.Pulse, len(beats))}
-	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inUncountedTx(ctx, func(ctx context.Context, tx writeTx) error {
 		st, err := readStatus(ctx, tx)
 		if err != nil {
 			return err

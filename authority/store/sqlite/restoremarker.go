@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/authority/store/internal/overwrite"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/filelock"
@@ -19,7 +20,8 @@ import (
 
 // markerFile is the file of the restore marker. A database that is behind the marker was restored.
 type markerFile struct {
-	path string
+	path    string
+	inPlace *overwrite.Writer // nil: each save makes a new file
 }
 
 type restoreMarker struct {
@@ -113,6 +115,9 @@ func (m markerFile) save(r restoreMarker) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("write restore marker file: %w", err)
+	}
+	if m.inPlace != nil && m.inPlace.Try(m.path, text) {
+		return nil
 	}
 	own := func(f *os.File) error { return chownToDirOwner(filepath.Dir(m.path), f.Chown) }
 	if err := atomicfile.WriteAs(m.path, text, 0o600, own); err != nil {

@@ -32,9 +32,17 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 	})
 }
 
-// inWriteTx runs f in the one write transaction. Its rollback is certain: until
+// inUncountedTx is inWriteTx that does not make up for a skipped renewal. Its rollback is certain: until
 // COMMIT was sent nothing is in the file.
-func (s *Store) inWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
+func (s *Store) inUncountedTx(ctx context.Context, f func(context.Context, writeTx) error) error {
+	err := s.runWriteTx(ctx, f)
+	if err != nil {
+		s.renewals.hasFailed.Store(true)
+	}
+	return err
+}
+
+func (s *Store) runWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
 	conn, err := s.write.Conn(ctx) // waits its turn; the caller may give up here
 	if err != nil {
 		if ctx.Err() != nil {

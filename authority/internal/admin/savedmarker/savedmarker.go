@@ -24,7 +24,7 @@ const (
 	// maxMarkerAge is how long ago a current marker was written. An older one may be of a replica that
 	// stopped before the others, or of a disk snapshot.
 	maxMarkerAge = time.Hour
-	// maxWriteTime is how long after the time in a marker its file can have been created.
+	// maxWriteTime is how long after the time in a marker its file can have been written.
 	maxWriteTime = 10 * time.Second
 )
 
@@ -112,7 +112,7 @@ func CheckCurrent(path string, now time.Time) error {
 	return nil
 }
 
-// fileTimes are the times of a marker's file. A replica creates a new file with each write.
+// fileTimes are the times of a marker's file. A replica creates a new file with every tenth write at least.
 type fileTimes struct{ created, modified time.Time }
 
 // describeDoubt says why the marker may be older than the lost store, or returns "". written is the time in it.
@@ -122,7 +122,7 @@ func (t fileTimes) describeDoubt(written, now time.Time) string {
 	switch {
 	case written.IsZero():
 		return "does not say when it was written"
-	case t.created.After(t.modified), t.created.Sub(written) > maxWriteTime:
+	case t.created.After(t.modified), t.modified.Sub(written) > maxWriteTime:
 		return "is a copy from " + at + ", and lacks what was decided since"
 	case now.Sub(written).Abs() > maxMarkerAge:
 		return "is from " + at + ", and the authority may have worked since"

@@ -82,6 +82,13 @@ func (r *Registry) Refresh(ctx context.Context) error {
 	return nil
 }
 
+// IsEmpty reports whether the copy has no hook.
+func (r *Registry) IsEmpty() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.declared) == 0
+}
+
 func (r *Registry) dropCacheIfGrantsChanged() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -46,6 +46,7 @@ type Log struct {
 	metrics *metrics
 	reads   chan struct{}
 	recheck chan struct{} // starts the next verification early
+	written chan struct{} // of capacity 1: there may be new lines
 
 	extending  chan struct{}    // held by Extend, which alone uses generation
 	generation epoch.Generation // in force when seen was read
@@ -58,6 +59,7 @@ type Log struct {
 // New returns a Log. It starts nothing.
 func New(cfg Config) *Log {
 	l := &Log{cfg: cfg, reads: make(chan struct{}, maxLongReads), recheck: make(chan struct{}, 1), extending: make(chan struct{}, 1)}
+	l.written = make(chan struct{}, 1)
 	l.metrics = newMetrics(cfg.Metrics, l.lastSeenHead)
 	return l
 }

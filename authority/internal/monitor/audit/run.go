@@ -14,7 +14,8 @@ import (
 // The pace of Run.
 const (
 	extendEvery       = 400 * time.Millisecond
-	extendRetryDelay  = 2 * time.Second // after a failure
+	idleExtendEvery   = 10 * time.Second // without ExtendSoon, to notice a head that is gone
+	extendRetryDelay  = 2 * time.Second  // after a failure
 	roundTimeout      = 10 * time.Second
 	finalRoundTimeout = time.Second // at the stop
 	publishEvery      = time.Minute
@@ -52,16 +53,39 @@ func (l *Log) keepExtending(ctx context.Context) {
 	}
 	next := l.cfg.Clock.Boot().Add(publishEvery)
 	for pause := time.Duration(0); clock.Wait(ctx, l.cfg.Clock, pause) == nil; {
-		if pause = extendEvery; !l.runRound(ctx, "extend", roundTimeout, l.Extend) {
-			pause = extendRetryDelay
-		}
+		before := l.lastSeenHead().Number
+		hasSucceeded := l.runRound(ctx, "extend", roundTimeout, l.Extend)
 		if now := l.cfg.Clock.Boot(); now.Sub(next) >= 0 {
 			next = now.Add(publishEvery)
 			publish()
 		}
+		pause = extendEvery
+		if !hasSucceeded {
+			pause = extendRetryDelay
+		} else if l.lastSeenHead().Number == before {
+			l.awaitNewLines(ctx)
+		}
 	}
 	l.runRound(context.WithoutCancel(ctx), "extend", finalRoundTimeout, l.Extend)
 	publish()
+}
+
+// ExtendSoon tells Run that there may be new lines. It never blocks.
+func (l *Log) ExtendSoon() {
+	select {
+	case l.written <- struct{}{}:
+	default:
+	}
+}
+
+func (l *Log) awaitNewLines(ctx context.Context) {
+	timer := l.cfg.Clock.NewTimer(idleExtendEvery)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-l.written:
+	case <-timer.C():
+	}
 }
 
 func (l *Log) keepVerifying(ctx context.Context) {

@@ -33,11 +33,20 @@ func (w *closedScopePager) nextPage(ctx context.Context) (page []lease.Record, l
 
 // scanClosedScopes wakes reconcilers for the scopes of one page that have become blocked, and opens those
 // whose time is over, or that wait for a reset hook which is gone. After the last page it sets the gauges.
-func (c *Maintenance) scanClosedScopes(ctx context.Context) error {
+func (c *Maintenance) scanClosedScopes(ctx context.Context, hasAny bool) error {
+	if !hasAny {
+		c.watched.after = scope.ID{}
+		clear(c.counted)
+		return c.handleClosedScopes(ctx, nil, true)
+	}
 	closed, last, err := c.watched.nextPage(ctx)
 	if err != nil {
 		return err
 	}
+	return c.handleClosedScopes(ctx, closed, last)
+}
+
+func (c *Maintenance) handleClosedScopes(ctx context.Context, closed []lease.Record, last bool) error {
 	for _, r := range closed {
 		c.counted[r.State]++
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -69,14 +70,46 @@ func (c *Maintenance) Sweep(ctx context.Context) error {
 	unmerged := c.core.MaintainRestrictions(ctx)
 	uncounted := c.cfg.Engine.CountServedTime(ctx)
 	unread := c.cfg.Engine.RefreshDataLoss(ctx)
-	stale := c.core.RefreshResetHooks(ctx)
+	work := c.probeWork(ctx)
+	var stale error
+	if work.HasResetHooks || !c.cfg.ResetHooks.IsEmpty() {
+		stale = c.core.RefreshResetHooks(ctx)
+	}
 	unmarked := c.recheckDeviceQueues(ctx)
 	due, err := c.cfg.Store.Due(ctx, c.cfg.SweepGrace, sweepLimit)
 	if err != nil {
 		return fmt.Errorf("list due scopes: %w", err)
 	}
 	c.core.SettleAll(ctx, due)
-	return errors.Join(unmerged, uncounted, unread, stale, unmarked, c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx), c.core.RecallForHandovers(ctx))
+	if len(due) > 0 { // an expiry can have blocked a scope
+		work.HasClosedScopes = true
+	}
+	return errors.Join(unmerged, uncounted, unread, stale, unmarked, c.doProbedWork(ctx, work), c.core.RecallForHandovers(ctx))
+}
+
+// probeWork skips nothing after a failure. The reads of the sweep then report it.
+func (c *Maintenance) probeWork(ctx context.Context) fullstore.Work {
+	work, err := c.cfg.Store.ProbeWork(ctx)
+	if err != nil {
+		return fullstore.AllWork()
+	}
+	return work
+}
+
+// doProbedWork runs the steps of a sweep that can find something.
+func (c *Maintenance) doProbedWork(ctx context.Context, work fullstore.Work) error {
+	var errs []error
+	if work.HasRefusedNodes {
+		errs = append(errs, c.disconnectRefusedNodes(ctx))
+	}
+	errs = append(errs, c.scanClosedScopes(ctx, work.HasClosedScopes))
+	if work.HasWaiters {
+		errs = append(errs, c.breakDeadlock(ctx))
+	}
+	if work.HasUnchainedAudit {
+		c.core.AuditLog().ExtendSoon()
+	}
+	return errors.Join(errs...)
 }
 
 // deviceTerms is what changes the state of devices without a transaction that locks them.
