@@ -32,12 +32,12 @@ func TestRun_RestsUntilThereAreNewLines(t *testing.T) {
 		s := &countedRounds{Store: fullstore.Complete(memory.New(memory.Config{Now: time.Now}).Open(memory.Options{MaxTTL: time.Minute}))}
 		log := start(t, s, clock.System(), "a")
 		go log.Run(t.Context())
-		time.Sleep(time.Minute) // the time of synctest
+		require.NoError(t, clock.Wait(t.Context(), clock.System(), time.Minute)) // the fake time of synctest
 		require.Less(t, s.rounds.Load(), int64(10))
 
 		require.NoError(t, s.Record(t.Context(), lease.Audit{Actor: "ada", Action: "sign-in"}))
 		log.ExtendSoon()
-		time.Sleep(400 * time.Millisecond)
+		require.NoError(t, clock.Wait(t.Context(), clock.System(), 400*time.Millisecond))
 		synctest.Wait()
 		head, err := s.AuditHead(t.Context())
 		require.NoError(t, err)
