@@ -51,6 +51,7 @@ type Indexed interface {
 	store.RecordLookup
 	store.ScopePages
 	store.StepPruner
+	WorkProber
 	LeaseLookup
 }
 
@@ -73,6 +74,26 @@ type JoinTokenLimiter interface {
 	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
 }
 
+// WorkProber lets a sweep skip the reads that would find nothing.
+type WorkProber interface {
+	// ProbeWork is one statement, whose cost does not grow with what is stored.
+	ProbeWork(ctx context.Context) (Work, error)
+}
+
+// Work says what a store may have. A field is false only if the store has none of that.
+type Work struct {
+	HasClosedScopes   bool
+	HasWaiters        bool
+	HasRefusedNodes   bool
+	HasResetHooks     bool
+	HasUnchainedAudit bool
+}
+
+// AllWork returns the Work that lets a sweep skip nothing.
+func AllWork() Work {
+	return Work{HasClosedScopes: true, HasWaiters: true, HasRefusedNodes: true, HasResetHooks: true, HasUnchainedAudit: true}
+}
+
 // Part names an optional interface, or an optional method that has no released interface.
 type Part string
 
@@ -93,6 +114,7 @@ const (
 	RecordLookup    Part = "RecordLookup"
 	ScopePages      Part = "ScopePages"
 	StepPruner      Part = "StepPruner"
+	ProbeWork       Part = "ProbeWork"
 	LeasesOn        Part = "LeasesOn"
 )
 

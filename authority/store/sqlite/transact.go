@@ -32,22 +32,32 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 	})
 }
 
-// inWriteTx runs f in the one write transaction, after the writes that came before it.
-func (s *Store) inWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
+// inUncountedTx is inWriteTx that does not make up for a skipped renewal. It runs after the writes that came
+// before it.
+func (s *Store) inUncountedTx(ctx context.Context, f func(context.Context, writeTx) error) error {
 	s.writes.Add(1)
 	defer s.writes.Add(-1)
 	select {
 	case s.writeTurn <- struct{}{}:
 	case <-ctx.Done():
+		s.renewals.hasFailed.Store(true)
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, ctx.Err())
 	}
 	defer func() { <-s.writeTurn }()
 	return s.inNextWriteTx(ctx, f)
 }
 
-// inNextWriteTx runs f in the next write transaction. Its rollback is certain: until
-// COMMIT was sent nothing is in the file.
+// inNextWriteTx is inUncountedTx that passes the writes which wait for their turn.
 func (s *Store) inNextWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
+	err := s.runWriteTx(ctx, f)
+	if err != nil {
+		s.renewals.hasFailed.Store(true)
+	}
+	return err
+}
+
+// runWriteTx runs f in the one write transaction. Its rollback is certain: until COMMIT was sent nothing is in the file.
+func (s *Store) runWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
 	conn, err := s.write.Conn(ctx) // waits its turn; the caller may give up here
 	if err != nil {
 		if ctx.Err() != nil {
