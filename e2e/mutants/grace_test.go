@@ -42,7 +42,8 @@ func gatedGuards() []mutant {
 		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.namesPolicy = true", "", story("grace-keeps-response-after-a-claim")},
 		{"a connection with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", "if t.socket != nil && HasUnackedBytes(t.socket) {", "if false {", "./sidecar/internal/egress -run=TestKeepsResponse"},
 		{"a connection in the middle of a write is cut", "sidecar/internal/egress/deadlineguard.go", "if t.isWriting || !lease", "if !lease", "./sidecar/internal/egress -run=TestKeepsResponse"},
-		{"a connection is cut where a successor can start", "sidecar/internal/egress/deadlineguard.go", "if t.hasSent && !lease.KeepsResponse() {", "if false {", "./sidecar/internal/egress/forward -run=TestOutage_Cuts"},
+		{"a connection is cut where a successor can start", "sidecar/internal/egress/deadlineguard.go", "if t.hasSent && !t.permit.isHeldThroughOutage() {", "if false {", "./sidecar/internal/egress/forward -run=TestOutage_Cuts"},
+		{"one lease under clean cuts a connection", "sidecar/internal/egress/outagepolicy.go", " && !slices.ContainsFunc(leases, needsCut)", " || needsCut == nil", "./sidecar/internal/egress/forward -run=TestOutage_JudgesAConnection"},
 		{"no byte leaves while a lease is uncertain", "sidecar/internal/egress/deadlineguard.go", "if i < 0 {", "if true {", "./sidecar/internal/egress/forward -run=TestOutage_HoldsBack"},
 		{"an effect pauses only with its own command", "sidecar/internal/egress/declared/declared.go", " && a.PartOf == life.Permit.Term().PausedCommand", "", declared + " -run=TestEffect_Outlasts"},
 	}

@@ -132,7 +132,8 @@ func (p Permit) CheckRunning() *Refusal {
 }
 
 // KeepsResponse reports whether a connection whose bytes have all arrived may stay open beyond the hard
-// deadline. Only under reconcile does no successor start while it has no outcome (DESIGN 4.9).
+// deadline, if this is its only lease. Only under reconcile does no successor start while it has no outcome
+// (DESIGN 4.9).
 func (p Permit) KeepsResponse() bool {
 	return p.Term().OnUncleanEnd == lease.ReconcileAfter && p.IsInGrace()
 }

@@ -137,7 +137,7 @@ func (t *GuardedConn) MayOutlast(lease gate.Permit) bool {
 	if t.isWriting || !lease.IsInGrace() {
 		return false
 	}
-	if t.hasSent && !lease.KeepsResponse() {
+	if t.hasSent && !t.permit.isHeldThroughOutage() {
 		return false
 	}
 	if t.socket != nil && HasUnackedBytes(t.socket) {

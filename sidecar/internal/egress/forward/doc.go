@@ -18,9 +18,9 @@
 //     (TestI5_FC21_TheDeadlineCutsWithoutTheKeeper). An uncertain hold ends no connection
 //     (TestUncertainEndsNoConnection), and neither does an idle time
 //     (TestFC83_AnIdleSessionLastsAsLongAsItsHold).
-//   - Nothing goes to the provider while a hold is uncertain. Under reconcile, a connection whose bytes have all
-//     arrived outlasts a suspension (TestOutage_HoldsBackBytesAndTheEOFUntilTheHoldIsConfirmed). A new one waits
-//     (TestOutage_LetsANewConnectionWait).
+//   - Nothing goes to the provider while a hold is uncertain. If one of its leases has reconcile and none has clean,
+//     a connection whose bytes have all arrived outlasts a suspension (TestOutage_JudgesAConnectionByAllItsLeases).
+//     A new one waits (TestOutage_LetsANewConnectionWait).
 //   - A read over plain HTTP blocks nothing (TestVisibleRead_BlocksNothingAtAnyEnding). The success of a job settles
 //     its other connections (TestJobSuccess_SettlesOnlyWhatTheSidecarHasNeitherCutNorRead).
 //   - After a release, data that was already sent arrives, followed by the end of the

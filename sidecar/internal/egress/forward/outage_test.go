@@ -88,8 +88,8 @@ func TestOutage_HoldsBackBytesAndTheEOFUntilTheHoldIsConfirmed(t *testing.T) {
 	require.Equal(t, effect.Succeeded, o.only().State)
 }
 
-// Promise: Under reconcile, a connection whose bytes have all arrived stays open while its hold is suspended, and sends
-// nothing. Every other one that has sent is cut at the hard deadline.
+// Promise: If one of its leases has reconcile and none has clean, a connection whose bytes have all arrived stays open
+// while its hold is suspended, and sends nothing. Every other one that has sent is cut at the hard deadline.
 // Limit: A node that is cut off acts on the last policy that it has heard.
 func TestOutage_DeliversNoHeldByteAfterALoss(t *testing.T) {
 	t.Parallel()
@@ -114,6 +114,40 @@ func TestOutage_CutsAConnectionWhereASuccessorCanStart(t *testing.T) {
 		o.suspend()
 		require.Eventually(t, func() bool { return egress.HasEnded(provider) }, patience, time.Millisecond, policy)
 		require.Equal(t, effect.Unknown, o.only().State)
+	}
+}
+
+func TestOutage_JudgesAConnectionByAllItsLeases(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		first, second lease.OnUncleanEnd
+		isHeld        bool
+	}{
+		"reconcile and free":    {first: lease.ReconcileAfter, second: lease.FreeAfter, isHeld: true},
+		"free and reconcile":    {first: lease.FreeAfter, second: lease.ReconcileAfter, isHeld: true},
+		"reconcile and clean":   {first: lease.ReconcileAfter, second: lease.CleanAfter},
+		"reconcile and unknown": {first: lease.ReconcileAfter},
+		"free and free":         {first: lease.FreeAfter, second: lease.FreeAfter},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first := setupOutage(t, c.first)
+			second := outage{bench: first.addLease("acme/workflow-group:deploy")}
+			second.hold.Term.OnUncleanEnd = c.second
+			second.resume()
+			job, provider := first.openSession()
+			first.holdBack(job, "held")
+			first.suspend()
+			second.suspend()
+			if !c.isHeld {
+				require.Eventually(t, func() bool { return egress.HasEnded(provider) }, patience, time.Millisecond)
+				return
+			}
+			requireNothingArrives(t, job, provider)
+			second.resume()
+			first.resume()
+			require.Equal(t, "held", read(t, provider, 4))
+		})
 	}
 }
 

@@ -52,7 +52,9 @@ func (p *Proxy) handleGatedRead(w http.ResponseWriter, r *http.Request, c call) 
 	untilCut, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	lease := permit.Leases()[0]
-	stopWatchingCut := egress.CutWithHold(p.cfg.Gate, p.cfg.Clock, lease, lease.KeepsResponse, cancel)
+	ofJob := p.newJobCall(r, c)
+	mayOutlast := func() bool { return lease.IsInGrace() && ofJob.IsHeldThroughOutage() }
+	stopWatchingCut := egress.CutWithHold(p.cfg.Gate, p.cfg.Clock, lease, mayOutlast, cancel)
 	defer stopWatchingCut()
 	if r.ContentLength != 0 {
 		stopWatchingUpload := runAtEvent(permit.OnCut, func() { stopReading(w) })

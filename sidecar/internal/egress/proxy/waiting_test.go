@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -302,4 +303,26 @@ func TestGatedRead_WaitsForTheConfirmation(t *testing.T) {
 	up.requireNoRequest(t)
 	b.resumeHold()
 	require.Equal(t, http.StatusOK, c.readResponse().StatusCode)
+}
+
+func TestGatedRead_KeepsItsResponseIfAnotherLeaseOfItsJobHasReconcile(t *testing.T) {
+	t.Parallel()
+	for _, other := range []lease.OnUncleanEnd{lease.ReconcileAfter, lease.FreeAfter} {
+		finish := make(chan struct{})
+		gated := route.Route{Name: "plan", Path: "/plan", Kind: route.Read, Gate: route.GateAll}
+		b := setup(t, startRecorder(t, respondSlowly(finish)).addr, options{routes: []route.Route{gated}})
+		second := b.hold
+		second.Term.Key = ownership.NewKey()
+		second.Term.Lease = "L2"
+		second.Term.OnUncleanEnd = other
+		second.Job = &node.JobLeases{Held: []ownership.Key{b.hold.Term.Key, second.Term.Key}}
+		b.hold.Job = second.Job
+		b.gate.Publish(second)
+		b.giveGrace(lease.FreeAfter)
+		resp := b.startRequest("GET", "").readResponse()
+		b.suspendHold()
+		close(finish)
+		_, err := io.ReadAll(resp.Body)
+		require.Equal(t, other == lease.ReconcileAfter, err == nil, other)
+	}
 }
