@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,11 +32,7 @@ func newDevCommand(environ []string) *cobra.Command {
 		Use: "dev", Short: "Run a sidecar for the dev authority of this machine", Long: devLong, Args: cmdline.NoArgs,
 		Example: "  forgeyard-sidecar dev " + places.CatchAllFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg := sidecar.DefaultConfig()
-			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {
-				cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps
-			}
-			loaded, err := loadConfigOver(cfg, configSources(cmd, environ))
+			loaded, err := loadConfigOver(devDefaults(), configSources(cmd, environ))
 			if err != nil {
 				return err
 			}
@@ -56,6 +53,20 @@ func newDevCommand(environ []string) *cobra.Command {
 	f.StringVar(&o.DataDir, "data-dir", "", "`directory` for the sidecar's own files (default: sidecar, in the authority's directory)")
 	f.StringVar(&o.Node, "node", "", "`name` of this node (default: the host name)")
 	return cmd
+}
+
+// devGrace is the session.grace that `init` writes, so that a trial behaves as an installation does.
+const devGrace = 2 * time.Minute
+
+// devDefaults returns the configuration that a file, the environment and flags can change.
+func devDefaults() sidecar.Config {
+	cfg := sidecar.DefaultConfig()
+	cfg.Session.Grace = devGrace
+	cfg.Log.Format = telemetry.Format()
+	if cfg.Log.Format == "console" {
+		cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps
+	}
+	return cfg
 }
 
 // devSidecar is a sidecar for the dev authority.
