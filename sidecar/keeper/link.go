@@ -50,12 +50,20 @@ func (k *Keeper) News(news node.News) { k.postEvent(news) }
 // Close ends the session if nothing is held under it. The node's next process then registers at
 // once, with another data directory or on another machine too. With holds it does nothing, and the
 // next process resumes the session. Close the listeners first: afterwards nothing registers any more.
-func (k *Keeper) Close(ctx context.Context) error {
+func (k *Keeper) Close(ctx context.Context) error { return k.closeSession(ctx, node.Close{}) }
+
+// CloseForRestart is Close, but also keeps the session for queued requests. The next process resumes them.
+func (k *Keeper) CloseForRestart(ctx context.Context) error {
+	return k.closeSession(ctx, node.Close{IsRestart: true})
+}
+
+func (k *Keeper) closeSession(ctx context.Context, e node.Close) error {
 	done := make(result, 1)
 	k.postToLoop(func() { // on the loop, so that no hold ends between the two
 		journal, ok := k.cfg.Effects.(interface{ IsSettled() bool })
 		k.closed = done
-		k.stepNode(node.Close{JournalSettled: ok && journal.IsSettled()})
+		e.JournalSettled = ok && journal.IsSettled()
+		k.stepNode(e)
 	})
 	err := k.awaitResult(ctx, done)
 	if err != nil && ctx.Err() != nil {

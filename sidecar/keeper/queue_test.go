@@ -410,6 +410,7 @@ func TestWhatAFormerProcessWaitedForIsTakenBack(t *testing.T) {
 	b.stored()
 	b.restart()
 	b.register(true)
+	b.advance(5 * time.Second) // its caller has not come back
 	c := b.link.next(cancels)
 	require.Equal(t, node.CancelCommand{Request: asked.Request, Scopes: []scope.Scope{prod(t)}}, *c.command.Cancel)
 	c.answer(lease.Answer{Code: lease.Done})

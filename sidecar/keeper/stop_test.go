@@ -42,8 +42,7 @@ func TestAStopWithoutHoldsClosesTheSession(t *testing.T) {
 	require.Empty(t, r.Resume, "there is nothing to resume")
 }
 
-// Nobody waits for what a previous process asked for: others need not wait for that
-// to run out.
+// No next process follows, so others need not wait for the request to run out.
 func TestAStopWithWaitersAloneClosesTheSession(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -93,4 +92,12 @@ func TestACloseThatIsNotAnsweredIsGivenUp(t *testing.T) {
 	b.link.next(closes)
 	cancel()
 	require.ErrorIs(t, <-done, keeper.ErrUnreachable)
+}
+
+func TestCloseForRestart_LeavesQueuedRequestsToTheNextProcess(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.enqueued(b.patiently())
+	require.NoError(t, b.keeper.CloseForRestart(t.Context()))
+	require.Zero(t, b.link.asked(closes))
 }

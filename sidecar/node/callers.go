@@ -130,6 +130,8 @@ type Held struct {
 	InFlight int64
 	// Survivors names the processes that hold up the end of the hold; empty: none was found.
 	Survivors string
+	// Process is the process for which it is held. It is zero if that is unknown, and for a detached hold.
+	Process Binding
 }
 
 // Notice is what the caller of a hold is told. For the first hold of a request for several scopes, More has

@@ -61,6 +61,7 @@ func (n *claims) recordGrant(h *hold, l *lease.Lease, v lease.SetVersion, limite
 		return
 	}
 	r, t := h.request, &h.term
+	r.isResumed = false
 	h.setStage(offered)
 	n.bindDevice(h, l.Scope)
 	h.version = v

@@ -12,6 +12,7 @@
 //	hold.go, registry.go        one hold with its stages, and the table of all holds
 //	requests.go, queue.go       a request is sent, and waits in the authority's queue
 //	refusals.go                 or is refused
+//	formerrequests.go           a request of the previous process waits for its caller
 //	sharing.go, turns.go        a request inside a hold shares its lease, one request at a time
 //	lineage.go                  a request waits for another job of its lineage
 //	claims.go                   a grant is stored and claimed, and its gate opens
@@ -116,7 +117,10 @@
 //     request. That holds for each part of it (the stories "*-unheard" of e2e/sim).
 //   - No lease is left behind when a caller gives up, or its time runs out, at the moment of
 //     the grant (FC-36, TestTheCallersPatienceEndsTheWait). Requests of a previous process are
-//     cancelled (TestWhatAFormerProcessWaitedForIsTakenBack).
+//     cancelled if their callers do not come back (TestWhatAFormerProcessWaitedForIsTakenBack).
+//   - A caller that names its former request after a restart keeps its turn, also if the grant has come
+//     meanwhile (the stories "*-keeps-a-turn*" of e2e/sim). No request is refused as a deadlock with its own
+//     former one (TestRestart_RetriesADeadlockWithTheFormerRequest).
 //   - The node retries a request that the authority has ended or forgotten: a grant that
 //     was not claimed in time (FC-15), a wait under an expired session (FC-01), a request from
 //     before data loss (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not retry a
@@ -131,7 +135,8 @@
 //   - A superseded holder sends no new request, settles and releases. The release confirms
 //     to the authority that it has stopped (FC-37).
 //
-// Not guaranteed: a place in the queue after a restart of the sidecar or in a new session. An
-// authority that has no queues gets the request again and again, with jitter around the
-// pause that it suggests.
+// Not guaranteed: the turn of a request that cannot be resumed, as in a new session or after its grant has timed
+// out. It is sent again with its former position, so a scope that is free before that goes to the next request.
+// An authority that has no queues gets the request again and again, with jitter around the pause that it
+// suggests.
 package node

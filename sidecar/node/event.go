@@ -115,6 +115,7 @@ type (
 	// Close ends the session if nothing is held under it. Work.Closed follows.
 	Close struct {
 		JournalSettled bool // the journal is intact, and has no effect without an outcome
+		IsRestart      bool // a next process may follow, so a queued request keeps the session too
 	}
 	// Stop is the last event of a process that shuts down cleanly. Only its Write has to be done.
 	Stop struct{}
@@ -168,5 +169,5 @@ func (e ResetEnded) apply(n *Node) {
 }
 func (e Exited) apply(n *Node) { n.callers.onWorkersExited(e.Hold) }
 func (Tick) apply(*Node)       {}
-func (e Close) apply(n *Node)  { n.session.closeIfIdle(e.JournalSettled) }
+func (e Close) apply(n *Node)  { n.session.closeIfIdle(e) }
 func (Stop) apply(n *Node)     { n.session.storeLastConfirmation() }

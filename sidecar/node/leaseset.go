@@ -308,6 +308,9 @@ func (n *strays) releaseIfStray(l *lease.Lease) {
 	if n.delegations.byID[l.ID] != nil { // a delegation is given back later, when no job uses it
 		return
 	}
+	if n.former.leases[l.ID] { // its caller may still come back
+		return
+	}
 	n.leases[l.ID] = *l
 	n.requestEffectCount(Count{Lease: l.ID, purpose: toGiveBack})
 }

@@ -130,7 +130,9 @@ func (n *losses) retryOrFailUnclaimed(r *request, detail string, holder *lease.S
 		n.requests.failRequest(r, ownership.Expired, "the grant ended before it was claimed: "+detail, holder)
 		return
 	}
-	r.missedTurn = true // at its former position it would delay every later turn too
+	if !r.isResumed { // else the restart has missed the turn, and not the caller
+		r.missedTurn = true // at its former position it would delay every later turn too
+	}
 	n.requests.retryAfter(r, minRetryDelay)
 }
 

@@ -57,6 +57,7 @@ type Node struct {
 	sets        sets
 	requests    requests
 	queue       queue
+	former      formerRequests
 	sharing     sharing
 	turns       turns
 	claims      claims
@@ -99,6 +100,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 		byCommand: map[commandid.Key]*request{},
 	}
 	n.queue = queue{Node: n, cancelling: map[string]bool{}}
+	n.former = formerRequests{Node: n, byID: map[string]WaitingRecord{}, byCommand: map[string]string{}, leases: map[string]bool{}}
 	n.sharing = sharing{Node: n, byLineage: map[lineageKey]holdSet{}}
 	n.turns = turns{Node: n, byOccupant: map[*hold]holdSet{}, byEnclosing: map[ownership.Key]holdSet{}, unconfirmed: holdSet{}}
 	n.claims = claims{Node: n, unopened: holdSet{}}
@@ -320,6 +322,7 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		Term:      n.holds.currentTerm(h),
 		UID:       r.UID,
 		Binding:   r.Binding,
+		Process:   r.process(),
 		Lineage:   r.Lineage,
 		Job:       r.Job,
 		Link:      r.Origin.Link,

@@ -26,8 +26,7 @@ const authorityDownDetail = "the authority does not respond; it keeps the place 
 // none, comes with a set.
 type queue struct {
 	*Node
-	fromRestart []WaitingRecord // what the previous process waited for
-	cancelling  map[string]bool
+	cancelling map[string]bool
 }
 
 // handleQueued handles the response that a request is queued. r is nil if nobody waits for it any
@@ -41,24 +40,18 @@ func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 		}
 		record.Scopes = append(record.Scopes, scopeRequest.Scope)
 	}
-	n.records.addChanges(record) // an authority of the version before does not list what waits
 	if r == nil {
+		n.records.addChanges(record) // an authority of the version before does not list what waits
 		n.sendCancel(record)
 		return
 	}
+	n.records.addChanges(r.describeForResume(record))
 	r.queueState = queued
-	r.pollInterval = firstQueuePoll
 	r.FormerRequest = r.id
 	r.waitCause = a.Reason
 	n.requests.markBusy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
 	n.turns.onRequestQueued(r)
-	others := len(n.requests.byID) - 1
-	if others > 0 { // many requests are granted before their first poll is due
-		delay := min(time.Duration(others)*queuePollStagger, firstQueuePoll)
-		n.timers.set(r.holds[0], pollQueue, n.fromNow(delay))
-	} else {
-		n.pollPosition(r)
-	}
+	n.startPolling(r)
 	isFetching := n.sets.message != 0
 	lacksVersion := a.Version == (lease.SetVersion{})
 	if isFetching || a.Version.Before(n.versions.lastFetched) || lacksVersion {
@@ -101,7 +94,9 @@ func (n *queue) updateFromSet(askedAbout []string, list []Standing) {
 	for i := range list {
 		s := &list[i]
 		statuses[s.Request] = s
-		if s.State == waitqueue.Waiting && n.requests.byID[s.Request] == nil && len(s.Scopes) > 0 {
+		_, awaitsCaller := n.former.byID[s.Request]
+		isKnown := n.requests.byID[s.Request] != nil || awaitsCaller
+		if s.State == waitqueue.Waiting && !isKnown && len(s.Scopes) > 0 {
 			n.sendCancel(WaitingRecord{Request: s.Request, Scopes: s.Scopes})
 		}
 	}
@@ -176,6 +171,17 @@ func (n *queue) notifyAuthorityDown() {
 	}
 }
 
+func (n *queue) startPolling(r *request) {
+	r.pollInterval = firstQueuePoll
+	others := len(n.requests.byID) - 1
+	if others > 0 { // many requests are granted before their first poll is due
+		delay := min(time.Duration(others)*queuePollStagger, firstQueuePoll)
+		n.timers.set(r.holds[0], pollQueue, n.fromNow(delay))
+	} else {
+		n.pollPosition(r)
+	}
+}
+
 // pollPosition polls the queue position of a request, only to inform its caller. However many
 // requests wait, the node polls about queuePollsPerSecond of them in a second.
 func (n *queue) pollPosition(r *request) {
@@ -203,13 +209,6 @@ func (n *queue) handlePositionReply(reply *Reply) {
 	}
 }
 
-func (n *queue) cancelLeftoverRequests() {
-	for _, w := range n.fromRestart {
-		n.sendCancel(w)
-	}
-	n.fromRestart = nil
-}
-
 func (n *queue) sendCancel(w WaitingRecord) {
 	if !n.cancelling[w.Request] {
 		n.cancelling[w.Request] = true
@@ -231,6 +230,6 @@ func (n *queue) handleCancelReply(r *Reply) {
 }
 
 func (n *queue) onSessionEnded() {
-	n.fromRestart = nil
+	n.former.onSessionEnded()
 	clear(n.cancelling)
 }

@@ -33,6 +33,10 @@ func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
 		n.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
 	case a.Reason == lease.OtherSite:
 		n.failForOtherSite(r, a.Site, a.Detail)
+	case n.former.isOwnGrant(r, a):
+		n.former.retryAfterOwnGrant(r, a)
+	case a.Reason == lease.Deadlock && r.hadLeftovers:
+		n.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
 	case r.waitsToCheck(a):
 		n.retryCheck(r, a)
 	case a.Reason == lease.Recalling && n.mayWaitForRecall(r): // the scope may be idle

@@ -44,6 +44,8 @@ type attempt struct {
 	pollInterval  time.Duration
 	callerClaimed bool        // the caller has claimed the grant
 	asHeir        bool        // it is sent as an heir, because another job of its lineage has the scope
+	isResumed     bool        // the previous process has sent it, and this one has offered no grant yet
+	hadLeftovers  bool        // see mayHaveLeftovers, at the time when it was sent
 	behindQueued  bool        // it waits on this node for a request that the authority has queued
 	occupant      *hold       // the hold that it waits for on this node, instead of being sent
 	delegation    *delegation // the delegation that it waits for, instead of being sent
@@ -162,6 +164,7 @@ func (n *requests) handleStart(e Start) {
 	if r.CommandID != "" {
 		r.storedDigest = r.digest()
 	}
+	n.former.restoreDefaults(r)
 	n.sharing.joinParent(r, n.newID())
 	n.ties.noteCallers(r)
 	for i, a := range r.scopeRequests() {
@@ -222,7 +225,7 @@ func (n *requests) sendAcquire(r *request) {
 	n.turns.stopWaitingForHold(r)
 	sharesLease := func(h *hold) bool { return n.sharing.findEnclosingHold(h) != nil }
 	r.sent = slices.DeleteFunc(slices.Clone(r.holds), sharesLease)
-	if n.handleLocally(r) {
+	if n.handleLocally(r) || n.former.tryResume(r) {
 		return
 	}
 	r.id = n.newID()
@@ -260,6 +263,7 @@ func (n *requests) sendAttempt(r *request) {
 	for _, h := range r.sent {
 		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})
 	}
+	r.hadLeftovers = n.former.mayHaveLeftovers(r)
 	n.session.sendCommand(Command{Acquire: c})
 }
 

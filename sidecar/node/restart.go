@@ -31,7 +31,7 @@ func (n restart) restoreState() {
 	}
 	n.trust.setTrust(Trust{Deadline: n.previousDeadline(), Doubt: ownership.Restarted, Detail: restarted})
 	if n.isSameBoot() {
-		n.queue.fromRestart = n.stored.Waiting
+		n.former.restoreRecords(n.stored.Waiting)
 		n.quiescence.previousMaxDeadline = n.fromNow(n.stored.Session.TTL - n.cfg.Budget.Margin)
 	}
 	records := slices.Clone(n.stored.Holds)

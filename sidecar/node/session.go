@@ -159,7 +159,7 @@ func (n *session) onSessionStored(attempt uint64, err error) {
 	n.endedLeases.restartPolling()
 	n.sets.requestFetch()
 	if first {
-		n.queue.cancelLeftoverRequests()
+		n.former.awaitCallers()
 		n.releases.resumePending()
 		n.requests.resendWaiting()
 	}
@@ -240,15 +240,17 @@ func (n *session) endSession(why ownership.Reason, detail string) {
 	}
 }
 
-// closeIfIdle ends a session under which nothing is held. Requests that wait end with it.
-func (n *session) closeIfIdle(journalSettled bool) {
+// closeIfIdle ends a session under which nothing is held. Requests that wait end with it, unless
+// a restart follows.
+func (n *session) closeIfIdle(e Close) {
 	n.useReports.sendReports()
 	n.delegations.closeAll()
 	keepsSession := func(h *hold) bool {
-		return h.stage != remembered && (h.request.queueState == unqueued || h.isGranted())
+		return h.stage != remembered && (e.IsRestart || h.request.queueState == unqueued || h.isGranted())
 	}
 	canSend := n.isActive() && n.connected
-	if !canSend || len(n.strays.leases) > 0 || slices.ContainsFunc(n.holds.oldestFirst(), keepsSession) {
+	hasLeftovers := len(n.strays.leases) > 0 || len(n.former.byID) > 0
+	if !canSend || hasLeftovers || slices.ContainsFunc(n.holds.oldestFirst(), keepsSession) {
 		n.work.Closed = &Result{}
 		return
 	}
@@ -256,7 +258,7 @@ func (n *session) closeIfIdle(journalSettled bool) {
 	n.heartbeat.onSessionEnded() // their responses would find the session ended
 	n.sets.onSessionEnded()
 	c := Command{Close: true}
-	if journalSettled && n.accounts.areAllCovered() && len(n.results.unrecorded) == 0 {
+	if e.JournalSettled && n.accounts.areAllCovered() && len(n.results.unrecorded) == 0 {
 		c.NothingLeftIn = n.results.generation
 	}
 	n.sendCommand(c)

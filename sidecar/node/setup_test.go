@@ -149,7 +149,12 @@ func (b *testBed) storeChanges(changes []node.Change) {
 			b.records[c.ID()] = c
 		case node.DeleteHold:
 			delete(b.records, string(c))
+		case node.WaitingRecord:
+			b.stored.Waiting = append(b.stored.Waiting, c)
+		case node.DeleteWaiting:
+			b.stored.Waiting = slices.DeleteFunc(b.stored.Waiting, func(w node.WaitingRecord) bool { return w.Request == string(c) })
 		case node.DeleteSession:
+			b.stored.Waiting = nil
 			b.stored.Session = node.SessionRecord{}
 			clear(b.records)
 		}

@@ -190,11 +190,19 @@ type LeaseResult struct {
 // wrote no covers. They are valid only for a journal that is also from such a release.
 const JournalBefore = "before-covers"
 
-// WaitingRecord is a request of this process in the authority's queues. The next process cancels
-// it.
+// WaitingRecord is a request of this process in the authority's queues. The next process resumes
+// it if its caller comes back, and else cancels it.
 type WaitingRecord struct {
 	Request string        `json:"request"`
 	Scopes  []scope.Scope `json:"scopes"`
+
+	// The rest is empty if the request cannot be resumed.
+	Asked     string       `json:"asked,omitempty"`  // who has asked for what
+	Leases    []string     `json:"leases,omitempty"` // one for each scope
+	CommandID string       `json:"command_id,omitempty"`
+	Holder    lease.Holder `json:"holder,omitzero"`
+	Lineage   string       `json:"lineage,omitempty"`
+	AsHeir    bool         `json:"as_heir,omitempty"`
 }
 
 // records writes what a restart needs, and holds back what must not happen before that is on disk:

@@ -73,6 +73,7 @@ const (
 	sendDeferred
 	checkPaused
 	endGrace
+	cancelFormer
 
 	// Of a request, which its first hold stands for.
 	waitTimeout
@@ -129,6 +130,8 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 		n.suspension.loseUnpausedHolds()
 	case endGrace:
 		n.suspension.loseAllHolds(graceOver)
+	case cancelFormer:
+		n.former.cancelAll()
 	case waitTimeout:
 		n.requests.onWaitTimeout(h.request)
 	case retryAcquire:

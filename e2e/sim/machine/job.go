@@ -51,6 +51,8 @@ type Job struct {
 	startedAt  time.Duration
 	grants     []*judge.Grant // that it works under
 	isSettling bool           // it has done its work, and releases later
+	refusedFor *lease.Summary // the holder in the last response to its request; may be nil
+	queuedAs   string         // the last name that its request had in the queue
 	succeeded  bool           // its sidecar has taken that with its release, and not acknowledged it yet
 
 	stream     *stream
@@ -174,6 +176,10 @@ func (j *Job) onHoldStatus(from *stream, n holdStatus) {
 	}
 	claimed := j.offered
 	j.holdStatus = n
+	j.queuedAs = cmp.Or(n.request, j.queuedAs)
+	if n.isSelfDeadlock {
+		j.host.judge.CheckSelfDeadlock(j.plan.Job, j.refusedFor)
+	}
 	if n.deadline != 0 && (j.State != Waiting || n.owned) {
 		j.deadline.set(n.deadline)
 	}
@@ -265,6 +271,7 @@ func (j *Job) buildRequest() node.Start {
 	case plan.Latest:
 		r.Mode = lease.ModeLatest
 	}
+	j.resumeWait(&r)
 	r.KeepFor = plan.KeepFor
 	r.IfKept = plan.IfKept
 	r.Ordinal = uint64(plan.Ordinal)
@@ -288,6 +295,16 @@ func (j *Job) buildRequest() node.Start {
 	around, _ := j.host.process.node.Held(r.Parent)
 	j.hasPresentedKey = around.Term.State == ownership.Owned
 	return node.Start{Request: r, Keys: keys}
+}
+
+// resumeWait does what the clients do when they send a waiting request to the next sidecar.
+func (j *Job) resumeWait(r *node.Request) {
+	if j.queuedAs == "" {
+		return
+	}
+	r.FormerRequest = j.queuedAs
+	r.Waited = min(j.host.agenda.Now()-j.startedAt, r.Wait)
+	r.Wait = max(r.Wait-r.Waited, time.Millisecond)
 }
 
 func (j *Job) listAsks() (all []node.Ask) {

@@ -163,7 +163,8 @@ func (p *process) stop(pause time.Duration) {
 		p.exit(pause)
 	})
 	p.After(closeTimeout, p.stopped)
-	p.handleEvent(node.Close{JournalSettled: len(p.journal.listEffects(func(e *entry) bool { return !e.isSettled() })) == 0})
+	unsettled := p.journal.listEffects(func(e *entry) bool { return !e.isSettled() })
+	p.handleEvent(node.Close{JournalSettled: len(unsettled) == 0, IsRestart: true})
 }
 
 func (p *process) finishWrites(last node.Write) {

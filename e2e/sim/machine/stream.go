@@ -109,6 +109,8 @@ type holdStatus struct {
 	unstored    bool // the keeper acknowledges its success only after the write
 	endedEarly  bool // by the authority
 	elsewhere   bool // another site owns a scope
+
+	isSelfDeadlock bool // its request has ended for that reason
 }
 
 type leaseToken struct {
@@ -144,5 +146,6 @@ func (n *holdStatus) addTerm(t *ownership.Term) {
 	byAuthority := t.Reason == ownership.Revoked || t.Reason == ownership.SiteUnconfirmed
 	n.endedEarly = n.endedEarly || t.State == ownership.Lost && byAuthority
 	n.elsewhere = n.elsewhere || t.Reason == ownership.OtherSite
+	n.isSelfDeadlock = n.isSelfDeadlock || t.Reason == ownership.SelfDeadlock
 	n.anyEnded = n.anyEnded || t.State == ownership.Lost || t.State == ownership.Unowned
 }

@@ -175,6 +175,7 @@ func (w *watch) noteRefusal(request *node.AcquireCommand, a *lease.Answer, sentA
 	for _, j := range w.jobs {
 		if j.plan.Job == request.Holder.ID {
 			j.Refusal = a.Reason
+			j.refusedFor = a.Holder
 		}
 	}
 	switch a.Reason {
