@@ -63,8 +63,8 @@ func (s *Sidecar) formatWarnings() string {
 	if text := s.watchdogCheck.warningText(); text != "" {
 		all = append(all, text)
 	}
-	if s.isDraining.Load() {
-		all = append(all, "the sidecar stops as soon as nothing is in flight")
+	if s.entrance.IsStopping() {
+		all = append(all, "the sidecar stops as soon as nothing is in flight, and new jobs wait for its next process")
 	}
 	if text := s.reloadWarning.Load(); text != nil {
 		all = append(all, *text)

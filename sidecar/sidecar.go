@@ -74,7 +74,6 @@ type Sidecar struct {
 	signer        uplinkSigner
 	serving       chan Ready
 	isServing     atomic.Bool           // the keeper and the servers have been started
-	isDraining    atomic.Bool           // a stop waits for what is in flight
 	space         func(dir string) bool // reports whether the disk has some
 }
 
@@ -198,7 +197,11 @@ func (s *Sidecar) closeSession(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	if err := s.keeper.Close(ctx); err != nil {
+	closeKeeper := s.keeper.Close
+	if s.entrance.IsStopping() { // neither the end of one job, nor release_on_stop
+		closeKeeper = s.keeper.CloseForRestart
+	}
+	if err := closeKeeper(ctx); err != nil {
 		s.log.Warn("stop", zap.Error(err))
 	}
 }

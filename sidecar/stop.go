@@ -4,6 +4,9 @@ import (
 	"context"
 	"net"
 
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 )
 
@@ -19,15 +22,22 @@ func (s *Sidecar) serveUntilDrained(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		defer end()
 		if s.isServing.Load() {
-			s.isDraining.Store(true)
 			stop := drain.Stop{
 				Limit: limit, Gate: s.gate, Pending: &s.pending, Entrance: s.entrance,
-				StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log,
+				CloseIdleConnections: s.proxy.CloseIdleConnections, StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log,
 			}
 			stop.Await(life)
+			s.announceNextProcess()
 		}
 	})()
 	return s.serve(life)
+}
+
+// announceNextProcess comes before the socket is closed.
+func (s *Sidecar) announceNextProcess() {
+	if err := nextprocess.Announce(s.cfg.Socket(), s.clock.Now()); err != nil {
+		s.log.Warn("a job without a wait fails if it starts before the next process", zap.Error(err))
+	}
 }
 
 // wrapTCPListener adds the connections from the namespaces of jobs, and lets a stop shut the listener.

@@ -26,6 +26,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -38,6 +39,7 @@ type Client struct {
 	clock clock.Clock
 	proxy func(ctx context.Context, network, address string) (net.Conn, error) // nil: TCP
 
+	findSocket func() string // nil: the connections are the caller's own
 	dial       func(context.Context) (net.Conn, error)
 	namespace  func() uint64 // of the network of this process
 	isConfined func() bool   // this process runs under `forgeyard run --confine`
@@ -47,17 +49,25 @@ type Client struct {
 // call. An empty socket means the sidecar that the forgeyard command uses: the one
 // that FORGEYARD_SOCKET names, or else that of this machine.
 func Dial(socket string) (*Client, error) {
-	return DialFunc(func(ctx context.Context) (net.Conn, error) {
-		at := socket
-		if at == "" { // resolved for each connection: the sidecar may have been started since
-			at = places.Of(os.Environ()).Socket(places.UnitSocket)
+	findSocket := func() string {
+		if socket == "" { // resolved for each connection: the sidecar may have been started since
+			return places.Of(os.Environ()).Socket(places.UnitSocket)
 		}
+		return socket
+	}
+	c, err := DialFunc(func(ctx context.Context) (net.Conn, error) {
+		at := findSocket()
 		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", at)
 		if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED) {
 			return nil, fmt.Errorf("%w; %s", err, places.SidecarAdvice(at))
 		}
 		return conn, err
 	})
+	if err != nil {
+		return nil, err
+	}
+	c.findSocket = findSocket
+	return c, nil
 }
 
 // DialFunc is Dial with connections that connect makes: one at a time, the next
@@ -111,13 +121,34 @@ func (c *Client) API() pb.LocalServiceClient { return c.api }
 // Acquire takes a scope, waiting as the options say, and returns once it is
 // owned. ctx bounds the acquisition only; the hold lives until Release, its
 // loss, or the end of the process. Hold.Context has the values of ctx.
+// If the sidecar is stopping, the request first waits for its next process, also without Wait.
 // Errors: *BusyError, *RefusedError, *OtherSiteError, ErrUnreachable, ctx's.
 func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*Hold, error) {
 	values := context.WithoutCancel(ctx) // without the span below, which ends before the work begins
 	ctx, span := tracing.Of(ctx).Call(ctx, tracing.Acquire)
-	h, err := c.acquire(ctx, values, s, opts)
+	h, err := c.acquireThroughRestart(ctx, values, s, opts)
 	span.End(func() tracing.Facts { return acquireSpanFacts(s, h, err) })
 	return h, err
+}
+
+// acquireThroughRestart retries a request that has come between two processes of the sidecar.
+func (c *Client) acquireThroughRestart(ctx, values context.Context, s scope.Scope, opts []Option) (*Hold, error) {
+	for {
+		h, err := c.acquire(ctx, values, s, opts)
+		if !c.isBetweenProcesses(err) {
+			return h, err
+		}
+		if clock.Wait(ctx, c.clock, maxPause) != nil {
+			return nil, toCallError(ctx, status.Convert(err).Err())
+		}
+	}
+}
+
+func (c *Client) isBetweenProcesses(err error) bool {
+	if c.findSocket == nil || status.Code(err) != codes.Unavailable {
+		return false
+	}
+	return nextprocess.RemainingWait(c.findSocket(), c.clock.Now()) > 0
 }
 
 // checkSidecarSupports refuses a request with a keep, RequestOptions or a confining run that the sidecar would ignore.

@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -100,7 +101,8 @@ func (h *Hold) shouldReopen() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	hasLeft := h.released && !h.followsRelease
-	return (h.owned || h.event.State == ownership.Waiting) && !hasLeft && !h.hasEnded()
+	isWaiting := h.event.State == ownership.Waiting || h.queuedAs != "" // its turn may just have come
+	return (h.owned || isWaiting) && !hasLeft && !h.hasEnded()
 }
 
 // hasEnded reports whether no scope is held any more.
@@ -132,11 +134,15 @@ func (h *Hold) buildReconnectRequest() (r *pb.HoldRequest, waits bool) {
 	if h.owned {
 		return &pb.HoldRequest{HoldKey: h.last.GetHoldKey()}, false
 	}
+	if h.last.GetCause() == nextprocess.Cause { // no sidecar has taken it, so its wait has not begun
+		h.startedAt = h.c.clock.Boot()
+		return h.request, true
+	}
 	r = proto.CloneOf(h.request)
 	wait := r.GetWait().AsDuration()
 	waited := min(h.c.clock.Boot().Sub(h.startedAt), wait)
 	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(r.GetWaited().AsDuration()+waited)
-	r.FormerRequest = h.last.GetRequest()
+	r.FormerRequest = h.queuedAs
 	return r, true
 }
 

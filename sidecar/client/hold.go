@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ type Hold struct {
 
 	mu        sync.Mutex
 	last      *pb.HoldEvent
+	queuedAs  string // the last id that its request had in the queue
 	event     Event
 	owned     bool
 	released  bool
@@ -104,6 +106,7 @@ func (h *Hold) recordEvent(m *pb.HoldEvent) Event {
 		h.nextEvent = nil
 	}
 	h.last, h.event = m, e
+	h.queuedAs = cmp.Or(m.GetRequest(), h.queuedAs)
 	h.owned = h.owned || e.State == ownership.Owned
 	return e
 }

@@ -138,3 +138,16 @@ func TestRestart_StillRefusesARealDeadlock(t *testing.T) {
 		require.Equal(t, ownership.Reason(why), w.notices[key].Reason)
 	}
 }
+
+func TestRestart_DoesNotCountTheRegistrationAgainstARequestWithoutAWait(t *testing.T) {
+	t.Parallel()
+	w := setupRestartedWaiter(t)
+	w.again.Wait = 0
+	w.again.FormerRequest = ""
+	w.again.CommandID = ""
+	key := w.sendAgain()
+	w.advanceClock(4 * time.Second)
+	w.registerSession(true)
+	w.advanceClock(4 * time.Second)
+	require.Equal(t, ownership.Acquiring, w.currentTerm(key).State)
+}

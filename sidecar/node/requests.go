@@ -290,9 +290,13 @@ func (n *requests) handleLocally(r *request) bool {
 	return n.uses.tryGrant(r)
 }
 
-// resendWaiting sends the requests that have waited for a session.
+// resendWaiting sends the requests that have waited for a session. One without a wait gets the whole time for a
+// response, because it may have come to a process that was just starting.
 func (n *requests) resendWaiting() {
 	for _, r := range n.listWaiting() {
+		if r.Wait <= 0 && !r.wasSent {
+			n.timers.set(r.holds[0], waitTimeout, n.fromNow(responseTimeout))
+		}
 		n.timers.set(r.holds[0], retryAcquire, n.now.Boot)
 	}
 }

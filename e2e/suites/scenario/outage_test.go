@@ -1,6 +1,8 @@
 package scenario_test
 
 import (
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,10 +24,10 @@ type outageJob struct {
 }
 
 // startOutageJob returns when the script has printed "began". It can call await_outage.
-func (b *bench) startOutageJob(script string) *outageJob {
+func (b *bench) startOutageJob(script string, providers ...cluster.Provider) *outageJob {
 	session := longSession()
 	session.TTL, session.UncertainAfter, session.Margin, session.Grace = 10*time.Second, 3*time.Second, time.Second, 10*time.Minute
-	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})}
+	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers})}
 	script = `cd "$1"; export PATH="$2:$PATH" FORGEYARD_SOCKET="$3" S=acme/environment:prod
 		await_outage() { echo began; until [ -e outage ]; do sleep 0.1; done; }
 		` + script
@@ -120,6 +122,40 @@ func TestRun_KeepsTheConnectionsThatItOpenedBeforeItsPause(t *testing.T) {
 	timeout := time.NewTimer(headerTimeout + time.Second)
 	b.killAuthorityUntilSuspended(j)
 	<-timeout.C
+	require.NoError(t, b.authority.Resurrect(t.Context()))
+	j.requireSuccess()
+}
+
+// talkThroughOutage exchanges a word with the provider before the outage, and another one after it.
+const talkThroughOutage = `
+import os, socket, time
+host, port = os.environ["FORGEYARD_ADDR_SHELL"].split(":")
+c = socket.create_connection((host, int(port)))
+c.sendall(b"a")
+assert c.recv(1) == b"a"
+print("began", flush=True)
+while not os.path.exists("outage"):
+    time.sleep(0.1)
+c.sendall(b"b")
+assert c.recv(1) == b"b"
+`
+
+func TestRun_KeepsItsConnectionBesideAScopeWithThePolicyFree(t *testing.T) {
+	t.Parallel()
+	echo, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer echo.Close()
+	go func() {
+		if c, err := echo.Accept(); err == nil {
+			_, _ = io.Copy(c, c) // the job checks what comes back
+			c.Close()
+		}
+	}()
+	b := startWith(t, "sqlite", map[string]any{"version": 1}) // an environment has reconcile, and a workflow group has free
+	script := `forgeyard run --scope $S --scope acme/workflow-group:deploy --wait 1m -- python3 -c '` + talkThroughOutage + `'
+		forgeyard run --scope $S --wait 1m -- true`
+	j := b.startOutageJob(script, cluster.Provider{Name: "shell", URL: "tcp://" + echo.Addr().String()})
+	b.killAuthorityUntilSuspended(j)
 	require.NoError(t, b.authority.Resurrect(t.Context()))
 	j.requireSuccess()
 }

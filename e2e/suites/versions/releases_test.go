@@ -21,6 +21,7 @@ const root = "../../.."
 // release is a line of the list of releases that has a commit.
 type release struct {
 	version string // such as 0.3.0
+	commit  string
 	isFirst bool
 	// programs returns the folder with its programs.
 	programs func() (string, error)
@@ -37,7 +38,7 @@ var releases = sync.OnceValues(func() ([]release, error) {
 	var all []release
 	for i, line := range releaseLine.FindAllStringSubmatch(string(list), -1) {
 		programs := sync.OnceValues(func() (string, error) { return cachedPrograms(line[2]) })
-		all = append(all, release{version: line[1], isFirst: i == 0, programs: programs})
+		all = append(all, release{version: line[1], commit: line[2], isFirst: i == 0, programs: programs})
 	}
 	return all, nil
 })

@@ -48,6 +48,8 @@ _UNIT_SOCKET = "/run/forgeyard-sidecar/local.sock"
 _RETRY_PAUSE = 0.1
 _CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wait is longer than this
 _RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
+_STOP_TIMEOUT = 600.0  # the longest that a sidecar takes to stop
+_MARK_AHEAD, _MARK_SLACK = 8.0, 2.0  # of the time that a stopped sidecar leaves on its socket
 _RESPONSE_TIMEOUT = 60.0  # after the end of the wait, for a sidecar that is paused
 _RELEASE_TIMEOUT = 5.0  # after the deadline of the hold; without its authority, a sidecar responds only then
 _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
@@ -55,6 +57,7 @@ _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
 _MAX_CANCELS = 100  # in one release
 _NETLINK_SOCK_DIAG = 4
 
+_STOPPING_CAUSE = "sidecar-stopping"
 _BUSY_CAUSES = ("busy", "group-busy", "recalling")
 
 # A selector begins with an optional tenant, and then with "!" or a whole label name. In a scope, a colon follows
@@ -312,6 +315,14 @@ class _Sidecar:
                 with contextlib.suppress(OSError):  # the sidecar has closed it
                     sock.shutdown(socket.SHUT_RDWR)
 
+    def is_restarting(self) -> bool:
+        """Whether a sidecar has just stopped or started here. One that stops dates its socket into the future."""
+        try:
+            ahead = os.stat(self.path).st_mtime - time.time()
+        except OSError:
+            return False
+        return -_MARK_SLACK < ahead <= 2 * _MARK_AHEAD
+
     def build_unreachable_error(self, why: str) -> UnreachableError:
         return UnreachableError(
             f"the sidecar at {self.path} does not respond: {why}. {_advise_on_sidecar(self.path)}",
@@ -413,6 +424,7 @@ class _Acquisition:
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
+        self._queued_as = ""  # the last id that the request had in the queue
         self._granted = self._releasing = self._closed = False
         self._asks_for_grace = bool(request.get("grace"))
         self._grace = 0.0  # the part of the deadline that lies after the hard deadline
@@ -522,6 +534,9 @@ class _Acquisition:
             if self._ended and not self._keeps_others():
                 return
             self._event = event
+            self._queued_as = event.get("request", self._queued_as)
+            if event.get("cause") == _STOPPING_CAUSE:
+                self._deadline = _read_clock() + _STOP_TIMEOUT + _RESPONSE_TIMEOUT
             if self._is_usable(event):
                 self._apply_grants(parts)
             if self._granted:
@@ -577,8 +592,9 @@ class _Acquisition:
         with self._changed:
             self._uncertain_at = 0.0
             if not self._granted:
-                queued = self._event.get("state") == "waiting" and isinstance(error, UnreachableError)
-                if not queued or _read_clock() - since > _RECONNECT_TIMEOUT:
+                has_waited = self._event.get("state") == "waiting" or self._queued_as
+                may_retry = isinstance(error, UnreachableError) and (has_waited or self._sidecar.is_restarting())
+                if not may_retry or _read_clock() - since > _RECONNECT_TIMEOUT:
                     self._end(error)
             elif isinstance(error, _UnknownHoldError) and not self._releasing:
                 self._end(self._build_loss({"reason": "restarted", "detail": "the sidecar does not know the hold"}))
@@ -594,9 +610,13 @@ class _Acquisition:
             if self._granted:
                 return {"hold_key": self._event["hold_key"]}
             wait = _parse_duration(self._request["wait"])
+            if not self._event or self._event.get("cause") == _STOPPING_CAUSE:  # no sidecar has taken it yet
+                self._started_at = _read_clock()
+                self._deadline = self._started_at + wait + _RESPONSE_TIMEOUT
+                return self._request
             waited = min(_read_clock() - self._started_at, wait)
             times = {"wait": f"{max(wait - waited, 0.001):.3f}s", "waited": f"{waited:.3f}s"}
-            return {**self._request, **times, "former_request": self._event.get("request", "")}
+            return {**self._request, **times, "former_request": self._queued_as}
 
     def _watch_deadline(self) -> None:
         """End the hold while the other thread is blocked on a sidecar that is paused."""

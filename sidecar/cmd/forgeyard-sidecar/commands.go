@@ -94,7 +94,7 @@ func newRunCommand(environ []string) *cobra.Command {
 			"hooks, and live leases keep theirs. An invalid file changes nothing. Other changes need\n" +
 			"a restart.\n\n" +
 			"A stop waits until nothing is in flight: up to 10 minutes under systemd, and 25 s\n" +
-			"elsewhere. A second SIGTERM or SIGINT ends the wait.",
+			"elsewhere. A second SIGTERM or SIGINT ends the wait. New jobs wait for the next process.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks

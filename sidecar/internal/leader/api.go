@@ -1,8 +1,11 @@
 package leader
 
 import (
+	"context"
 	"net/http"
 	"sync"
+
+	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -32,9 +35,32 @@ func (s *Server) handleAPIRequest(w http.ResponseWriter, r *http.Request) {
 		s.sendLeaseWrite(w, call, *write)
 	case s.isStandbyRoute(r):
 		call.SendUnfenced(w)
-	default:
+	case s.awaitEntry(r):
 		s.sendAsLeader(w, call)
+	default:
+		redirectToNextProcess(w, r)
 	}
+}
+
+// awaitEntry blocks while a stop lets new writes wait. It returns false if this process ends first, or the caller
+// leaves. The connection cannot wait instead, because it also carries the renewals.
+func (s *Server) awaitEntry(r *http.Request) bool {
+	if s.cfg.Entrance.Enter() {
+		return true
+	}
+	s.cfg.Log.Info("a write of a controller waits for the next process", zap.Stringer("scope", s.election.scope))
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	defer context.AfterFunc(s.serving, cancel)()
+	return s.cfg.Entrance.AwaitEntry(ctx)
+}
+
+// redirectToNextProcess makes the client send the same request again, over a connection that waits for the
+// next process.
+func redirectToNextProcess(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Location", r.URL.RequestURI())
+	w.Header().Set("Connection", "close")
+	http.Error(w, "forgeyard: the sidecar is restarting; nothing was sent", http.StatusTemporaryRedirect)
 }
 
 func (s *Server) sendAPIRead(w http.ResponseWriter, call *proxy.FixedCall) {

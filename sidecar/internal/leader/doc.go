@@ -32,6 +32,8 @@
 //     (TestRecovery_GivesUpIfItsWorkMayBeOutdated).
 //   - A leader keeps its epoch over a restart of the sidecar (TestALeaderKeepsItsHoldOverARestart), and
 //     need not renew before it writes (TestRestart_LeaderWritesBeforeItsNextRenewal).
+//   - A sidecar that stops elects nobody. In its last seconds a leader renews, and its other writes wait for the
+//     next process (TestStop_LetsTheLeaderRenewAndRedirectsItsWrites).
 //   - With session.grace, a leader renews while the authority is away, and its other writes wait
 //     (TestElection_LeaderOutlastsAnOutage). A candidate needs a confirmed hold
 //     (TestElection_OnlyALeaderRenewsAfterARestartInAnOutage).

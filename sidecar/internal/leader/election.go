@@ -27,6 +27,8 @@ type election struct {
 	log      *zap.Logger
 	restored []ownership.Key // holds on the scope that the previous sidecar process has left
 
+	isStopping func() bool // the sidecar takes no new job
+
 	stateFile string
 	bootID    string
 	storing   sync.Mutex // of stateFile; taken before mu

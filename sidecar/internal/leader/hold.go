@@ -83,6 +83,10 @@ func (e *election) resumeReleases(ctx context.Context) {
 
 // acquireHold gives l a new hold. It does not wait, and supersedes nobody: the controller retries by itself.
 func (e *election) acquireHold(ctx context.Context, l *leadership, expected *epoch.Epoch) *gate.Refusal {
+	isRecovery := expected != nil
+	if e.isStopping() && !isRecovery {
+		return e.newStandbyRefusal("the sidecar is stopping, and a candidate waits for its next process")
+	}
 	granted, err := e.keeper.Acquire(ctx, node.Request{
 		Ask: node.Ask{Scope: e.scope, Expected: expected}, Holder: l.holder(), UID: l.process.uid, Binding: l.binding(false),
 		Grace: true, Manner: node.Manner{Mode: lease.ModeRejectNew},

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 )
 
 // Limits of what comes in.
@@ -43,6 +44,7 @@ type Config struct {
 	Forwarder     *forward.Forwarder
 	Interception  *intercept.Authority // nil if no provider is intercepted
 	Listen        func(network, address string) (net.Listener, error)
+	Entrance      *drain.Entrance // nil: no stop waits for the controller
 	Clock         clock.Clock
 	Log           *zap.Logger
 }
@@ -56,10 +58,14 @@ type Server struct {
 	api         net.Listener
 	providers   net.Listener // nil without proxy_listen
 	intercepted *egress.QueueListener
+	serving     context.Context // ends when Serve begins to stop
 }
 
 // Open listens, and then writes the files for the controller. The settings must be valid.
 func Open(cfg Config) (*Server, error) {
+	if cfg.Entrance == nil {
+		cfg.Entrance = drain.NewEntrance(cfg.Clock)
+	}
 	s := &Server{cfg: cfg, intercepted: egress.NewQueueListener()}
 	var err error
 	if s.election, err = newElection(cfg); err != nil {
@@ -77,6 +83,7 @@ func Open(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("leader.listen: %w", err)
 	}
+	cfg.Entrance.ExemptFromPause(plain.Addr()) // a leader that cannot renew for ten seconds gives up
 	s.api = tls.NewListener(plain, ca.TLS(host))
 	if cfg.ProxyListen != "" {
 		if s.providers, err = cfg.Listen("tcp", cfg.ProxyListen); err != nil {
@@ -100,6 +107,7 @@ func newElection(cfg Config) (*election, error) {
 	}
 	e := &election{scope: held, lease: cfg.Lease, keeper: cfg.Keeper, gate: cfg.Gate, clock: cfg.Clock, log: cfg.Log, former: map[process]*loss{}}
 	e.stateFile = cfg.StateFile
+	e.isStopping = cfg.Entrance.IsStopping
 	if e.bootID, err = clock.BootID(); err != nil {
 		return nil, err
 	}
@@ -122,10 +130,13 @@ func (s *Server) Serve(ctx context.Context) error {
 		defer stopRefresh()
 	}
 	servers, ctx := errgroup.WithContext(ctx)
-	servers.Go(func() error { return s.serveListener(ctx, s.api, s.handleAPIRequest) })
+	s.serving = ctx
+	servers.Go(func() error { return s.serveListener(ctx, s.api, http.HandlerFunc(s.handleAPIRequest)) })
 	if s.providers != nil {
-		servers.Go(func() error { return s.serveListener(ctx, s.providers, s.handleProviderRequest) })
-		servers.Go(func() error { return s.serveListener(ctx, s.intercepted, s.handleInterceptedRequest) })
+		providers := s.cfg.Entrance.WrapHandler(http.HandlerFunc(s.handleProviderRequest))
+		intercepted := s.cfg.Entrance.WrapHandler(http.HandlerFunc(s.handleInterceptedRequest))
+		servers.Go(func() error { return s.serveListener(ctx, s.providers, providers) })
+		servers.Go(func() error { return s.serveListener(ctx, s.intercepted, intercepted) })
 	}
 	err := servers.Wait()
 	stopChecks()
@@ -135,7 +146,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	return err
 }
 
-func (s *Server) serveListener(ctx context.Context, l net.Listener, handler http.HandlerFunc) error {
+func (s *Server) serveListener(ctx context.Context, l net.Listener, handler http.Handler) error {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)

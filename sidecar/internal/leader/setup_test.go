@@ -44,6 +44,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/leader"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -214,6 +215,7 @@ type fixture struct {
 	provider *httptest.Server
 	roots    []byte
 	stale    *stale.Counter
+	entrance *drain.Entrance
 	logs     *observer.ObservedLogs
 	stop     func()
 
@@ -326,7 +328,9 @@ func (f *fixture) serve() {
 		Stale: f.stale,
 	})
 	require.NoError(t, err)
+	f.entrance = drain.NewEntrance(f.clock)
 	server, err := leader.Open(leader.Config{
+		Entrance: f.entrance,
 		Settings: f.settings, Provider: "cluster", CAFile: filepath.Join(f.private, "ca.pem"), Keeper: s.Keeper, Gate: s.Gate,
 		StateFile:     f.stateFile(),
 		ClusterCAFile: f.clusterCAFile, Proxy: p, Forwarder: forwarder, Interception: ca, Listen: net.Listen, Clock: f.clock, Log: log,

@@ -31,6 +31,8 @@
 //   - KillCommand signals only descendants of exactly the caller (TestFC104_NoChildOfAReusedPidIsKilled).
 //   - SearchProcesses finds a command below its caller, and after the end of that caller by its environment
 //     (TestI5_SearchProcesses_FindsWhatCannotBeKilled).
+//   - During a stop, a new job waits for the next process, and a part of a running one is served
+//     (TestIsNewJob, TestStop_HoldsBackANewJobUntilTheProcessEnds).
 //   - A refusal of bad input names the field, the value and what is allowed.
 //
 // Not guaranteed: protection from another process of the same user.

@@ -49,6 +49,12 @@ func (c *acquireCalls) join(uid uint32, id string) (leave func(last func())) {
 	}
 }
 
+// keepForRetry reports whether a request outlives its failed call. With a command id, a grant stays: another call may
+// have delivered it, or a retry will. At a stop, its queue position stays too.
+func (s *Server) keepForRetry(commandID string, key ownership.Key) bool {
+	return commandID != "" && (s.root.Err() != nil || s.watchIfGranted(key))
+}
+
 // watchIfGranted reports whether a request has been granted, and then ends its hold with the process
 // that the first call has named.
 func (s *Server) watchIfGranted(key ownership.Key) bool {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -116,6 +117,7 @@ type Config struct {
 	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
 
 	KeptReleases *KeptReleases // nil: runs cannot keep their releases
+	IsStopping   func() bool   // new jobs have to wait for the next process; may be nil
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
@@ -138,15 +140,16 @@ type Server struct {
 	hint     broadcast
 	acquires acquireCalls
 
-	namespace uint64 // of the network of this process
+	namespace   uint64      // of the network of this process
+	hasHeldBack atomic.Bool // a new job has had to wait for the next process
 
 	bindingLocks [256]sync.Mutex // of changeBinding, by the first byte of the hold key
 }
 
 func New(cfg Config) *Server { return &Server{cfg: cfg, namespace: jobnet.Namespace()} }
 
-// Listen makes the socket with mode 0600. A stale socket is
-// removed; a live one is an error.
+// Listen makes the socket with mode 0600. A stale socket is replaced in one step, so that a job which
+// waits for this process always finds one. A live one is an error.
 func Listen(path string) (net.Listener, error) {
 	if _, err := os.Readlink(path); err != nil {
 		conn, err := net.DialTimeout("unix", path, time.Second)
@@ -156,9 +159,6 @@ func Listen(path string) (net.Listener, error) {
 		if err == nil || os.IsTimeout(err) { // a busy one has a full queue
 			return nil, fmt.Errorf("listen on %s: another process listens there", path)
 		}
-	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("remove stale socket: %w", err)
 	}
 	// The mode must hold from the first moment on.
 	l, err := listenPrivate(path)
@@ -229,12 +229,28 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		HTTP2:    &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 		ErrorLog: zap.NewStdLog(s.cfg.Log.Named("localapi")),
 	}
-	stopped := context.AfterFunc(ctx, func() { srv.Close() }) // streams last as long as we do
-	defer stopped()
-	if err := srv.Serve(listener{l}); !errors.Is(err, http.ErrServerClosed) {
+	failed := make(chan error, 1)
+	go func() { failed <- srv.Serve(listener{l}) }()
+	select {
+	case err := <-failed:
 		return fmt.Errorf("serve local API: %w", err)
+	case <-ctx.Done():
 	}
+	s.closeServer(srv)
+	<-failed
 	return nil
+}
+
+// lastResponseTimeout is how long the requests that were held back may take to get their 503.
+const lastResponseTimeout = 250 * time.Millisecond
+
+func (s *Server) closeServer(srv *http.Server) {
+	if s.hasHeldBack.Load() {
+		ctx, cancel := context.WithTimeout(context.Background(), lastResponseTimeout)
+		defer cancel()
+		_ = srv.Shutdown(ctx) // Close ends the rest
+	}
+	srv.Close() // streams last as long as we do
 }
 
 // newJSONHandler is the same service for curl.

@@ -43,7 +43,7 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 		return err
 	}
 	leave := v.s.acquires.join(peer.UID, r.GetCommandId())
-	key, notices, spans, err := v.startOrReattach(ctx, peer, r)
+	key, notices, spans, err := v.startOrReattach(ctx, peer, r, send)
 	if err != nil {
 		leave(func() {})
 		return err
@@ -88,7 +88,9 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 }
 
 // startOrReattach starts a request, or attaches to a hold that survived a restart.
-func (v *service) startOrReattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
+func (v *service) startOrReattach(
+	ctx context.Context, peer Peer, r *pb.HoldRequest, send func(*pb.HoldEvent) error,
+) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
 	if r.GetHoldKey() != "" {
 		key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 		if err != nil {
@@ -109,6 +111,9 @@ func (v *service) startOrReattach(ctx context.Context, peer Peer, r *pb.HoldRequ
 		return ownership.Key{}, nil, nil, &inputError{"pid, detach", "", "belong to acquire: this hold is bound to its stream"}
 	}
 	req.Binding, req.Claims = node.Binding{Stream: true}, r.GetClaims()
+	if err := v.s.holdBackNewJob(ctx, req, send); err != nil {
+		return ownership.Key{}, nil, nil, err
+	}
 	return v.startTracedRequest(ctx, req)
 }
 
@@ -131,6 +136,9 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 	if req.Binding, err = parseBinding(peer, r); err != nil {
 		return nil, err
 	}
+	if err := v.s.holdBackNewJob(ctx, req, nil); err != nil {
+		return nil, err
+	}
 	leave := v.s.acquires.join(peer.UID, req.CommandID)
 	key, notices, spans, err := v.startTracedRequest(ctx, req)
 	if err != nil {
@@ -140,8 +148,7 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 	defer spans.end()
 	n, err := awaitGrantOrEnd(ctx, notices, spans)
 	leave(func() {
-		// With a command id, a grant stays: another call may have delivered it, or a retry will.
-		if err != nil && (req.CommandID == "" || !v.s.watchIfGranted(key)) {
+		if err != nil && !v.s.keepForRetry(req.CommandID, key) {
 			v.s.cfg.Keeper.Abandon(key)
 		}
 	})

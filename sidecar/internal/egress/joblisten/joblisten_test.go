@@ -121,3 +121,25 @@ func TestOtherSocketsAndAddressesAreRejected(t *testing.T) {
 	require.ErrorIs(t, err, ErrWrongSocket)
 	s.requireClosed()
 }
+
+func TestSetPaused_LeavesOnlyTheConnectionsOfTheMachineInTheirQueue(t *testing.T) {
+	t.Parallel()
+	ofMachine := make(chan net.Conn)
+	s := startSidecarAndLeave(t)
+	s.mustOffer()
+	s.listener.(*listener).SetPaused(true)
+	go func() { // on another thread, and so in the namespace of the machine
+		c, _ := net.Dial("tcp", s.at.String()) // the test finds nil
+		ofMachine <- c
+	}()
+	waiting := <-ofMachine
+	require.NotNil(t, waiting)
+	defer waiting.Close()
+	require.EqualValues(t, jobUID, s.connectAs(0))
+
+	s.listener.(*listener).SetPaused(false)
+	accepted, err := s.listener.Accept()
+	require.NoError(t, err)
+	defer accepted.Close()
+	require.Equal(t, waiting.LocalAddr().String(), accepted.RemoteAddr().String())
+}

@@ -28,6 +28,7 @@ func New(c clock.Clock) *Listeners {
 func (all *Listeners) Wrap(own *net.TCPListener) net.Listener {
 	at := own.Addr().(*net.TCPAddr).AddrPort()
 	l := &listener{own: own, all: all, at: netip.AddrPortFrom(at.Addr().Unmap(), at.Port()), sockets: map[socketKey]*jobSocket{}}
+	l.changed.L = &l.mu
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.byAddress[l.at] = l
@@ -54,6 +55,8 @@ type listener struct {
 	sockets  map[socketKey]*jobSocket
 	accepted []net.Conn // from sockets
 	isClosed bool
+	isPaused bool      // connections of the machine stay in the queue of own
+	changed  sync.Cond // of the three fields above
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -69,9 +72,27 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
+// SetPaused leaves the connections of the machine in the queue of their socket, or accepts them again. Those from
+// the namespaces of jobs are always accepted, because the next process does not get their sockets.
+func (l *listener) SetPaused(isPaused bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.isPaused = isPaused
+	l.interruptAcceptLocked()
+}
+
+func (l *listener) interruptAcceptLocked() {
+	l.changed.Broadcast()
+	_ = l.own.SetDeadline(time.Unix(1, 0)) // a closed listener needs none
+}
+
+// dequeue returns a connection of a job, or nil. It blocks while the listener is paused and has none.
 func (l *listener) dequeue() net.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for l.isPaused && !l.isClosed && len(l.accepted) == 0 {
+		l.changed.Wait()
+	}
 	if len(l.accepted) == 0 {
 		return nil
 	}
@@ -88,7 +109,7 @@ func (l *listener) enqueue(c net.Conn) {
 		return
 	}
 	l.accepted = append(l.accepted, c)
-	_ = l.own.SetDeadline(time.Unix(1, 0)) // it is open
+	l.interruptAcceptLocked()
 }
 
 func (l *listener) Addr() net.Addr { return l.own.Addr() }
@@ -109,5 +130,6 @@ func (l *listener) Close() error {
 		egress.ResetConn(c)
 	}
 	l.sockets, l.accepted, l.isClosed = nil, nil, true
+	l.changed.Broadcast()
 	return l.own.Close()
 }

@@ -130,6 +130,8 @@ type Config struct {
 	Silence    SilenceLimits
 	// FindTable returns the providers of a hold, and for the zero key those of new holds. Nil: all have Providers.
 	FindTable func(ownership.Key) *Table
+	// WrapHandler lets a stop see each request. It may be nil.
+	WrapHandler func(http.Handler) http.Handler
 	// ServeNamed takes the CONNECT requests of confined jobs. It may be nil.
 	ServeNamed http.HandlerFunc
 	// CheckTarget rejects a provider whose URL has changed since the lease was granted. It may be nil.

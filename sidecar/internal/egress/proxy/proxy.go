@@ -100,6 +100,9 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
+	if p.cfg.WrapHandler != nil {
+		srv.Handler = p.cfg.WrapHandler(p)
+	}
 	p.mu.Lock()
 	p.address, p.server = l.Addr().String(), srv
 	p.mu.Unlock()
@@ -122,13 +125,23 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// StopKeepAlives closes the idle connections, and each other one after its response. So no further request
-// begins, and those that run go on until the context of Serve ends. It returns when none runs, or with ctx.
-func (p *Proxy) StopKeepAlives(ctx context.Context) {
+func (p *Proxy) loadServer() *http.Server {
 	p.mu.Lock()
-	srv := p.server
-	p.mu.Unlock()
-	if srv != nil {
+	defer p.mu.Unlock()
+	return p.server
+}
+
+// CloseIdleConnections closes the idle connections, and each other one after its response. New ones are served.
+func (p *Proxy) CloseIdleConnections() {
+	if srv := p.loadServer(); srv != nil {
+		srv.SetKeepAlivesEnabled(false)
+	}
+}
+
+// StopKeepAlives is CloseIdleConnections, and also accepts no new one. So no further request begins, and those
+// that run go on until the context of Serve ends. It returns when none runs, or with ctx.
+func (p *Proxy) StopKeepAlives(ctx context.Context) {
+	if srv := p.loadServer(); srv != nil {
 		_ = srv.Shutdown(ctx) // the error says only that requests still run
 	}
 }

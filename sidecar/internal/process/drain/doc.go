@@ -1,13 +1,16 @@
-// Package drain finds the moment at which a sidecar can stop without cutting a call.
+// Package drain brings about the moment at which a sidecar can stop without cutting a call.
 //
-// The sidecar serves until the gate has nothing in flight. Then it shuts its Entrance, so that new
-// connections wait for the next process, and finishes what has come in before.
+// From the start of a stop, the local API and the leaders take no new job (Entrance.IsStopping). The sidecar serves
+// the running ones until the gate has nothing in flight, or until ten seconds are left. Then it pauses its Entrance,
+// so that new connections wait for the next process, finishes what has come in before, and shuts it.
 //
 // # Guarantees
 //
 //   - The sidecar serves while a call is in flight (TestAwait_ServesUntilNothingIsInFlight).
 //   - A connection that was accepted just before is finished, if its call begins within a quarter of a
 //     second (TestAwait_FinishesACallThatWasAcceptedJustBefore).
+//   - New writes wait in the last ten seconds (TestAwait_PausesNewWritesInItsLastTenSeconds). Before that they wait
+//     only for a moment (TestAwait_ResumesIfALongCallBeginsAtTheIdleMoment).
 //   - A later connection stays in the queue of its socket (TestEntrance_LeavesLaterConnectionsToTheNextProcess).
 //   - It also waits for a connection without a permit, and for a request that waits for its hold
 //     (TestAwait_WaitsForWorkWithoutAPermit).

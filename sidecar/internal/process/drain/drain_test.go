@@ -3,6 +3,9 @@ package drain_test
 import (
 	"context"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -131,6 +134,71 @@ func TestAwait_FinishesAWriteOnAnIdleConnection(t *testing.T) {
 		require.False(t, f.hasStopped())
 
 		late.Done()
+		require.True(t, f.hasStopped())
+	})
+}
+
+func TestAwait_PausesNewWritesInItsLastTenSeconds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := setup(t)
+		var hasClosedIdle atomic.Bool
+		f.CloseIdleConnections = func() { hasClosedIdle.Store(true) }
+		running := f.admit()
+		require.False(t, f.Entrance.IsStopping())
+		f.beginStop()
+		require.True(t, f.Entrance.IsStopping())
+		f.advance(timeout - 11*time.Second)
+		require.False(t, f.hasStopped())
+		require.Empty(t, f.readConnectionHeader())
+
+		f.advance(time.Second)
+		require.False(t, f.hasStopped())
+		require.Equal(t, "close", f.readConnectionHeader())
+		require.True(t, hasClosedIdle.Load())
+		require.False(t, f.Entrance.IsShut())
+		running.Done()
+		require.True(t, f.hasStopped())
+		require.Zero(t, f.logs.FilterMessageSnippet("cuts").Len())
+	})
+}
+
+// readConnectionHeader sends a request on an open connection.
+func (f *fixture) readConnectionHeader() string {
+	response := httptest.NewRecorder()
+	f.Entrance.WrapHandler(http.NotFoundHandler()).ServeHTTP(response, httptest.NewRequest("PUT", "/", nil))
+	return response.Header().Get("Connection")
+}
+
+func TestAwait_ResumesIfALongCallBeginsAtTheIdleMoment(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := setup(t)
+		require.True(t, f.Entrance.Enter())
+		f.beginStop()
+		late := f.admit()
+		entered := make(chan bool, 1)
+		go func() { entered <- f.Entrance.AwaitEntry(t.Context()) }()
+		f.advance(250 * time.Millisecond)
+		require.False(t, f.hasStopped())
+		require.Empty(t, entered)
+
+		f.advance(time.Second)
+		require.True(t, <-entered)
+		f.advance(time.Second)
+		late.Done()
+		require.True(t, f.hasStopped())
+	})
+}
+
+func TestAwait_WaitsBrieflyForAGrant(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := setup(t)
+		f.Gate.Publish(node.Entry{Term: ownership.Term{Key: ownership.NewKey(), State: ownership.Acquiring}})
+		f.beginStop()
+		require.False(t, f.hasStopped())
+		f.advance(2 * time.Second)
 		require.True(t, f.hasStopped())
 	})
 }

@@ -1,21 +1,27 @@
 package drain
 
 import (
+	"context"
 	"net"
+	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Entrance is every way by which a new connection reaches the gate. Use NewEntrance.
+// Entrance is every way by which a new connection reaches the gate. A stop first pauses it, which it can undo,
+// and then shuts it. Use NewEntrance.
 type Entrance struct {
-	clock     clock.Clock
-	accepting sync.WaitGroup
+	clock      clock.Clock
+	accepting  sync.WaitGroup
+	isStopping atomic.Bool
 
 	mu          sync.Mutex
-	isShut      bool
+	resumed     chan struct{} // closed at the end of the pause; nil: it is not paused
+	isShut      bool          // it is paused too, for good
 	listeners   map[*listener]bool
 	admittedAll boottime.Instant // when the last connection has had its admissionTime
 }
@@ -25,24 +31,94 @@ func NewEntrance(c clock.Clock) *Entrance {
 	return &Entrance{clock: c, listeners: map[*listener]bool{}}
 }
 
-// Enter reports whether a connection that came by no listener may be served.
-func (e *Entrance) Enter() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if !e.isShut {
-		e.admittedAll = e.clock.Boot().Add(admissionTime)
+// IsStopping reports whether a stop has begun, so that new jobs have to wait for the next process.
+func (e *Entrance) IsStopping() bool { return e.isStopping.Load() }
+
+// Enter reports whether a call that came by no listener may be served.
+func (e *Entrance) Enter() bool { return e.enterOrWatch() == nil }
+
+// AwaitEntry is Enter, but blocks while the Entrance is paused. It returns false when ctx ends first.
+func (e *Entrance) AwaitEntry(ctx context.Context) bool {
+	for {
+		resumed := e.enterOrWatch()
+		if resumed == nil {
+			return true
+		}
+		select {
+		case <-resumed:
+		case <-ctx.Done():
+			return false
+		}
 	}
-	return !e.isShut
 }
 
+func (e *Entrance) enterOrWatch() (resumed <-chan struct{}) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.resumed == nil {
+		e.admittedAll = e.clock.Boot().Add(admissionTime)
+	}
+	return e.resumed
+}
+
+// WrapHandler makes a request during a pause the last one of its connection. The client sends the next one over a
+// new connection, which waits. Closing an idle connection instead could meet a write that is just being sent.
+func (e *Entrance) WrapHandler(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !e.Enter() {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// pausable is a listener whose socket the next process gets, so that connections can wait in it.
+type pausable interface{ SetPaused(bool) }
+
 // Wrap returns a listener that accepts nothing once the Entrance is shut. Its server notices nothing of that.
-// Connections wait if there is a copy of the socket, and are refused otherwise.
+// Connections wait if there is a copy of the socket, and are refused otherwise. A pause affects it only if inner
+// has the method SetPaused.
 func (e *Entrance) Wrap(inner net.Listener) net.Listener {
 	l := &listener{Listener: inner, entrance: e, closeInner: sync.OnceValue(inner.Close), closed: make(chan struct{})}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.listeners[l] = true
+	if e.resumed != nil {
+		l.setPausedLocked(true)
+	}
 	return l
+}
+
+// ExemptFromPause lets the listener at an address accept until the Entrance is shut. Its server calls AwaitEntry.
+func (e *Entrance) ExemptFromPause(at net.Addr) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for l := range e.listeners {
+		if l.Addr().String() == at.String() {
+			l.isExempt = true
+		}
+	}
+}
+
+// pause lets new calls wait. It returns how long the last one may still take to reach the gate.
+func (e *Entrance) pause() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.resumed = make(chan struct{})
+	for l := range e.listeners {
+		l.setPausedLocked(true)
+	}
+	return e.admittedAll.Sub(e.clock.Boot())
+}
+
+func (e *Entrance) resume() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	close(e.resumed)
+	e.resumed = nil
+	for l := range e.listeners {
+		l.setPausedLocked(false)
+	}
 }
 
 // IsShut reports whether a stop lets no further connection in.
@@ -67,7 +143,7 @@ func (e *Entrance) HasShutPort(port uint16) bool {
 	return false
 }
 
-// shutListeners lets no further connection in. It returns how long the last one may still take to reach the gate.
+// shutListeners follows pause, and lets no further connection in. It returns how long the last one may still take to reach the gate.
 func (e *Entrance) shutListeners() time.Duration {
 	e.mu.Lock()
 	e.isShut = true
@@ -106,6 +182,13 @@ type listener struct {
 	entrance   *Entrance
 	closeInner func() error
 	closed     chan struct{}
+	isExempt   bool // guarded by the mutex of entrance
+}
+
+func (l *listener) setPausedLocked(isPaused bool) {
+	if inner, ok := l.Listener.(pausable); ok && !l.isExempt {
+		inner.SetPaused(isPaused)
+	}
 }
 
 func (l *listener) Accept() (net.Conn, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 )
 
 // SiteFollower takes one request of a job to the sidecar of the site that owns its scopes. A
-// request that may wait also waits for a sidecar that is starting.
+// request that may wait also waits for a sidecar that is starting, and any request for one that is restarting.
 //
 // A request stays in the queue of a site that is down until another site says that it is the owner. It
 // is withdrawn before it is sent there, so it is never at two sites.
@@ -43,7 +44,7 @@ type SiteFollower struct {
 	Clock clock.Clock
 	Wait  time.Duration // of the request, from the call of Do
 	Most  time.Duration // for which it asks in turns; zero: the whole wait
-	// FindSocket returns the socket of a sidecar that may be starting. It is needed with a Wait.
+	// FindSocket returns the socket of a sidecar that may be starting. Without it, no request waits for one.
 	FindSocket func() string
 
 	began, turnsUntil, repeatAt boottime.Instant
@@ -176,6 +177,9 @@ func (f *SiteFollower) waitForSidecar(ctx context.Context, err error) (cli.Place
 // pauseBeforeRetry reports whether the wait allows a retry after err, and blocks until that is due.
 func (f *SiteFollower) pauseBeforeRetry(ctx context.Context, err error) bool {
 	left := f.remainingWait()
+	if f.FindSocket != nil && status.Code(err) == codes.Unavailable {
+		left = max(left, nextprocess.RemainingWait(f.Route.Current().At, f.Clock.Now()))
+	}
 	if left <= retryPause {
 		return false
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
+	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -92,6 +93,9 @@ func (p *waitProgress) handleEvent(e client.Event) {
 	if e.Successor == nil && e.Place.Request == "" && (e.Detail == "" || e.Reason != ownership.NoReason) {
 		return // the request was just sent, or the sidecar is restarted
 	}
+	if p.event.Cause == nextprocess.Cause && e.Cause != nextprocess.Cause {
+		p.began = p.clock.Boot() // the next process has taken the request, and --wait begins
+	}
 	p.event = e
 	if p.lastReason == "" && e.Place.Position > 0 {
 		p.printReasonIfChanged()
@@ -106,7 +110,10 @@ func (p *waitProgress) printReasonIfChanged() {
 	first := p.lastReason == ""
 	p.lastReason = text
 	what := "still trying" // without --wait, a run waits only for a response
-	if p.request.wait > 0 {
+	switch {
+	case p.event.Cause == nextprocess.Cause: // --wait does not limit that
+		what = "waiting"
+	case p.request.wait > 0:
 		what = "waiting up to " + show.ShortDuration(p.request.wait)
 	}
 	p.clearStatusLines()
@@ -126,7 +133,15 @@ func (p *waitProgress) reprintIfDue(now boottime.Instant) {
 		return
 	}
 	p.repeatAt = now.Add(wrap.MaxSilence)
-	p.printWaitLine(fmt.Sprintf("waited %s of %s", show.ShortDuration(now.Sub(p.began)), show.ShortDuration(p.request.wait)))
+	p.printWaitLine(p.formatWaited(now))
+}
+
+func (p *waitProgress) formatWaited(now boottime.Instant) string {
+	text := "waited " + show.ShortDuration(now.Sub(p.began))
+	if p.event.Cause != nextprocess.Cause {
+		text += " of " + show.ShortDuration(p.request.wait)
+	}
+	return text
 }
 
 // printWaitLine writes one line with the reason and, without status lines, the time of the holder
@@ -212,7 +227,7 @@ func (p *waitProgress) handleTick() {
 // drawStatusLines rewrites the status lines. It cuts them to the width of the terminal, because a
 // wrapped line cannot be erased.
 func (p *waitProgress) drawStatusLines() {
-	times := fmt.Sprintf("forgeyard: waited %s of %s", show.ShortDuration(p.clock.Boot().Sub(p.began)), show.ShortDuration(p.request.wait))
+	times := "forgeyard: " + p.formatWaited(p.clock.Boot())
 	if held := p.formatHeldDuration(); held != "" {
 		times += ", " + held
 	}
