@@ -65,7 +65,7 @@ func core() []mutant {
 		{"only the same journal accounts for a lease (I6)", "sidecar/node/accounts.go", "ok && c.Journal == n.cfg.Journal", "ok && c.Journal != \"\"", story("damaged-files")},
 		{"nothing is accounted for while something acts (I6)", "sidecar/node/accounts.go", "return !h.stage.isQuiescent()", "return false", story("frozen-sidecar-with-command")},
 		{"a claimed lease without a cover goes back as unclean (I6)", "sidecar/node/leaseset.go", "q.Partial && l.State != lease.Granted", "false", story("refused-release")},
-		{"a request that the node does not know is cancelled (I9)", "sidecar/node/queue.go", "s.State == waitqueue.Waiting && n.requests.byID[s.Request] == nil", "false", story("dead-waiter")},
+		{"a request that the node does not know is cancelled (I9)", "sidecar/node/queue.go", "s.State == waitqueue.Waiting && !isKnown", "false && !isKnown", story("dead-waiter")},
 		{"a request that nobody waits for is cancelled (I9)", "sidecar/node/queue.go", "n.sendCancel(WaitingRecord{Request: r.id, Scopes: r.sentScopes()})", "", story("dead-waiter")},
 		{"a forgotten request is made again (I9)", "sidecar/node/queue.go", "for example\n\t\tn.requests.retryAfter(r, 0)", "for example", storyBreaks("restore-forgets-a-waiting-request", "I9")},
 		{"a part that no set has brought is asked about (I9)", "sidecar/node/queue.go", "n.handleLateQueued(r)", "", story("part-superseded-unheard")},

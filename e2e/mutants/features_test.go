@@ -15,7 +15,7 @@ func acknowledgedGuards() []mutant {
 		{"FC-38: a late result counts where nothing is owed", "shared/lease/release.go", "if r.Ordinal > rec.Ordinal", "if isOpenOrUnsettled && r.Ordinal > rec.Ordinal", story("late-release-of-a-free-scope")},
 		{"FC-38: a node repeats its ordinals after a restore", "sidecar/node/results.go", "if r.RecordedIn != g {", "if r.RecordedIn == 0 {", story("restore-and-ordinal")},
 		{"FC-82: a failed hook counts when it is reported late", "sidecar/node/resethooks.go", "n.results.storeReset(h)", "", story("late-report-of-a-failed-hook")},
-		{"I6: a node that stops with an unknown effect has not reported", "sidecar/node/session.go", "if journalSettled && n.accounts", "if n.accounts", story("restore-and-stop-with-unknown-effect")},
+		{"I6: a node that stops with an unknown effect has not reported", "sidecar/node/session.go", "if e.JournalSettled && n.accounts", "if n.accounts", story("restore-and-stop-with-unknown-effect")},
 		{"a node that stops with nothing left has reported", "authority/internal/coordinator/evidence.go", " || w.hasClosedWithNothingLeft(r)", "", story("restore-and-stop-with-nothing-left")},
 		{"a job waits for the reports after a data loss", "shared/waitqueue/reopens.go", " lease.HistoryCut,", "", story("restore-and-stop-with-nothing-left")},
 		{"a job does not wait for reports that are overdue", "shared/lease/dataloss.go", " && f.isDeadlinePending(by, longest)", "", story("restore-and-stop-with-unknown-effect")},
