@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -189,15 +190,38 @@ func (r *Relay) relayConnection(client net.Conn) {
 	r.copyBytes(p, p.client, p.server, ToClient)
 }
 
+// chunk is the result of one read.
+type chunk struct {
+	data    []byte
+	arrived time.Time
+}
+
+// maxChunksInFlight bounds how far the relay reads ahead in one direction.
+const maxChunksInFlight = 64
+
+// copyBytes reads on while earlier bytes wait, so that their delays do not add up.
 func (r *Relay) copyBytes(p *pipe, to io.Writer, from io.Reader, d Direction) {
+	chunks := make(chan chunk, maxChunksInFlight)
+	r.done.Go(func() { r.readChunks(p, from, chunks) })
+	for c := range chunks {
+		if !r.waitToForward(p.ctx, d, c.arrived) {
+			return
+		}
+		if _, err := to.Write(c.data); err != nil {
+			return
+		}
+	}
+}
+
+func (r *Relay) readChunks(p *pipe, from io.Reader, chunks chan<- chunk) {
+	defer close(chunks)
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buffer)
 		if n > 0 && !r.isForgotten(p) {
-			if !r.waitToForward(p.ctx, d) {
-				return
-			}
-			if _, err := to.Write(buffer[:n]); err != nil {
+			select {
+			case chunks <- chunk{data: bytes.Clone(buffer[:n]), arrived: time.Now()}:
+			case <-p.ctx.Done():
 				return
 			}
 		}
@@ -217,7 +241,7 @@ func (r *Relay) isForgotten(p *pipe) bool {
 var errCut = errors.New("relay: answer lost")
 
 // waitToForward waits until bytes may go that way; false ends the connection.
-func (r *Relay) waitToForward(ctx context.Context, d Direction) bool {
+func (r *Relay) waitToForward(ctx context.Context, d Direction, arrived time.Time) bool {
 	for {
 		wait, changed, err := r.forwardingDelay(d)
 		if err != nil {
@@ -227,7 +251,7 @@ func (r *Relay) waitToForward(ctx context.Context, d Direction) bool {
 		case wait == 0:
 			return true
 		case wait > 0:
-			timer := time.NewTimer(wait)
+			timer := time.NewTimer(time.Until(arrived.Add(wait)))
 			defer timer.Stop()
 			select {
 			case <-timer.C:

@@ -9,7 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/relay"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // startEchoServer answers every line with its name and the line.
@@ -95,4 +97,28 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 	c, in = dial()
 	require.Equal(t, "two f\n", roundTrip(c, in, "f"))
 	require.Equal(t, spoiled+1, r.Spoiled())
+}
+
+// The second line is sent while the first one waits. It must not wait for the first one, and then again.
+func TestDelay_DoesNotAddUp(t *testing.T) {
+	t.Parallel()
+	exectest.SkipIfShort(t)
+	const delay = 6 * time.Second // longer than a freeze of the machine
+	addr, heard := startEchoServer(t, "one")
+	r, err := relay.New(addr)
+	require.NoError(t, err)
+	t.Cleanup(r.Close)
+	r.Delay(delay)
+	c, err := net.Dial("tcp", r.Addr)
+	require.NoError(t, err)
+	t.Cleanup(func() { c.Close() })
+
+	fmt.Fprintln(c, "a")
+	require.True(t, poll.Until(time.Minute, time.Millisecond, func() bool { return r.Spoiled() > 0 }))
+	sent := time.Now()
+	fmt.Fprintln(c, "b")
+	require.Equal(t, "a", <-heard)
+	require.Equal(t, "b", <-heard)
+	require.GreaterOrEqual(t, time.Since(sent), delay)
+	require.Less(t, time.Since(sent), 2*delay-delay/10)
 }
