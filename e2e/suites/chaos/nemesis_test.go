@@ -127,7 +127,7 @@ func (n *node) faultActions(ctx context.Context, f fault) (begin, heal func() er
 	case "disk-full":
 		return n.fillDisk, func() error { return n.freeDisk(ctx) }
 	case "slow-disk":
-		return func() error { n.slow.delay.Store(int64(f.Size)); return nil }, func() error { n.slow.delay.Store(0); return nil }
+		return func() error { n.slow.Delay(f.Size); return nil }, func() error { n.slow.Delay(0); return nil }
 	case "stutter":
 		return n.pauseRepeatedly(f.For), nothing
 	case "drop-to", "drop-from", "drop-both":

@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/history"
+	"github.com/forgeyard/concurrency/e2e/internal/slowdisk"
 	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/guard"
 )
@@ -30,7 +31,7 @@ type node struct {
 	paths []*relay.Relay // to each authority
 	disk  string         // what its sidecar sees: backing, through slow
 	back  string         // a small tmpfs of its own
-	slow  *slowDisk
+	slow  *slowdisk.Disk
 }
 
 // replica is one authority with its way to the database.
@@ -91,7 +92,7 @@ func (w *world) cleanUp() {
 		w.db.stop()
 	}
 	for _, n := range w.nodes {
-		n.slow.unmount()
+		n.slow.Unmount()
 		syscall.Unmount(n.back, syscall.MNT_DETACH)
 	}
 	if w.t.Failed() {
@@ -132,7 +133,7 @@ func (w *world) addNode(name string) {
 	require.NoError(t, syscall.Mount("tmpfs", n.back, "tmpfs", 0, "size=24m"))
 	var addresses []string
 	var err error
-	n.slow, err = mountSlowDisk(n.back, n.disk)
+	n.slow, err = slowdisk.Mount(n.back, n.disk)
 	require.NoError(t, err)
 	for _, r := range w.replicas {
 		p, err := relay.New(r.Nodes)
