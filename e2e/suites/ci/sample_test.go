@@ -69,6 +69,7 @@ func TestSample_HasEverySuite(t *testing.T) {
 		"clients":  "it needs a long installation",
 		"packages": "it builds and installs packages",
 		"scale":    "it has only benchmarks",
+		"slowness": "its cells wait longer than the grace",
 	}
 	sample := readSample(t)
 	for _, suite := range listSuites(t) {
