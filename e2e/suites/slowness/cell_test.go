@@ -50,9 +50,10 @@ type result struct {
 	lost    []string // jobs
 	blocked []string // scopes
 	periods []uncertainPeriod
+	freeze  time.Duration // the longest pause of the test itself. It shows a machine that is overloaded
 }
 
-const resultHeader = "delayed\tjobs stuck\tjobs lost\tscopes blocked\tuncertain"
+const resultHeader = "delayed\tjobs stuck\tjobs lost\tscopes blocked\tlongest freeze\tuncertain"
 
 func (r result) String() string {
 	uncertain := "never"
@@ -63,7 +64,7 @@ func (r result) String() string {
 		}
 		uncertain = fmt.Sprintf("%d x, %.0f s: %s", len(r.periods), total.Seconds(), strings.Join(r.listCauses(), ", "))
 	}
-	return fmt.Sprintf("%d\t%d\t%d\t%d\t%s", r.delayed, len(r.stuck), len(r.lost), len(r.blocked), uncertain)
+	return fmt.Sprintf("%d\t%d\t%d\t%d\t%.1f s\t%s", r.delayed, len(r.stuck), len(r.lost), len(r.blocked), r.freeze.Seconds(), uncertain)
 }
 
 func (r result) listCauses() (causes []string) {
@@ -76,7 +77,7 @@ func (r result) listCauses() (causes []string) {
 
 // run needs namespaces of its own. It goes on after a failed check, so that the table has the whole result.
 func (c cell) run(t *testing.T, bin string) (r result) {
-	hasFrozen := watchForFreeze(t)
+	longestFreeze := watchForFreezes(t)
 	m := startTeam(t, bin, c.row)
 	jobs := startJobs(m)
 	part := c.row.injector(m)
@@ -92,12 +93,13 @@ func (c cell) run(t *testing.T, bin string) (r result) {
 	r.lost = jobs.finish()
 	r.blocked = m.listBlockedScopes()
 	r.periods = c.awaitPeriods(m, resumed)
+	r.freeze = longestFreeze()
 
 	assert.Positive(t, r.delayed, "the slowness has met nothing, so the cell proves nothing")
 	assert.Empty(t, r.stuck, "jobs that made no step in the second half of the slow time")
 	assert.Empty(t, r.lost, "jobs that were lost")
 	assert.Empty(t, r.blocked, "scopes that are blocked")
-	c.checkCauses(t, r, hasFrozen())
+	c.checkCauses(t, r)
 	return r
 }
 
@@ -139,10 +141,9 @@ func (c cell) awaitPeriods(m *team, resumed time.Time) (periods []uncertainPerio
 	return periods
 }
 
-func (c cell) checkCauses(t *testing.T, r result, hasFrozen bool) {
+func (c cell) checkCauses(t *testing.T, r result) {
 	allowed := []string{string(c.row.cause)}
-	if hasFrozen {
-		t.Log("the machine has frozen, so the cause stood-still is true too")
+	if r.freeze >= minFreeze {
 		allowed = append(allowed, string(nodehealth.StoodStill))
 	}
 	assert.Subset(t, allowed, r.listCauses(), "`nodes --health` names the wrong part")
@@ -151,26 +152,25 @@ func (c cell) checkCauses(t *testing.T, r result, hasFrozen bool) {
 	}
 }
 
-// watchForFreeze returns a function that says whether this process was paused since. Call that once.
-func watchForFreeze(t *testing.T) func() bool {
-	result := make(chan bool)
+// watchForFreezes returns a function that says how late this process has woken up at worst. Call that once.
+func watchForFreezes(t *testing.T) func() time.Duration {
+	const interval = time.Second / 4
+	result := make(chan time.Duration)
 	go func() {
-		tick := time.NewTicker(minFreeze / 4)
-		defer tick.Stop()
-		hasFrozen := false
+		var longest time.Duration
 		for {
-			before := time.Now()
+			due := time.Now().Add(interval)
 			select {
-			case <-tick.C:
-				hasFrozen = hasFrozen || time.Since(before) >= minFreeze
-			case result <- hasFrozen:
+			case <-time.After(interval):
+				longest = max(longest, time.Since(due))
+			case result <- longest:
 				return
 			case <-t.Context().Done():
 				return
 			}
 		}
 	}()
-	return func() bool { return <-result }
+	return func() time.Duration { return <-result }
 }
 
 func waitUntil(t *testing.T, at time.Time) {

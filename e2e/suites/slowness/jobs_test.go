@@ -43,9 +43,9 @@ var scripts = map[string]string{
 	"quiet":       repeatStep(`echo "$n" >>"` + recordsDir + `/$0"; `),
 }
 
-// repeatStep returns the script of the job $0. It makes step $n every 3 s, and at its end writes how many it has made.
+// repeatStep returns the script of the job $0. It makes step $n every 5 s, and at its end writes how many it has made.
 func repeatStep(step string) string {
-	return `n=0; until [ -e ` + stopFile + ` ]; do n=$((n + 1)); ` + step + `sleep 3; done; ` + writeTotal
+	return `n=0; until [ -e ` + stopFile + ` ]; do n=$((n + 1)); ` + step + `sleep 5; done; ` + writeTotal
 }
 
 const writeTotal = `echo "$n" >"` + recordsDir + `/$0.total"`

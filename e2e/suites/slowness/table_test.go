@@ -1,6 +1,7 @@
 package slowness_test
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -91,12 +92,13 @@ func listCells(isLong bool) (cells []cell) {
 	return cells
 }
 
-const (
-	// maxCellsAtOnce fits two cores. The cells mostly wait, so the flag -parallel would allow too few.
-	maxCellsAtOnce = 12
-	// envResults names the directory in which the process of each cell leaves its line of the table.
-	envResults = "FORGEYARD_SLOWNESS_RESULTS"
-)
+// envResults names the directory in which the process of each cell leaves its line of the table.
+const envResults = "FORGEYARD_SLOWNESS_RESULTS"
+
+// maxCellsAtOnce is five times the flag -parallel, because the cells mostly wait.
+func maxCellsAtOnce() int {
+	return 5 * flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int)
+}
 
 func TestSlowness_LosesNoJob(t *testing.T) {
 	exectest.NeedNamespaces(t)
@@ -109,7 +111,7 @@ func TestSlowness_LosesNoJob(t *testing.T) {
 
 	cells := listCells(os.Getenv("LONG") != "")
 	verdicts := make([]string, len(cells)) // empty for a cell that -run leaves out
-	slots := make(chan struct{}, maxCellsAtOnce)
+	slots := make(chan struct{}, maxCellsAtOnce())
 	var running sync.WaitGroup
 	for i, c := range cells {
 		slots <- struct{}{}

@@ -35,6 +35,8 @@ const (
 	ciUser        = 4711
 
 	waitTimeout = time.Minute
+	// startTimeout is longer, because many cells start at once.
+	startTimeout = 3 * time.Minute
 )
 
 // disk names the directory that is on a slow disk.
@@ -190,7 +192,7 @@ func (m *team) start(name string, user uint32, program string, args ...string) *
 // awaitSuccess repeats a command until the server is ready for it.
 func (m *team) awaitSuccess(server *cluster.Process, program string, args ...string) {
 	var err error
-	poll.Until(waitTimeout, time.Second/2, func() bool {
+	poll.Until(startTimeout, time.Second, func() bool {
 		_, err = m.run(rootUser, program, args...)
 		return err == nil || hasEnded(server)
 	})
