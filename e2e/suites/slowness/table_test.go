@@ -1,6 +1,7 @@
 package slowness_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -152,7 +153,8 @@ func formatTable(cells []cell, verdicts []string) string {
 			continue
 		}
 		counts[verdicts[i]]++
-		fmt.Fprintf(table, "%s\t%s\t%s\n", c.name(), verdicts[i], poll.ReadText(resultFile(c)))
+		line := cmp.Or(poll.ReadText(resultFile(c)), noResult)
+		fmt.Fprintf(table, "%s\t%s\t%s\n", c.name(), verdicts[i], line)
 	}
 	table.Flush()
 	fmt.Fprintf(&text, "The table has %d rows and %d cells. %d cells passed, and %d failed.",
