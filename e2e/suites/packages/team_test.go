@@ -129,7 +129,9 @@ func reopenByMessages(runner container) {
 		require.NotNil(runner, found, message)
 		return found[1]
 	}
-	rejection := runner.failScript(118, confinedJob)
+	jobWithoutWait := strings.Replace(confinedJob, " --wait 30m", "", 1)
+	rejection := runner.failScript(118, jobWithoutWait)
+	require.Contains(runner, rejection, "It reopens by itself at")
 	require.Contains(runner, rejection, "ada's job ("+jobLink+") was cancelled during ssh to web1")
 
 	explanation := runner.runScript(findCommand("`(forgeyard [^`]+)`", rejection))
