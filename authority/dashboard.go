@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // providerTimeout bounds each request to the identity provider.

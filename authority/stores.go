@@ -21,7 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // openedStore is the configured store, with what depends on its kind.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 )
 

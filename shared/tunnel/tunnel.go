@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // DefaultDownFor is how long a site must have been down before a takeover, so that none of its replicas still

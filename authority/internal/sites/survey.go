@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // surveyTimeout is how long Warnings waits for the reports of other sites.

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/lookup"
-	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 )
 

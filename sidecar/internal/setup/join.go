@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )

@@ -25,7 +25,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )

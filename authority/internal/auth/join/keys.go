@@ -18,8 +18,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // requestTimeout is within the 15 to 30 s that Standard Webhooks recommends.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 const (

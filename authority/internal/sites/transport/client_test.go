@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 )
 
 // eventually repeats a call, because a busy machine lets one time out.

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // family is IPv4 or IPv6, as package net names them. Each is looked up by itself, because a lookup of both

@@ -19,8 +19,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lookup"
 	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"

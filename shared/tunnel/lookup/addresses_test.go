@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/forgeyard/concurrency/shared/lookup"
-	"github.com/forgeyard/concurrency/shared/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 )
 
 func TestIsNotFound_TellsAnAnswerFromSilence(t *testing.T) {
