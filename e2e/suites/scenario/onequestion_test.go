@@ -9,12 +9,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // openEight is a part of a script for bash. It opens eight raw connections, and waits for a response on each.
@@ -90,8 +88,7 @@ func TestReopen_ACommandFromBeforeTheReportOpensNothing(t *testing.T) {
 	node := b.startNodeWithServers(t, shortSession())
 	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 	b.runAsJob(node, 0, fmt.Sprintf(`%s%s --scope %s --no-grace sh -c 'trap "" TERM; kill -STOP %d; exec sleep 600' >/dev/null 2>&1 &`, runAsAda, prod, staging, node.PID()))
-	wasGranted := func() bool { return strings.Contains(b.runAsOperator("leases", "--ended"), prod) }
-	require.True(t, poll.Until(waitTimeout, 100*time.Millisecond, wasGranted), "the job has not started")
+	b.waitForOutput([]string{"leases", "--ended"}, prod) // explain fails for a scope that was never used
 	b.waitUntilExplained(prod, "went silent")
 	b.waitUntilExplained(staging, "went silent")
 	stale := findAdvisedReopen(t, b.runAsJob(other, 0, "forgeyard explain "+prod))
