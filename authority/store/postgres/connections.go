@@ -131,6 +131,9 @@ const loadTimeout = 3 * time.Second
 var errLoadTimeout = errors.New("no response in time")
 
 func (s *Store) loadWithTimeout(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *replicaRow) (snapshot, error) {
+	if s.isSlow.Load() {
+		return s.lockAndLoad(ctx, conn, b, mine)
+	}
 	soon, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	l, err := s.lockAndLoad(soon, conn, b, mine)

@@ -106,13 +106,11 @@ func queueUnsettledReads(p *pgx.Batch, ids [][]byte) {
 }
 
 func readUnsettled(r pgx.BatchResults, l *store.Loaded) error {
-	rows, err := r.Query()
-	leases, err := collectRows(rows, err, sqlread.ScanLease)
+	leases, err := readNextRows(r, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
-	rows, err = r.Query()
-	evidence, err := collectRows(rows, err, sqlread.ScanEvidence)
+	evidence, err := readNextRows(r, sqlread.ScanEvidence)
 	if err != nil {
 		return err
 	}

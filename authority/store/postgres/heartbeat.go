@@ -41,6 +41,10 @@ const (
 // leave a replica that does not respond within a third of their uncertain_after, 3 s.
 const heartbeatRetryAfter = 2 * time.Second
 
+// slowResponse is the response time at which loadTimeout gets too short for the first transaction of a
+// connection, which prepares each of its statements.
+const slowResponse = 150 * time.Millisecond
+
 type heartbeatResult struct {
 	beats store.Beats
 	err   error
@@ -77,19 +81,30 @@ func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (s
 			b = <-first
 			return b.beats, b.err
 		}
-		s.pool.Reset()
+		s.resetPools()
 		s.sockets.closeSilentSince(turn)
 		return b.beats, nil
 	}
 }
 
+// renewOnPooledConn makes a second attempt if the connection was closed, because no ping has tested it.
 func (s *Store) renewOnPooledConn(ctx context.Context, beats []lease.Beat, wait bool) heartbeatResult {
-	conn, err := s.pool.Acquire(ctx)
-	if err != nil {
-		return heartbeatResult{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
+	pool := s.heartbeats
+	if wait { // it must not delay the other heartbeats
+		pool = s.pool.Pool
 	}
-	defer conn.Release()
-	return s.renewSessions(ctx, conn.Conn(), beats, wait)
+	for attempt := 1; ; attempt++ {
+		conn, err := pool.Acquire(ctx)
+		if err != nil {
+			return heartbeatResult{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
+		}
+		result := s.renewSessions(ctx, conn.Conn(), beats, wait)
+		wasClosed := result.err != nil && conn.Conn().IsClosed()
+		conn.Release()
+		if !wasClosed || attempt == 2 || ctx.Err() != nil {
+			return result
+		}
+	}
 }
 
 // renewOnNewConn bypasses the pool, which may be full of silent connections.
@@ -122,10 +137,15 @@ func (s *Store) renewSessions(ctx context.Context, conn *pgx.Conn, beats []lease
 	if err := cmp.Or(maybeDiscardPlans(ctx, conn), preparePipeline(ctx, conn, p)); err != nil {
 		return heartbeatResult{err: err}
 	}
+	prompt, stop := context.WithTimeout(ctx, slowResponse)
+	defer stop()
 	results := sendReadCommitted(ctx, conn, p)
 	out, err := s.readHeartbeatResults(results, beats)
 	if closeErr := results.Close(); err == nil && closeErr != nil {
 		err = translateCommitError(closeErr)
+	}
+	if !wait { // a wait for a lock says nothing about the database
+		s.isSlow.Store(err == nil && prompt.Err() != nil)
 	}
 	return heartbeatResult{out, err}
 }

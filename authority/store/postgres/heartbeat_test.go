@@ -35,6 +35,26 @@ func openSessions(t testing.TB, s store.Store, n int) []lease.Beat {
 	return beats
 }
 
+func TestHeartbeat_ReplacesAConnectionThatTheServerHasClosed(t *testing.T) {
+	t.Parallel()
+	url := pgtest.Migrated(t, postgres.Migrate)
+	s := open(t, url)
+	beats := openSessions(t, s, 1)
+	_, err := s.Heartbeat(t.Context(), beats, false)
+	require.NoError(t, err)
+	admin, err := pgx.Connect(t.Context(), url)
+	require.NoError(t, err)
+	defer admin.Close(context.Background())
+	const others = ` FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`
+	_, err = admin.Exec(t.Context(), `SELECT pg_terminate_backend(pid)`+others)
+	require.NoError(t, err)
+
+	got, err := s.Heartbeat(t.Context(), beats, false)
+
+	require.NoError(t, err)
+	require.Equal(t, lease.Renewed, got.Pulses[0].Answer.Code)
+}
+
 // TestFC54_RenewalsAreHOTUpdates measures the share of heap-only updates under
 // heartbeats: an index on a renewed column, or full pages, would end it.
 //

@@ -37,8 +37,7 @@ func readKeys(r pgx.BatchResults, l *store.Loaded, names []idempotency.Name) err
 	if _, err := r.Exec(); err != nil {
 		return translateError(err)
 	}
-	rows, err := r.Query()
-	records, err := collectRows(rows, err, scanKey)
+	records, err := readNextRows(r, scanKey)
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,9 @@ import (
 const callTimeout = 10 * time.Second
 
 const (
-	pingTimeout  = 500 * time.Millisecond // for a connection that was idle for a second
-	closeTimeout = 3 * time.Second        // for what still runs when the store is closed
+	pingAfter    = time.Second // a connection that was idle for longer is tested before its use
+	pingTimeout  = 500 * time.Millisecond
+	closeTimeout = 3 * time.Second // for what still runs when the store is closed
 )
 
 // Config says where the database is.
@@ -42,10 +43,15 @@ type Config struct {
 
 // Store is the Postgres store.
 type Store struct {
-	cfg        Config
-	pool       readCommittedPool
-	views      viewPool
-	sockets    *sockets // of the pool
+	cfg   Config
+	pool  readCommittedPool
+	views viewPool
+	// heartbeats has one connection, so that they wait for no other call and for no ping.
+	heartbeats *pgxpool.Pool
+	// isSlow says that the last heartbeats were renewed, but late. The short timeouts that find a dead
+	// connection would then close good ones, so they are off. Heartbeats still find the dead ones.
+	isSlow     atomic.Bool
+	sockets    *sockets // of the pools
 	txSettings string   // the first statement of every transaction
 	// hadWaiters says that a scope of the last transaction had a queue. The next transaction then
 	// loads the queues in its first pipeline.
@@ -84,19 +90,50 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	opened := make(chan struct{})
 	resetOnReadOnlyError(&pc.ConnConfig.Config, func() {
 		<-opened
-		s.pool.Reset()
+		s.resetPools()
 	})
-	s.pool.Pool, err = pgxpool.NewWithConfig(ctx, pc)
+	err = s.openPools(ctx, pc)
 	close(opened)
 	if err != nil {
 		return nil, fmt.Errorf("open postgres store: %w: %w", store.ErrUnavailable, err)
 	}
-	s.views = newViewPool(s.pool)
 	if err := s.checkSchema(ctx); err != nil {
 		s.Close()
 		return nil, fmt.Errorf("open postgres store: %w", err)
 	}
 	return s, nil
+}
+
+// openPools divides the connections between heartbeats and all other calls.
+func (s *Store) openPools(ctx context.Context, pc *pgxpool.Config) (err error) {
+	const minSharedConns = 2 // one for views, and one that they leave to nodes
+	shared := pc.Copy()
+	shared.MaxConns = max(pc.MaxConns-1, minSharedConns)
+	shared.ShouldPing = func(_ context.Context, conn pgxpool.ShouldPingParams) bool {
+		return conn.IdleDuration > pingAfter && !s.isSlow.Load()
+	}
+	s.pool.Pool, err = pgxpool.NewWithConfig(ctx, shared)
+	if err != nil {
+		return err
+	}
+	s.views = newViewPool(s.pool)
+
+	own := pc.Copy()
+	own.MaxConns = 1
+	own.MinConns = 0
+	own.MinIdleConns = 0
+	own.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+	s.heartbeats, err = pgxpool.NewWithConfig(ctx, own)
+	if err != nil {
+		s.pool.Close()
+	}
+	return err
+}
+
+// resetPools closes each connection as soon as it is idle.
+func (s *Store) resetPools() {
+	s.pool.Reset()
+	s.heartbeats.Reset()
 }
 
 func newPoolConfig(cfg Config) (*pgxpool.Config, error) {
@@ -134,6 +171,7 @@ func (s *Store) Close() error {
 	defer cancel()
 	defer context.AfterFunc(ctx, s.sockets.closeAll)()
 	s.pool.Close()
+	s.heartbeats.Close()
 	return errors.Join(s.self.saveMarker(), s.self.unlockMarker())
 }
 

@@ -93,8 +93,8 @@ func readNamedWaiters(r pgx.BatchResults, l *store.Loaded, b store.Batch) error 
 	if len(b.Lineages) == 0 {
 		return nil
 	}
-	rows, err := r.Query()
-	l.Kin, err = collectRows(rows, err, sqlread.ScanLease)
+	kin, err := readNextRows(r, sqlread.ScanLease)
+	l.Kin = kin
 	return err
 }
 
@@ -166,8 +166,7 @@ func readQueueEntries(r pgx.BatchResults, l *store.Loaded) error {
 		overdue bool
 		waiter  waitqueue.Waiter
 	}
-	rows, err := r.Query()
-	entries, err := collectRows(rows, err, func(row sqlread.Row) (p loaded, err error) {
+	entries, err := readNextRows(r, func(row sqlread.Row) (p loaded, err error) {
 		var id []byte
 		var body string
 		if err = row.Decode(&id, &p.overdue, &body); err != nil {
@@ -216,17 +215,14 @@ func queueDeadlockReads(p *pgx.Batch, lineages []string) {
 }
 
 func readDeadlockCandidates(r pgx.BatchResults, l *store.Loaded) error {
-	rows, err := r.Query()
-	before, err := collectRows(rows, err, sqlread.ScanLease)
+	before, err := readNextRows(r, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
-	rows, err = r.Query()
-	if l.Ring, err = collectRows(rows, err, sqlread.ScanWaiter); err != nil {
+	if l.Ring, err = readNextRows(r, sqlread.ScanWaiter); err != nil {
 		return err
 	}
-	rows, err = r.Query()
-	l.Kin, err = collectRows(rows, err, sqlread.ScanLease)
+	l.Kin, err = readNextRows(r, sqlread.ScanLease)
 	l.Kin = slices.DeleteFunc(l.Kin, func(now lease.Lease) bool {
 		return !slices.ContainsFunc(before, func(was lease.Lease) bool { return was.ID == now.ID })
 	})

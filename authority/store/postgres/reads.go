@@ -24,73 +24,7 @@ func (p readCommittedPool) inSnapshot(ctx context.Context, f func(pgx.Tx) error)
 	return f(tx)
 }
 
-// sessionRequestsQuery reads the requests of a session that wait, and those of the known ids.
-const sessionRequestsQuery = `SELECT w.body FROM waiter w WHERE w.session = $2 AND w.id IN (
-	SELECT unnest($1::text[]) UNION SELECT p.waiter FROM place p WHERE p.session = $2 AND p.standing <> 'past') ORDER BY w.id`
-
-func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
-	var set store.Set
-	mine := s.self.currentRow() // before the snapshot, which then has all of these commits
-	err := s.pool.inSnapshot(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = $1`, session)
-		found, err := collectRows(rows, err, sqlread.ScanSession)
-		if err != nil || len(found) == 0 {
-			return err
-		}
-		set.Session = found[0]
-		rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.session = $1 AND l.state <> 'ended' ORDER BY l.id`, session)
-		if set.Leases, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
-			return err
-		}
-		if set.Ended, err = readEndedLeases(ctx, tx, session, known); err != nil {
-			return err
-		}
-		rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.node = $1 AND l.unsettled ORDER BY l.id`, set.Session.Node)
-		if set.Owed, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
-			return err
-		}
-		rows, err = tx.Query(ctx, sessionRequestsQuery, known, session)
-		if set.Waiters, err = collectRows(rows, err, sqlread.ScanWaiter); err != nil {
-			return err
-		}
-		st, err := readCheckedStatus(tx.Query(ctx, checkingQuery, mine.replica, mine.commits))
-		set.Identity, set.Version, set.Now = st.Identity, set.Session.Version(st.Generation), st.Now
-		return err
-	})
-	return set, err
-}
-
 var errNoAuthority = fmt.Errorf("%w: the authority's row is missing", store.ErrSchema)
-
-// readEndedLeases returns those of the known leases that have ended, with the
-// scope's present holder.
-func readEndedLeases(ctx context.Context, tx pgx.Tx, session string, known []string) ([]store.EndedLease, error) {
-	if len(known) == 0 {
-		return nil, nil
-	}
-	rows, err := tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ANY($1::text[]) AND l.session = $2 AND l.state = 'ended'`, known, session)
-	ended, err := collectRows(rows, err, sqlread.ScanLease)
-	if err != nil || len(ended) == 0 {
-		return nil, err
-	}
-	ids := columnArray(ended, func(l lease.Lease) []byte { id := l.Scope.ID(); return id[:] })
-	rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, ids)
-	present, err := collectRows(rows, err, sqlread.ScanLease)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]store.EndedLease, len(ended))
-	for i, l := range ended {
-		out[i].Lease = l
-		for _, p := range present {
-			if p.Scope == l.Scope {
-				out[i].Successor = &p
-				break
-			}
-		}
-	}
-	return out, nil
-}
 
 // dueScopesQuery finds work for the sweeper by indexes: sessions first, since they are few, then
 // the leases with a deadline of their own, then the queues. A deadline that is further ahead than

@@ -80,8 +80,7 @@ func scanCountedStatus(r sqlread.Row) (countedStatus, error) {
 }
 
 func readStatus(r pgx.BatchResults, l *store.Loaded) error {
-	rows, err := r.Query()
-	st, err := collectRows(rows, err, scanStatus)
+	st, err := readNextRows(r, scanStatus)
 	if err != nil {
 		return err
 	}
@@ -231,8 +230,7 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 }
 
 func readCountedStatus(r pgx.BatchResults) (countedStatus, error) {
-	rows, err := r.Query()
-	c, err := collectRows(rows, err, scanCountedStatus)
+	c, err := readNextRows(r, scanCountedStatus)
 	if err != nil {
 		return countedStatus{}, err
 	}

@@ -33,8 +33,7 @@ func queueReservationReads(p *pgx.Batch, b store.Batch, ids [][]byte) {
 }
 
 func readReservations(r pgx.BatchResults, l *snapshot, b store.Batch) error {
-	rows, err := r.Query()
-	reservations, err := collectRows(rows, err, sqlread.ScanReservation)
+	reservations, err := readNextRows(r, sqlread.ScanReservation)
 	if err != nil {
 		return err
 	}
@@ -43,8 +42,7 @@ func readReservations(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	if len(b.Freezes) == 0 {
 		return nil
 	}
-	rows, err = r.Query()
-	freezes, err := collectRows(rows, err, sqlread.ScanReservation)
+	freezes, err := readNextRows(r, sqlread.ScanReservation)
 	l.Freezes = make(map[string]reservation.Reservation, len(freezes))
 	for _, f := range freezes {
 		l.Freezes[f.ID] = f

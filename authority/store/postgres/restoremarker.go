@@ -248,7 +248,7 @@ func (s *Store) disconnectIfForeign(err error) error {
 	if _, isForeign := errors.AsType[*enlist.ForeignStoreError](err); !isForeign {
 		return err
 	}
-	s.pool.Reset()
+	s.resetPools()
 	return s.nameMarker(err)
 }
 

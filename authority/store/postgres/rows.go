@@ -56,6 +56,12 @@ func collectRows[T any](rows pgx.Rows, err error, scan sqlread.ScanFunc[T]) ([]T
 	return appendRows([]T{}, rows, err, scan)
 }
 
+// readNextRows collects the rows of the next statement of a pipeline.
+func readNextRows[T any](r pgx.BatchResults, scan sqlread.ScanFunc[T]) ([]T, error) {
+	rows, err := r.Query()
+	return collectRows(rows, err, scan)
+}
+
 // appendRows is collectRows into the free capacity of a list.
 func appendRows[T any](list []T, rows pgx.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
 	if err != nil {

@@ -52,8 +52,8 @@ func (w *wire) carry(client net.Conn) {
 	copyWhileKnown(server, client)
 }
 
-// behindWire opens a store over a wire to a fresh database.
-func behindWire(t *testing.T) (*postgres.Store, *wire) {
+// behindWire opens a store over a wire to a fresh database. Heartbeats have one of its connections.
+func behindWire(t *testing.T, maxConns int) (*postgres.Store, *wire) {
 	t.Helper()
 	url := newMigratedDatabase(t)
 	cfg, err := pgx.ParseConfig(url)
@@ -72,13 +72,13 @@ func behindWire(t *testing.T) (*postgres.Store, *wire) {
 		}
 	}()
 	s, err := postgres.Open(t.Context(), postgres.Config{
-		URL: strings.Replace(url, w.target, ln.Addr().String(), 1), MaxConns: 4, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute,
+		URL: strings.Replace(url, w.target, ln.Addr().String(), 1), MaxConns: maxConns, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute,
 	})
 	require.NoError(t, err)
 	return s, w
 }
 
-// occupyPool begins a transaction on every connection of the pool but one, and returns when
+// occupyPool begins a transaction on three connections of the pool, and returns when
 // all of them are inside. Each goes on when inside is closed, and reports its error.
 func occupyPool(t *testing.T, s *postgres.Store, inside <-chan struct{}) <-chan error {
 	t.Helper()
@@ -104,13 +104,13 @@ func occupyPool(t *testing.T, s *postgres.Store, inside <-chan struct{}) <-chan 
 // retried on a new one, and whatever waits on the others ends.
 func TestFC20_AHeartbeatSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	t.Parallel()
-	s, w := behindWire(t)
+	s, w := behindWire(t, 4)
 	defer s.Close()
 	beats := openSessions(t, s, 3)
 	inside := make(chan struct{})
 	ended := occupyPool(t, s, inside)
-	_, err := s.Heartbeat(t.Context(), beats, false) // on the one that is left
-	require.NoError(t, err)
+	_, err := s.Heartbeat(t.Context(), beats, false)
+	require.NoError(t, err, "heartbeats wait for no transaction")
 	w.Forget()
 	close(inside)
 
@@ -132,7 +132,7 @@ func TestFC20_AHeartbeatSurvivesConnectionsThatDiedSilently(t *testing.T) {
 // Nobody sends a heartbeat here, so nothing else finds out.
 func TestFC20_ATransactionSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	t.Parallel()
-	s, w := behindWire(t)
+	s, w := behindWire(t, 5)
 	defer s.Close()
 	inside := make(chan struct{})
 	ended := occupyPool(t, s, inside)
@@ -150,7 +150,7 @@ func TestFC20_ATransactionSurvivesConnectionsThatDiedSilently(t *testing.T) {
 // A read without a limit of its own does not keep a store from closing.
 func TestAStoreClosesOverConnectionsThatDiedSilently(t *testing.T) {
 	t.Parallel()
-	s, w := behindWire(t)
+	s, w := behindWire(t, 4)
 	inside := make(chan struct{})
 	ended := occupyPool(t, s, inside)
 	w.Forget()

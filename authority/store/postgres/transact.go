@@ -261,8 +261,7 @@ func (l *pendingLoad) readLoadPipeline(r pgx.BatchResults) (err error) {
 // yet are errMissingScopes.
 func (l *pendingLoad) readScopesAndLeases(r pgx.BatchResults) error {
 	l.revisions = make(map[scope.ID]int64, len(l.ids))
-	rows, err := r.Query()
-	records, err := collectRows(rows, err, func(row sqlread.Row) (lease.Record, error) {
+	records, err := readNextRows(r, func(row sqlread.Row) (lease.Record, error) {
 		var revision int64
 		rec, err := sqlread.ScanRecordAnd(row, &revision)
 		l.revisions[rec.Scope.ID()] = revision
@@ -274,8 +273,7 @@ func (l *pendingLoad) readScopesAndLeases(r pgx.BatchResults) error {
 	if len(records) < countDistinctScopes(l.batch.Scopes) {
 		return errMissingScopes
 	}
-	rows, err = r.Query()
-	leases, err := collectRows(rows, err, sqlread.ScanLease)
+	leases, err := readNextRows(r, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
@@ -288,8 +286,7 @@ func (l *pendingLoad) readScopesAndLeases(r pgx.BatchResults) error {
 }
 
 func readSessions(r pgx.BatchResults, l *store.Loaded) error {
-	rows, err := r.Query()
-	sessions, err := collectRows(rows, err, sqlread.ScanSession)
+	sessions, err := readNextRows(r, sqlread.ScanSession)
 	l.Sessions = make(map[string]lease.Session, len(sessions))
 	for _, s := range sessions {
 		l.Sessions[s.ID] = s

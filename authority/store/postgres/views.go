@@ -15,7 +15,7 @@ type viewPool struct {
 }
 
 func newViewPool(pool readCommittedPool) viewPool {
-	return viewPool{pool: pool, permits: make(chan struct{}, max(pool.Config().MaxConns/2, 1))}
+	return viewPool{pool: pool, permits: make(chan struct{}, (pool.Config().MaxConns+1)/2)}
 }
 
 // awaitPermit blocks until another connection may be used. release may be called more than once.
