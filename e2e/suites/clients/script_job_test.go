@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 )
 
 // The exit codes of `forgeyard run`.
@@ -133,21 +134,9 @@ func awaitEnd(m *machine, pids []int) {
 
 // listProcessTree returns a process and its descendants.
 func listProcessTree(root int) []int {
-	children := map[int][]int{}
-	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
-	for _, file := range files {
-		stat := poll.ReadText(file)
-		fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-		if len(fields) < 2 { // it has ended
-			continue
-		}
-		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		parent, _ := strconv.Atoi(fields[1])
-		children[parent] = append(children[parent], pid)
-	}
 	tree := []int{root}
 	for i := 0; i < len(tree); i++ {
-		tree = append(tree, children[tree[i]]...)
+		tree = append(tree, proctree.ListChildren(tree[i])...)
 	}
 	return tree
 }
