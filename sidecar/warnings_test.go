@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
@@ -31,7 +32,7 @@ func TestTheStatusWarnsOfAFullDisk(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer j.Close()
-	s := &Sidecar{cfg: Config{DataDir: dir}, journal: j}
+	s := &Sidecar{cfg: Config{DataDir: dir}, journal: j, entrance: drain.NewEntrance(clock.System())}
 	require.Empty(t, s.formatWarnings())
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)

@@ -213,7 +213,8 @@ func TestAWaitGoesOnWithTheNextSidecar(t *testing.T) {
 	s.Stop()
 	until(t, events, func(e client.Event) bool { return e.Reason == ownership.AuthorityUnreachable })
 	s.Run()
-	until(t, events, func(e client.Event) bool { return e.Place.Request != "" && e.Place.Request != first })
+	resumed := until(t, events, func(e client.Event) bool { return e.Place.Request != "" })
+	require.Equal(t, first, resumed.Place.Request, "it keeps its turn")
 	s.Authority.Vacate(prod(t))
 	require.Equal(t, ownership.Owned, (<-done).Current().State)
 }
