@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
@@ -60,7 +61,7 @@ func TestAFullDiskIsReportedBeforeAWriteFails(t *testing.T) {
 	j, err := journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zap.NewNop()})
 	require.NoError(t, err)
 	defer j.Close()
-	s := &Sidecar{cfg: Config{DataDir: dir}, journal: j, space: func(string) bool { return false }}
+	s := &Sidecar{cfg: Config{DataDir: dir}, journal: j, entrance: drain.NewEntrance(clock.System()), space: func(string) bool { return false }}
 	const want = " is full: changes can be refused until there is space"
 	require.Equal(t, "the disk of "+dir+want, s.formatWarnings())
 	require.EqualError(t, s.checkReady(), "the disk of "+dir+want)
