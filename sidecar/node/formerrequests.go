@@ -141,15 +141,42 @@ func (n *formerRequests) tryResume(r *request) bool {
 	return true
 }
 
-// isOwnGrant reports whether a refusal names a lease that this node has asked for in the name of r's holder, and
-// that nobody holds. The node gives it back, or it expires with a former session.
+// waitForFormerPeer reports whether r waits for a former request of its lineage, until that is resumed or cancelled.
+// If r were sent first, it would take the turn of that request, or be refused as a deadlock with its grant.
+func (n *formerRequests) waitForFormerPeer(r *request) bool {
+	_, hasRecord := n.findRecord(r)
+	if hasRecord || r.Heir || r.Wait <= 0 || !n.hasPeerRecord(r) {
+		return false
+	}
+	n.requests.retryAfter(r, minRetryDelay)
+	r.behindQueued = true
+	n.requests.markBusy(r, nil, "another job with the same lineage has asked for it before the sidecar was restarted", nil)
+	return true
+}
+
+// hasPeerRecord reports whether a former request asks for a scope of r, in a lineage that r is a part of.
+func (n *formerRequests) hasPeerRecord(r *request) bool {
+	for _, w := range n.byID {
+		isWanted := func(h *hold) bool { return h.wanted.Labels == "" && slices.Contains(w.Scopes, h.wanted.Scope) }
+		if lease.PartOf(r.Lineage, w.Lineage) && slices.ContainsFunc(r.sent, isWanted) {
+			return true
+		}
+	}
+	return false
+}
+
+// isOwnGrant reports whether a refusal names a lease of this node that nobody holds, and that no other holder is
+// about to get. The node gives it back, or it expires with a former session.
 func (n *formerRequests) isOwnGrant(r *request, a *lease.Answer) bool {
 	if a.Reason != lease.SelfDeadlock || a.Holder == nil {
 		return false
 	}
+	holds := n.holds.byLease[a.Holder.Lease]
 	isHeld := func(h *hold) bool { return h.stage.isHeld() }
-	isOwn := a.Holder.Node == n.cfg.Node && a.Holder.Holder == r.Holder
-	return isOwn && !slices.ContainsFunc(n.holds.byLease[a.Holder.Lease], isHeld)
+	if a.Holder.Node != n.cfg.Node || slices.ContainsFunc(holds, isHeld) {
+		return false
+	}
+	return a.Holder.Holder == r.Holder || len(holds) == 0
 }
 
 // mayHaveLeftovers reports whether the authority may still have a former request of r, or its grant. A deadlock
@@ -162,7 +189,7 @@ func (n *formerRequests) mayHaveLeftovers(r *request) bool {
 
 // retryAfterOwnGrant treats the scope as busy until that grant has ended.
 func (n *formerRequests) retryAfterOwnGrant(r *request, a *lease.Answer) {
-	const why = "the grant to a former request of this job is being given back"
+	const why = "the grant to a former request of this operation is being given back"
 	n.requests.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
 	if r.Wait > responseTimeout {
 		n.requests.markBusy(r, a.Holder, why, nil)

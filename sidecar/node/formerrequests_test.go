@@ -92,8 +92,7 @@ func TestRestart_ResumesOnlyTheSameRequestOfTheSameUser(t *testing.T) {
 		w := setupRestartedWaiter(t)
 		w.registerSession(true, w.grant)
 		change(&w.again)
-		w.sendAgain()
-		require.True(t, w.hasPending(isAcquire), name)
+		require.Nil(t, w.currentTerm(w.sendAgain()).Place, name)
 	}
 }
 
@@ -150,4 +149,35 @@ func TestRestart_DoesNotCountTheRegistrationAgainstARequestWithoutAWait(t *testi
 	w.registerSession(true)
 	w.advanceClock(4 * time.Second)
 	require.Equal(t, ownership.Acquiring, w.currentTerm(key).State)
+}
+
+// startPeer starts another job of the same lineage. Before the restart it has waited on the node, so it has no record.
+func (w restartedWaiter) startPeer() ownership.Key {
+	w.again.Holder.ID = "peer"
+	w.again.CommandID = ""
+	w.again.FormerRequest = ""
+	return w.sendAgain()
+}
+
+func TestRestart_KeepsATurnIfAJobOfTheSameLineageComesBackFirst(t *testing.T) {
+	t.Parallel()
+	w := setupRestartedWaiter(t)
+	w.registerSession(true)
+	w.startPeer()
+	require.False(t, w.hasPending(isAcquire), "the authority would refuse it when the former request is granted")
+	key := w.sendAgain()
+	require.Equal(t, w.again.FormerRequest, w.currentTerm(key).Place.Request)
+}
+
+func TestRestart_RetriesADeadlockWithTheFormerRequestOfTheSameLineage(t *testing.T) {
+	t.Parallel()
+	w := setupRestartedWaiter(t)
+	w.registerSession(true, w.grant)
+	peer := w.startPeer()
+	w.advanceClock(5 * time.Second) // the caller of the former request does not come back
+	w.advanceClock(time.Second)
+	w.refuseNext(lease.SelfDeadlock, &lease.Summary{Lease: w.grant.ID, Holder: w.again.Holder, Node: w.cfg.Node})
+	w.advanceClock(time.Second)
+	require.Equal(t, ownership.Acquiring, w.currentTerm(peer).State)
+	require.True(t, w.hasPending(isAcquire))
 }

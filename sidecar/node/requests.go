@@ -284,7 +284,7 @@ func (n *requests) handleLocally(r *request) bool {
 		n.abortAttempt(r)
 		return true
 	}
-	if n.sharing.waitForOwnLineage(r) {
+	if n.former.waitForFormerPeer(r) || n.sharing.waitForOwnLineage(r) {
 		return true
 	}
 	return n.uses.tryGrant(r)
