@@ -35,6 +35,7 @@ func fenceGuards() []mutant {
 		{"a failed lookup is no answer", resolver, "if result.err == nil || isAbsent {", "if result.err == nil || isAbsent || problem == noResponse {", forwarder + "TestAddressBook_"},
 		{"a reload keeps the addresses of listed hosts", resolver, "maps.Copy(addresses, former.addresses)", "maps.Copy(addresses, hostAddresses{})", forwarder + "TestAddressBook_Keeps"},
 		{"a lookup that times out lets no job choose an address", "sidecar/internal/egress/forward/jobroute.go", "if lookup.IsTimeout(err) {", "if false {", forwarder + "TestDialCheckedAddress_"},
+		{"a lookup that fails lets no job choose a listed address", "sidecar/internal/egress/forward/jobroute.go", " && w.mayBeAddressOfOthers() {", " && false {", forwarder + "TestDialCheckedAddress_"},
 	}
 }
 

@@ -72,7 +72,7 @@ func (t jobTarget) readName(name jobnet.Name) reading {
 	if !r.isAllowed() {
 		return r
 	}
-	r.dest.job = &jobRoute{key: t.holds[0].Key, address: t.to, way: t.chooseWay(r.dest)}
+	r.dest.job = &jobRoute{key: t.holds[0].Key, holds: t.holds, address: t.to, way: t.chooseWay(r.dest)}
 	if r.dest.job.way != fromJobNetwork {
 		return r
 	}

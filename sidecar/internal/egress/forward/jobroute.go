@@ -28,8 +28,9 @@ const (
 
 // jobRoute is the part of a destination that only confined jobs have.
 type jobRoute struct {
-	key     ownership.Key  // of the first hold of its run
-	address netip.AddrPort // that the job has dialled
+	key     ownership.Key    // of the first hold of its run
+	holds   []ownership.Term // of the job; nil for a unix socket
+	address netip.AddrPort   // that the job has dialled
 	way     way
 	run     *jobCaller // nil until the destination is used
 }
@@ -67,11 +68,22 @@ func (w destination) dialCheckedAddress(ctx context.Context, control socketContr
 	if lookup.IsTimeout(err) {
 		return nil, err // a slow lookup must not let the job choose the address
 	}
+	if !lookup.IsNotFound(err) && w.mayBeAddressOfOthers() {
+		return nil, err // a caching name server reports a slow lookup as a failure
+	}
 	// Only the network of the job knows the name, as in a pod.
 	if err := w.checkDialedAddress(w.job.address.String()); err != nil {
 		return nil, err
 	}
 	return w.dialFromJobNetwork(ctx, control)
+}
+
+// mayBeAddressOfOthers reports whether the address that the job has dialled may belong to a listed host that it
+// must not reach.
+func (w destination) mayBeAddressOfOthers() bool {
+	at := w.job.address
+	readings := w.tables.addresses.addAddressReadings([]reading{{dest: w}}, w.job.holds, at.Addr().String(), int(at.Port()))
+	return findStrictest(readings).refused != nil
 }
 
 func (w destination) dialFromJobNetwork(ctx context.Context, control socketControl) (socketConn, error) {

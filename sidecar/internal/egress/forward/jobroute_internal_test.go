@@ -1,14 +1,18 @@
 package forward
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 func TestDialCheckedAddress_LetsNoJobChooseTheAddressAfterATimeout(t *testing.T) {
@@ -19,4 +23,23 @@ func TestDialCheckedAddress_LetsNoJobChooseTheAddressAfterATimeout(t *testing.T)
 	w := destination{address: "web.example:22", provider: Provider{URL: "connect://web.example:22"}, job: route}
 	_, err := w.dialCheckedAddress(t.Context(), nil)
 	require.ErrorAs(t, err, new(*net.DNSError))
+}
+
+// A caching name server reports a failure when the server behind it is silent.
+func TestDialCheckedAddress_LetsNoJobChooseAListedAddressAfterAFailure(t *testing.T) {
+	lookuptest.Start(t)
+	net.DefaultResolver.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, unix.ECONNREFUSED }
+	names := newFakeNames(t)
+	names.addresses["prod.example"] = "127.0.0.1"
+	names.loadProdBesideAll()
+
+	// If the address of the job counts, its check refuses it as this machine.
+	dial := func(address string) error {
+		route := &jobRoute{holds: []ownership.Term{staging(t)}, address: netip.MustParseAddrPort(address)}
+		w := destination{tables: names.tables, address: "web.example:22", provider: Provider{URL: "connect://web.example:22"}, job: route}
+		_, err := w.dialCheckedAddress(t.Context(), nil)
+		return err
+	}
+	require.ErrorAs(t, dial("127.0.0.1:22"), new(*net.DNSError))
+	require.ErrorAs(t, dial("127.0.0.2:22"), new(*gate.Refusal), "no other scope has this address")
 }
