@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 )
 
 // viewPool is the pool for reads that only show something: lists, the audit log and trends. They can be
@@ -18,8 +20,12 @@ func newViewPool(pool readCommittedPool) viewPool {
 	return viewPool{pool: pool, permits: make(chan struct{}, (pool.Config().MaxConns+1)/2)}
 }
 
-// awaitPermit blocks until another connection may be used. release may be called more than once.
+// awaitPermit blocks until another connection may be used. A read with priority needs no permit. release may be
+// called more than once.
 func (v viewPool) awaitPermit(ctx context.Context) (release func(), _ error) {
+	if fullstore.HasPriority(ctx) {
+		return func() {}, nil
+	}
 	select {
 	case v.permits <- struct{}{}:
 		return sync.OnceFunc(func() { <-v.permits }), nil

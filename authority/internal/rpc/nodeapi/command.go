@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -43,7 +44,7 @@ func (s *stream) handleCommand(ctx context.Context, c *pb.Command) *pb.DownFrame
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
 	}
-	return s.answerFrame(runAction(ctx, s.service.Coordinator, s.caller(), a))
+	return s.answerFrame(runAction(fullstore.WithPriority(ctx), s.service.Coordinator, s.caller(), a))
 }
 
 func (s *stream) answerFrame(a lease.Answer, replayed bool, err error) *pb.DownFrame {
