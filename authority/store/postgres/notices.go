@@ -31,7 +31,7 @@ type Notices struct {
 	store *Store
 	url   string
 
-	heardMessage func(text string)
+	heardMessage *func(text string) // nil: nobody listens. A plain func would make Notices incomparable
 }
 
 // Notices listens on a connection of its own to listenURL, which must lead to
@@ -41,7 +41,7 @@ func (s *Store) Notices(listenURL string) *Notices {
 	if listenURL == "" {
 		listenURL = s.cfg.URL
 	}
-	return &Notices{store: s, url: listenURL, heardMessage: func(string) {}}
+	return &Notices{store: s, url: listenURL}
 }
 
 // Notify sends texts, each below 8000 bytes, in a transaction of its own that
@@ -57,7 +57,7 @@ func (n *Notices) SendMessages(ctx context.Context, texts []string) error {
 }
 
 // OnMessage sets the function to which Listen passes the texts of SendMessages. Call it before Listen.
-func (n *Notices) OnMessage(heard func(text string)) { n.heardMessage = heard }
+func (n *Notices) OnMessage(heard func(text string)) { n.heardMessage = &heard }
 
 func (n *Notices) notifyChannel(ctx context.Context, channel string, texts []string) error {
 	p := &pgx.Batch{}
@@ -93,10 +93,10 @@ func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text stri
 		case err != nil:
 			return fmt.Errorf("listen: %w: %w", store.ErrUnavailable, err)
 		case got == nil || got.Payload == "":
-		case got.Channel == messageChannel:
-			n.heardMessage(got.Payload)
-		default:
+		case got.Channel == noticeChannel:
 			heard(got.Payload)
+		case n.heardMessage != nil:
+			(*n.heardMessage)(got.Payload)
 		}
 	}
 }
