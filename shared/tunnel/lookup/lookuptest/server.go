@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,19 +20,40 @@ import (
 type Server struct {
 	ended context.Context
 
-	mu    sync.Mutex
-	delay time.Duration
-	lost  dnsmessage.Type // of the queries that time out
+	mu      sync.Mutex
+	delay   time.Duration
+	lost    dnsmessage.Type // of the queries that time out
+	refuses bool
 }
 
 // Start makes a new Server the only name server, until the test ends.
 func Start(t *testing.T) *Server {
 	t.Setenv("LOOKUPTEST", "1") // it fails in a parallel test
 	s := &Server{ended: t.Context()}
-	former := net.DefaultResolver
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: s.dial}
-	t.Cleanup(func() { net.DefaultResolver = former })
+	replaceResolver.Do(func() { net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialCurrent} })
+	current.Store(s)
+	t.Cleanup(func() { current.Store(nil) })
 	return s
+}
+
+// The resolver is never put back, because a lookup can outlive its test.
+var (
+	replaceResolver sync.Once
+	current         atomic.Pointer[Server] // nil: the name servers of the machine count
+)
+
+func dialCurrent(ctx context.Context, network, address string) (net.Conn, error) {
+	if s := current.Load(); s != nil {
+		return s.dial()
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+// Refuse makes each later lookup fail at once, without an answer.
+func (s *Server) Refuse() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refuses = true
 }
 
 // SetDelay makes each later lookup take that long, whatever timeouts the resolver has.
@@ -50,11 +73,15 @@ func (s *Server) TimeOutFor(queries dnsmessage.Type) {
 	s.lost = queries
 }
 
-func (s *Server) dial(context.Context, string, string) (net.Conn, error) {
+func (s *Server) dial() (net.Conn, error) {
 	s.mu.Lock()
 	delay := s.delay
 	lost := s.lost
+	refuses := s.refuses
 	s.mu.Unlock()
+	if refuses {
+		return nil, syscall.ECONNREFUSED
+	}
 	select {
 	case <-time.After(delay):
 	case <-s.ended.Done():

@@ -1,14 +1,12 @@
 package forward
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
-	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -27,8 +25,7 @@ func TestDialCheckedAddress_LetsNoJobChooseTheAddressAfterATimeout(t *testing.T)
 
 // A caching name server reports a failure when the server behind it is silent.
 func TestDialCheckedAddress_LetsNoJobChooseAListedAddressAfterAFailure(t *testing.T) {
-	lookuptest.Start(t)
-	net.DefaultResolver.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, unix.ECONNREFUSED }
+	lookuptest.Start(t).Refuse()
 	names := newFakeNames(t)
 	names.addresses["prod.example"] = "127.0.0.1"
 	names.loadProdBesideAll()
