@@ -12,7 +12,7 @@ func delegationRules() []mutant {
 		{"I2: no use begins beyond its block", delegations, "d.next >= epoch.Epoch(d.Epoch) || ", "", storyBreaks("delegation-renewal", "I2")},
 		{"I1: a delegation has one use at a time", uses, ` || d.use != ""`, "", story("delegation-recall")},
 		{"I5: a restored use keeps its delegation", uses, `if c.Delegation == "" ||`, `if true ||`, story("delegation-restart")},
-		{"I5: a delegation is no stray lease", "sidecar/node/leaseset.go", "n.delegations.byID[l.ID] != nil", "false", story("delegation-grace")},
+		{"I5: a delegation is no stray lease", "sidecar/node/leaseset.go", "n.delegations.byID[l.ID] != nil", "false", storyBreaks("delegation-outlasts-a-set", "I5")},
 		{"I5: a recall waits for the running use", delegations, `if d.use == "" {`, "if true {", storyBreaks("delegation-recall", "I5")},
 		{"I9: a waiter recalls a delegation", rule, "case c.Scope.Queued > 0:", "case false:", story("delegation-idle")},
 		{"FC-38: a request with an ordinal is no use", uses, "plain := Manner{", "plain := Manner{Ordinal: r.Ordinal, ", storyBreaks("delegation-and-an-older-build", "acknowledged")},
