@@ -40,7 +40,6 @@ func core() []mutant {
 		{"a dead disk stops the renewals", "sidecar/node/heartbeat.go", "if !n.records.isDiskDead() {", "if true {", story("slow-disk-that-is-dead")},
 		{"a slow disk stops no renewal", "sidecar/node/storage.go", "n.cfg.Budget.TTL+n.cfg.Grace", "n.cfg.Budget.TTL", story("slow-disk-delays-no-renewal")},
 		{"a late renewal counts", "sidecar/node/heartbeat.go", "if isRenewal &&", "if isRenewal && false &&", story("slow-commits-outlast-an-attempt")},
-		{"a receipt ahead of the store stops a quick resume", "authority/internal/coordinator/nodes/resume.go", "if isAhead ||", "if isAhead && false ||", "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},
 		{"an epoch of two nodes stops a quick resume", "authority/internal/coordinator/nodes/resume.go", "holder != w.Node {", `holder == "" {`, "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},
 		{"a heartbeat makes the last changes durable", "sidecar/node/storage.go", "n.work.Write.Sync || needsSync", "n.work.Write.Sync || needsSync && false", story("restore-forgets-a-scope")},
 		{"only its own node resumes a session", "authority/internal/coordinator/nodes/resume.go", "isOwn := s.Node == r.Node && ", "isOwn := ", "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},

@@ -56,6 +56,7 @@ func all() []mutant {
 		torture("I2: a grant raises the epoch", "epoch-rise", epochs),
 		{"I2: a new generation outdoes every old epoch", "shared/epoch/epoch.go", "if e < first {", "if false {", epochs},
 		{"I2: a raise goes above the witness (FC-97)", "shared/epoch/epoch.go", "max(uint64(stored)+1, uint64(witness)+1)", "uint64(stored) + 1", epochs},
+		{"a receipt ahead of the store stops a quick resume", "authority/internal/coordinator/nodes/resume.go", "if isAhead ||", "if isAhead && false ||", "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},
 		{"I3: a reference names the epoch too (FC-10)", "shared/lease/claim.go", "l.ID == r.Lease && l.Epoch == r.Epoch &&", "l.ID == r.Lease &&", rules},
 		{"I3: force release names the epoch that was seen (FC-84)", "shared/lease/force.go", "if l.Epoch != r.Epoch {", "if false {", rules},
 		torture("I5: the lock delay is waited (DESIGN 4.6)", "lock-delay", rules),
