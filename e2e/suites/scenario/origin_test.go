@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
@@ -38,10 +40,13 @@ func TestPeopleSeeTheJobOfEachHolderAndWaiter(t *testing.T) {
 		require.Contains(t, q.startRun(1, "", "--scope", prod, "--mode", "reject-new").requireExit(117), "started by dev-1, https://ci.example.com/6")
 
 		heir := q.startRun(1, "", "--scope", prod, "--lineage", "release-6", "--heir", "--wait", "1h", "--holder", "deployment:web-7", "--link", "https://ci.example.com/7", "--by", "dev-2")
-		before := heir.waitUntilQueued()
+		heir.waitUntilQueued()
 		require.NoError(t, q.nodes[1].Kill())
 		require.NoError(t, q.nodes[1].Restart(t.Context()))
-		require.Eventually(t, func() bool { return heir.waitUntilQueued() != before }, waitTimeout, 10*time.Millisecond)
+		require.Eventually(t, func() bool {
+			status, err := q.clients[1].API().Status(t.Context(), &pb.StatusRequest{})
+			return err == nil && len(status.GetHolds()) == 1 && status.GetHolds()[0].GetState() == "waiting"
+		}, waitTimeout, 10*time.Millisecond, "the heir is back at the next sidecar")
 		q.b.waitForOutput([]string{"waiters", "--wide"}, heir.waitUntilQueued()+` +dev-2 +https://ci.example.com/7\n`)
 		q.b.waitForOutput([]string{"explain", prod}, "its job: started by dev-1, https://ci.example.com/6\n", "the job of deployment:web-7: started by dev-2, https://ci.example.com/7\n")
 
