@@ -30,23 +30,30 @@ type Server struct {
 func Start(t *testing.T) *Server {
 	t.Setenv("LOOKUPTEST", "1") // it fails in a parallel test
 	s := &Server{ended: t.Context()}
-	replaceResolver.Do(func() { net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialCurrent} })
-	current.Store(s)
-	t.Cleanup(func() { current.Store(nil) })
+	if net.DefaultResolver.Dial == nil {
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: new(router).dial}
+	}
+	_, _ = net.DefaultResolver.Dial(context.WithValue(t.Context(), nextServerKey{}, s), "", "") // it connects to nothing
 	return s
 }
 
-// The resolver is never put back, because a lookup can outlive its test.
-var (
-	replaceResolver sync.Once
-	current         atomic.Pointer[Server] // nil: the name servers of the machine count
-)
+// router passes each query to the Server of the running test, and otherwise to the name servers of the machine.
+// It stays in net.DefaultResolver, because a lookup that has outlived its test may still read that variable.
+type router struct{ server atomic.Pointer[Server] }
 
-func dialCurrent(ctx context.Context, network, address string) (net.Conn, error) {
-	if s := current.Load(); s != nil {
-		return s.dial()
+// nextServerKey marks the call by which Start passes its Server to the router.
+type nextServerKey struct{}
+
+func (r *router) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if next, isFromStart := ctx.Value(nextServerKey{}).(*Server); isFromStart {
+		r.server.Store(next)
+		return nil, net.ErrClosed
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	s := r.server.Load()
+	if s == nil || s.ended.Err() != nil {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	return s.dial()
 }
 
 // Refuse makes each later lookup fail at once, without an answer.
