@@ -148,6 +148,9 @@ http:
     - selector: forgeyard.concurrency.v1.HoldService.Claim
       post: "/v1/claim"
       body: "*"
+    - selector: forgeyard.concurrency.v1.KeepAliveService.KeepAlive
+      post: "/v1/keep-alive"
+      body: "*"
     - selector: forgeyard.concurrency.v1.HoldService.GiveBack
       post: "/v1/give-back"
       body: "*"

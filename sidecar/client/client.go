@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -43,6 +44,8 @@ type Client struct {
 	dial       func(context.Context) (net.Conn, error)
 	namespace  func() uint64 // of the network of this process
 	isConfined func() bool   // this process runs under `forgeyard run --confine`
+
+	keepAlive keepAlive
 }
 
 // Dial prepares a client for the sidecar's unix socket. It connects with the first
@@ -89,6 +92,7 @@ func (d Dialer) Dial() (*Client, error) {
 	c := &Client{conn: conn, api: pb.NewLocalServiceClient(conn), holds: pb.NewHoldServiceClient(conn), clock: cmp.Or(d.Clock, clock.System())}
 	c.dial, c.namespace = d.Sidecar, sync.OnceValue(jobnet.Namespace)
 	c.isConfined = sync.OnceValue(control.IsConfined)
+	c.keepAlive.id = rand.Text()
 	if d.Proxy != nil {
 		c.proxy = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Proxy(ctx) }
 	}
@@ -173,6 +177,7 @@ func (c *Client) checkSidecarSupports(ctx context.Context, r *pb.HoldRequest) er
 // acquire derives the context of the hold from values, which must never end.
 func (c *Client) acquire(ctx, values context.Context, s scope.Scope, opts []Option) (*Hold, error) {
 	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined(), Job: jobFromEnv()}}
+	o.request.Client = c.keepAlive.id
 	for _, opt := range opts {
 		opt(&o)
 	}

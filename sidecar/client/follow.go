@@ -36,6 +36,7 @@ type eventStream = grpc.ServerStreamingClient[pb.HoldEvent]
 func (h *Hold) followEvents(life context.Context, stream eventStream, onEvent func(Event)) {
 	defer close(h.followerDone)
 	defer h.unblockAcquire()
+	defer h.stopKeepAlive()
 	guard := newDeadlineGuard(h)
 	defer guard.stop()
 	notify := func(e Event) {
@@ -86,6 +87,7 @@ func (h *Hold) claimGrant(life context.Context, m *pb.HoldEvent) {
 
 func (h *Hold) handleEvent(m *pb.HoldEvent, notify func(Event)) {
 	e := h.recordEvent(m)
+	h.startKeepAlive(m)
 	notify(e)
 	h.cancelIfLostOrSuperseded(e)
 	switch {
@@ -132,7 +134,7 @@ func (h *Hold) buildReconnectRequest() (r *pb.HoldRequest, waits bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.owned {
-		return &pb.HoldRequest{HoldKey: h.last.GetHoldKey()}, false
+		return &pb.HoldRequest{HoldKey: h.last.GetHoldKey(), Client: h.request.GetClient()}, false
 	}
 	if h.last.GetCause() == nextprocess.Cause { // no sidecar has taken it, so its wait has not begun
 		h.startedAt = h.c.clock.Boot()

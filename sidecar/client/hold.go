@@ -40,6 +40,8 @@ type Hold struct {
 	trace         string        // the traceparent of its acquisition, or ""
 	claimed       string        // the last leases that were claimed; only followEvents uses it
 
+	needsKeepAlive bool // the client counts it among such holds; only followEvents uses it
+
 	mu        sync.Mutex
 	last      *pb.HoldEvent
 	queuedAs  string // the last id that its request had in the queue

@@ -69,6 +69,14 @@ func (k *Keeper) Claim(ctx context.Context, key ownership.Key) error {
 	})
 }
 
+// KeepAlive says that the caller with this node.Binding.Client runs. Errors: ErrStopped, ctx's.
+func (k *Keeper) KeepAlive(ctx context.Context, uid uint32, client string) error {
+	return k.runOnLoop(ctx, func() error {
+		k.stepNode(node.KeepAlive{UID: uid, Client: client})
+		return nil
+	})
+}
+
 // Reattach binds a hold to the holder of its key after a restart, names its work, or binds it to a
 // time. A change of the work and a time are durable when it returns. Errors: node.ErrNoHold, ErrStopped, ctx's, the disk's.
 func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error {

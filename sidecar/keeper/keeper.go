@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -128,13 +130,22 @@ func (cfg *Config) nodeConfig(nonce string) node.Config {
 	c := node.Config{
 		Node: cfg.Node, BootID: cfg.BootID, LockFile: cfg.LockFile, Nonce: nonce, Budget: cfg.Budget, SettleTimeout: cfg.SettleTimeout,
 		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(), Grace: cfg.Grace,
-		CacheLostAt: cfg.CacheLostAt, SearchesProcesses: cfg.Search != nil,
+		CacheLostAt: cfg.CacheLostAt, SearchesProcesses: cfg.Search != nil, HasDeclaredEffect: cfg.hasDeclaredEffect,
 	}
 	rand.Read(c.Seed[:]) // never fails
 	if cfg.Cleaner != nil {
 		c.Resets = cfg.Cleaner.Cleans
 	}
 	return c
+}
+
+func (cfg *Config) hasDeclaredEffect(lease string) bool {
+	open, _ := cfg.Effects.Counts(lease)
+	if open == 0 {
+		return false
+	}
+	isRunning := func(e effect.Effect) bool { return e.Declared && e.State == effect.Started }
+	return slices.ContainsFunc(cfg.Effects.Left(lease, math.MaxInt32), isRunning)
 }
 
 // Status is what the keeper knows of its session.

@@ -100,6 +100,9 @@ type Binding struct {
 	WatchedStart uint64 `json:"watched_start,omitempty"`
 	// Elected says that the process is a Kubernetes controller that has led under this hold.
 	Elected bool `json:"elected,omitempty"`
+	// Client is the id under which the caller sends KeepAlive. The hold is lost if it falls silent. Empty: it
+	// sends none.
+	Client string `json:"client,omitempty"`
 }
 
 // Ending holds the options of Release.
@@ -147,6 +150,8 @@ type Notice struct {
 	// CarriesSuccess says that the release carries the success of an ordinal. The authority can lose that, so
 	// it is acknowledged only if the Write of the Release has succeeded.
 	CarriesSuccess bool
+	// KeepAliveInterval is how often the caller has to send KeepAlive. It is zero without Binding.Client.
+	KeepAliveInterval time.Duration
 }
 
 // Lost reports whether any of the holds was lost.
@@ -200,6 +205,7 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 	wasPausable := r.Binding.Pausable
 	wasGated := r.isGated()
 	r.Binding = e.Binding
+	n.clients.trackRequest(r)
 	n.jobs.onBindingChanged(r)
 	for _, h := range r.holds {
 		if wasPausable != r.Binding.Pausable || wasGated != r.isGated() {

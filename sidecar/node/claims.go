@@ -109,6 +109,7 @@ func (n *claims) onOfferTimeout(h *hold) {
 
 // acceptOffer handles the caller's Claim, which shows that it is running and will use the grant.
 func (n *claims) acceptOffer(named *hold) {
+	n.clients.recordKeepAlive(clientID{named.request.UID, named.request.Binding.Client})
 	for _, h := range named.request.sent {
 		if h.stage == offered {
 			h.request.callerClaimed = true

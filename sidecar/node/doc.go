@@ -20,6 +20,7 @@
 //	trust.go                    and relied on for a time
 //	leaseset.go                 the holds follow the authority's set
 //	losses.go                   a lease counts as lost
+//	clients.go                  a frozen client loses its holds
 //	jobs.go                     a call belongs to every lease of its job
 //	suspension.go               a hold with paused work outlasts its hard deadline
 //	delegations.go, uses.go     a scope stays on this node, which grants it and reports that
@@ -90,6 +91,8 @@
 //     It has no grace while a hold inside or around it cannot be suspended
 //     (TestGrace_NeedsEveryHoldInsideAndAround), and is lost with any of them
 //     (TestSuspendedHold_IsLostWithTheHoldAroundIt).
+//   - A client that has promised keep-alives and falls silent loses its holds, except those under which it
+//     can act outside the gate (the stories "silent-client-*" of e2e/sim).
 //   - After a restart, holds are uncertain until the authority confirms them
 //     (TestARestartIsUncertainUntilTheSetConfirms).
 //   - A restart does not give away the scope of a run that is paused, while processes that it

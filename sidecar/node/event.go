@@ -29,6 +29,11 @@ type (
 		UID     uint32
 		Binding Binding
 	}
+	// KeepAlive says that a caller runs. It counts for all holds of the user with this Binding.Client.
+	KeepAlive struct {
+		UID    uint32
+		Client string
+	}
 	// Settle lets no more effects start under a hold, and keeps its lease.
 	Settle struct{ Hold ownership.Key }
 	// Release ends a hold whose work has ended by itself.
@@ -142,7 +147,8 @@ func (e Claim) apply(n *Node) { n.withHold(e.Hold, n.claims.acceptOffer) }
 func (e Attach) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.callers.attachCaller(h, e) })
 }
-func (e Settle) apply(n *Node) { n.withHold(e.Hold, n.callers.startSettling) }
+func (e KeepAlive) apply(n *Node) { n.clients.recordKeepAlive(clientID{e.UID, e.Client}) }
+func (e Settle) apply(n *Node)    { n.withHold(e.Hold, n.callers.startSettling) }
 func (e Release) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.callers.handleRelease(h, e.Ending) })
 }

@@ -37,6 +37,8 @@ type Config struct {
 	// SearchesProcesses says that Work.Search is answered. Without it, the work of a caller counts as
 	// stopped when the authority would grant its scope to others.
 	SearchesProcesses bool
+	// HasDeclaredEffect reports whether a declared effect runs under a lease. It must not block, and may be nil.
+	HasDeclaredEffect func(lease string) bool
 }
 
 // Node is the state of one process of a sidecar. It is not safe for concurrent use.
@@ -63,6 +65,7 @@ type Node struct {
 	claims      claims
 	limits      limits
 	callers     callers
+	clients     clients
 	losses      losses
 	reclaims    reclaims
 	suspension  suspension
@@ -106,6 +109,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.claims = claims{Node: n, unopened: holdSet{}}
 	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}
+	n.clients = clients{Node: n, byID: map[clientID]*client{}}
 	n.losses = losses{Node: n}
 	n.reclaims = reclaims{Node: n, sentIn: map[string]epoch.Generation{}}
 	n.suspension = suspension{Node: n, suspended: holdSet{}, waitingReleases: holdSet{}}

@@ -181,6 +181,9 @@ func (n *holds) buildNotice(h *hold) Notice {
 		Grace:          h.request.Grace,
 		CarriesSuccess: slices.ContainsFunc(h.holdsForKey(), (*hold).carriesSuccess),
 	}
+	if h.request.Binding.Client != "" {
+		out.KeepAliveInterval = n.clients.keepAliveInterval()
+	}
 	if h != h.request.holds[0] {
 		return out
 	}

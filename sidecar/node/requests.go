@@ -30,6 +30,7 @@ type request struct {
 	hasRecalled  bool             // it has waited for a delegation to go back
 	pausedFor    boottime.Instant // the period of uncertainty for which its caller has paused its work
 	waitCause    lease.Reason     // why the authority did not grant it, as it said last
+	client       *client          // under which clients lists it; nil: its caller sends no keep-alives
 	tieState
 	jobState
 	attempt
@@ -157,6 +158,8 @@ func (n *requests) handleStart(e Start) {
 			n.work.Answer = Answer{Err: &CommandIDError{CommandID: known.CommandID, Scope: known.holds[0].wanted.Scope.String()}}
 		} else if known.Binding.Stream && e.Request.Binding.Stream { // after a restart, its caller is back
 			n.timers.cancel(known.holds[0], callerTimeout, callerRecheck)
+			known.Binding.Client = e.Request.Binding.Client
+			n.clients.trackRequest(known)
 		}
 		return
 	}
@@ -187,6 +190,7 @@ func (n *requests) handleStart(e Start) {
 }
 
 func (n *requests) indexRequest(r *request) {
+	n.clients.trackRequest(r)
 	n.byKey[r.holds[0].term.Key] = r
 	if r.CommandID != "" {
 		n.byCommand[commandid.Key{UID: r.UID, ID: r.CommandID}] = r
@@ -203,6 +207,7 @@ func (n *requests) onHoldRemoved(h *hold) {
 	if !slices.ContainsFunc(r.holds, remains) {
 		delete(n.byKey, r.holds[0].term.Key)
 		n.ties.forgetRequest(r)
+		n.clients.untrackRequest(r)
 		n.jobs.removeRequest(r)
 		n.timers.cancel(r.holds[0], callerTimeout, callerRecheck)
 	}

@@ -74,6 +74,7 @@ const (
 	checkPaused
 	endGrace
 	cancelFormer
+	checkClients
 
 	// Of a request, which its first hold stands for.
 	waitTimeout
@@ -132,6 +133,8 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 		n.suspension.loseAllHolds(graceOver)
 	case cancelFormer:
 		n.former.cancelAll()
+	case checkClients:
+		n.clients.checkSilence()
 	case waitTimeout:
 		n.requests.onWaitTimeout(h.request)
 	case retryAcquire:

@@ -45,7 +45,7 @@ const (
 	ClockEvent           Reason = "clock-event"           // the clock jumped, or the machine was suspended
 	CacheDamaged         Reason = "cache-damaged"         // reserved
 	Restarted            Reason = "restarted"             // the sidecar restarted, and has not confirmed the lease since or no longer knows it
-	CallerGone           Reason = "caller-gone"           // the process or connection that owned the hold ended
+	CallerGone           Reason = "caller-gone"           // the process or connection that owned the hold ended, or the process was frozen
 	Refused              Reason = "refused"               // the scope is busy or closed, or the request is not allowed. `cause` says which
 	Blocked              Reason = "blocked"               // the scope is blocked until it is reconciled, or is quarantined
 	WaitTimeout          Reason = "wait-timeout"          // the scope was not granted within the wait. `cause` says why

@@ -67,6 +67,7 @@ func (a *generator) drawJobFeatures() {
 	a.drawFeature("survivors", 60, a.leaveSurvivors)
 	a.drawFeature("jobs with steps", 60, a.useJobsWithSteps)
 	a.drawFeature("gated holds", 70, a.useGatedHolds)
+	a.drawFeature("keep-alives", 50, a.useKeepAlives)
 }
 
 // drawAuthorityFeatures draws what the authorities offer, their releases, and their failovers.

@@ -63,6 +63,7 @@ type Job struct {
 	command    command
 	pause      pause
 	gated      gated
+	keepAlive  keepAlive
 	check      check
 }
 
@@ -176,6 +177,7 @@ func (j *Job) onHoldStatus(from *stream, n holdStatus) {
 	}
 	claimed := j.offered
 	j.holdStatus = n
+	j.startKeepAlive(n.keepAliveInterval)
 	j.queuedAs = cmp.Or(n.request, j.queuedAs)
 	if n.isSelfDeadlock {
 		j.host.judge.CheckSelfDeadlock(j.plan.Job, j.refusedFor)
@@ -335,6 +337,7 @@ func (j *Job) binding(work string) node.Binding {
 		return node.Binding{Detach: j.plan.Acquire}
 	}
 	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != "" && !j.plan.Unkillable}
+	b.Client = j.clientID()
 	b.Pausable = work != "" && j.host.settings.Grace > 0
 	if j.plan.Bound || work != "" {
 		b.PID = j.pid

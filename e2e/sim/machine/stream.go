@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -66,6 +67,7 @@ func (p *process) notifyCallers(w *node.Work) {
 func (s *stream) sendNotice(n *node.Notice) {
 	heard := holdStatusOf(n)
 	s.job.startChecksIfBlocked(n)
+	s.checkSilentLoss(n)
 	s.lost = n.Lost()
 	s.job.command.limit = cmp.Or(heard.deadline, s.job.command.limit)
 	s.job.actor.After(0, func() { s.job.onHoldStatus(s, heard) })
@@ -110,7 +112,8 @@ type holdStatus struct {
 	endedEarly  bool // by the authority
 	elsewhere   bool // another site owns a scope
 
-	isSelfDeadlock bool // its request has ended for that reason
+	isSelfDeadlock    bool // its request has ended for that reason
+	keepAliveInterval time.Duration
 }
 
 type leaseToken struct {
@@ -127,6 +130,7 @@ func holdStatusOf(n *node.Notice) holdStatus {
 		out.addTerm(&n.More[i])
 	}
 	out.grace = graceStatusOf(n)
+	out.keepAliveInterval = n.KeepAliveInterval
 	return out
 }
 

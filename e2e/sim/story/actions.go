@@ -66,6 +66,8 @@ const (
 
 	TimeReopened = "time reopened"
 
+	SilenceEndedHold = "silence ended hold"
+
 	CheckStarted      = "check started"
 	CheckPassed       = "check passed"
 	CheckFoundOrdinal = "check found ordinal"
@@ -87,7 +89,7 @@ func Actions() []string {
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, RefusalJudged, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
-		GatedResumed, CallWaited, ResponseKept, ReleaseWaited,
+		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold,
 		ResetWasDue, ResetRetried, TimeReopened, CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

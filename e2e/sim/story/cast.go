@@ -70,6 +70,7 @@ type (
 		Raw         bool          // its calls are raw connections, which have no idempotency key
 		Rest        time.Duration // after each call
 		Gated       bool          // it asks for the grace, as a leader or a library does. Acquire and Command always ask
+		KeepsAlive  bool          // it sends keep-alives, as a library does. Not with Bound
 		Early       bool          // it releases while its last call runs
 		Settles     bool          // it asks its sidecar to settle before it releases
 		Stubborn    bool          // it ignores that it is superseded

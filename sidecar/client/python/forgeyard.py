@@ -9,6 +9,8 @@ becomes uncertain, and is attached to the next sidecar by its key. It is lost wh
 and at the hard deadline by this process's own clock when the sidecar says nothing. A hold that has asked
 for the grace lasts until the end of that instead. A loss is final.
 
+A process that is frozen beyond the hard deadline loses its holds, except those on devices.
+
 This module is also a pytest plugin with the fixtures forgeyard_hold, forgeyard_module_hold and
 forgeyard_session_hold.
 
@@ -378,6 +380,51 @@ class _Sidecar:
         raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason, cause)
 
 
+class _KeepAlive:
+    """Shows a sidecar that this process runs, with one call for all of its holds there."""
+
+    def __init__(self, path: str) -> None:
+        self.client = os.urandom(16).hex()
+        self._sidecar = _Sidecar(path)
+        self._changed = threading.Condition()  # guards the rest
+        self._acquisitions: set[_Acquisition] = set()
+        self._interval = 0.0
+        self._is_sending = False
+
+    def add(self, acquisition: _Acquisition, interval: float) -> None:
+        with self._changed:
+            self._acquisitions.add(acquisition)
+            if interval != self._interval:  # the next sidecar can have another one
+                self._interval = interval
+                self._changed.notify()
+            if not self._is_sending:
+                self._is_sending = True
+                threading.Thread(target=self._send, name="forgeyard", daemon=True).start()
+
+    def remove(self, acquisition: _Acquisition) -> None:
+        with self._changed:
+            self._acquisitions.discard(acquisition)
+            if not self._acquisitions:
+                self._changed.notify()
+
+    def _send(self) -> None:
+        while self._wait_until_due():
+            with contextlib.suppress(Error):  # the stream of each hold tells what has become of it
+                self._sidecar.call("/v1/keep-alive", {"client": self.client})
+
+    def _wait_until_due(self) -> bool:
+        """Return False after the last hold."""
+        with self._changed:
+            if self._acquisitions:
+                self._changed.wait(self._interval)
+            self._is_sending = bool(self._acquisitions)
+            return self._is_sending
+
+
+_keep_alives: dict[str, _KeepAlive] = {}  # by the path of the socket
+os.register_at_fork(after_in_child=_keep_alives.clear)  # a fork is another client
+
+
 class Hold:
     """The ownership of one scope, as hold returns it. Any thread may use it.
 
@@ -437,6 +484,7 @@ class _Acquisition:
         self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
         self._pid, self._started_at = os.getpid(), _read_clock()
         self._claimed = ""  # the last leases that were claimed
+        self._keep_alive = _keep_alives.setdefault(sidecar.path, _KeepAlive(sidecar.path))
         self.cancelled_at: list[str] = []
         self._result: _Message = {}  # the fields of the release that say how the block has ended
         self.reports_result = True
@@ -500,7 +548,7 @@ class _Acquisition:
             error: Error = self._sidecar.build_unreachable_error("it closed the connection")
             listens = False  # the listeners end with their sidecar
             try:
-                for event in self._sidecar.stream("/v1/hold", request):
+                for event in self._stream_events(request):
                     disconnected_at = None
                     if not listens and self._is_usable(event):
                         listens = True
@@ -514,6 +562,20 @@ class _Acquisition:
             self._handle_disconnect(error, disconnected_at)
             time.sleep(_RETRY_PAUSE)
             request = self._build_reconnect_request()
+
+    def _stream_events(self, request: _Message) -> Iterator[_Message]:
+        """Yield the events of one connection, and send keep-alives while it lasts."""
+        try:
+            for event in self._sidecar.stream("/v1/hold", {**request, "client": self._keep_alive.client}):
+                if "keep_alive_interval" in event:
+                    self._keep_alive.add(self, _parse_duration(event["keep_alive_interval"]))
+                yield event
+        except _UnknownHoldError:
+            raise
+        except RefusedError:  # Peer 0.5: it rejects the field. Any other refusal comes again.
+            yield from self._sidecar.stream("/v1/hold", request)
+        finally:
+            self._keep_alive.remove(self)
 
     def _is_usable(self, event: _Message) -> bool:
         """Whether the work may send requests to the providers. With a grace, they wait for a confirmation."""

@@ -92,7 +92,7 @@ func (s *Server) changeBinding(ctx context.Context, key ownership.Key, uid uint3
 // newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
 // sidecar restarts.
 func newStreamBinding(peer Peer, before node.Binding) node.Binding {
-	b := node.Binding{Stream: true, Work: before.Work}
+	b := node.Binding{Stream: true, Work: before.Work, Client: before.Client}
 	if b.Work != "" && peer.StartTime != 0 {
 		b.PID, b.StartTime = peer.PID, peer.StartTime
 	}

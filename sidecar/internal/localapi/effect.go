@@ -38,6 +38,11 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 	if err := checkCommandID(r.GetCommandId()); err != nil {
 		return nil, toStatus(err)
 	}
+	if client := held.Binding.Client; client != "" { // silence must not end the hold while the effect begins
+		if err := v.s.cfg.Keeper.KeepAlive(ctx, held.UID, client); err != nil {
+			return nil, toStatus(err)
+		}
+	}
 	var kill func()
 	if r.GetSupervised() {
 		by = withSupervision(by)

@@ -24,6 +24,9 @@ func (v *service) noticeToEvent(n node.Notice) *pb.HoldEvent {
 	hadNoFence := n.Term.Unfenced && !slices.ContainsFunc(n.More, func(t ownership.Term) bool { return !t.Unfenced })
 	e := v.termToEvent(n.Term, true)
 	e.LackedFence = hadNoFence && n.Term.ExpectsFence()
+	if n.KeepAliveInterval > 0 {
+		e.KeepAliveInterval = durationpb.New(n.KeepAliveInterval)
+	}
 	for _, t := range n.More {
 		more := v.termToEvent(t, true)
 		more.LackedFence = hadNoFence && t.ExpectsFence()

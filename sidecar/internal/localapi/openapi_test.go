@@ -103,6 +103,7 @@ func TestEveryLocalRouteRespondsAsOpenAPISays(t *testing.T) {
 	api.call(http.StatusNotFound, "/v1/hold", withKey(held, ""))
 	api.call(http.StatusBadRequest, "/v1/watch", "")
 	api.call(ok, "/v1/give-back", `{"scope": "acme/environment:a", "lineage": "build-7"}`)
+	api.call(ok, "/v1/keep-alive", `{"client": "controller-1"}`)
 	api.call(ok, "/v1/report-cancel", withKey(api.call(ok, "/v1/acquire", `{"scope": "acme/environment:cancelled"}`), `, "cancelled_at": ["2026-01-01T00:00:00Z"]`))
 	api.call(ok, "/v1/offline", withKey(api.call(ok, "/v1/acquire", `{"scope": "acme/device:rack-1"}`), `, "reason": "no screen"`))
 

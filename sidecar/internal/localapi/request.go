@@ -171,12 +171,17 @@ func parseBinding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
 		if r.GetPid() != 0 {
 			return node.Binding{}, &inputError{"pid", fmt.Sprint(r.GetPid()), "must be absent beside detach"}
 		}
+		if r.GetClient() != "" {
+			return node.Binding{}, &inputError{"client", r.GetClient(), "must be absent beside detach"}
+		}
 		if d.AsDuration() <= 0 || d.AsDuration() > 24*time.Hour {
 			return node.Binding{}, &inputError{"detach", d.AsDuration().String(), "must be above 0 and at most 24h"}
 		}
 		return node.Binding{Detach: d.AsDuration()}, nil
 	}
-	return newProcessBinding(peer, int(r.GetPid()))
+	b, err := newProcessBinding(peer, int(r.GetPid()))
+	b.Client = r.GetClient()
+	return b, err
 }
 
 // parseCheckedJob reads check_for. It returns nil if that is absent.
@@ -356,6 +361,7 @@ func checkTextLengths(r *pb.HoldRequest) error {
 	texts := []textField{
 		{"lineage", r.GetLineage(), lease.MaxName}, {"job", r.GetJob(), lease.MaxName}, {"operation", r.GetOperation(), lease.MaxName},
 		{"override_freeze", r.GetOverrideFreeze(), lease.MaxReason}, {"reservation", r.GetReservation(), 2 * scope.MaxName},
+		{"client", r.GetClient(), lease.MaxName},
 	}
 	for i, m := range r.GetMore() {
 		texts = append(texts, textField{fmt.Sprintf("more[%d].reservation", i), m.GetReservation(), 2 * scope.MaxName})

@@ -50,6 +50,7 @@ type Keeper interface {
 	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
 	Settle(ctx context.Context, key ownership.Key) (node.Notice, error)
 	Claim(ctx context.Context, key ownership.Key) error
+	KeepAlive(ctx context.Context, uid uint32, client string) error
 	Silence(key ownership.Key)
 	ReportPaused(key ownership.Key, period boottime.Instant)
 	Abandon(key ownership.Key)
@@ -210,6 +211,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	pb.RegisterHoldServiceServer(calls, svc)
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	pb.RegisterCancelServiceServer(calls, svc)
+	pb.RegisterKeepAliveServiceServer(calls, svc)
 	pb.RegisterOwnerServiceServer(calls, svc)
 	if s.cfg.Explain != nil {
 		pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, running: make(chan struct{}, 1)})
@@ -261,6 +263,7 @@ func (s *Server) newJSONHandler(ctx context.Context, svc *service) (http.Handler
 	if err := errors.Join(
 		pb.RegisterLocalServiceHandlerServer(ctx, mux, svc), pb.RegisterHoldServiceHandlerServer(ctx, mux, svc), pb.RegisterHeldDeviceServiceHandlerServer(ctx, mux, svc),
 		pb.RegisterCancelServiceHandlerServer(ctx, mux, svc),
+		pb.RegisterKeepAliveServiceHandlerServer(ctx, mux, svc),
 	); err != nil {
 		return nil, err
 	}
@@ -386,6 +389,7 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	pb.RegisterHoldServiceServer(calls, svc)
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	pb.RegisterCancelServiceServer(calls, svc)
+	pb.RegisterKeepAliveServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
 			svc.serveUpgrade(w, r, jobnet.Protocol, callers, svc.serveListen)

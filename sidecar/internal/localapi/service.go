@@ -25,6 +25,7 @@ type service struct {
 	pb.UnsafeHoldServiceServer
 	pb.UnsafeHeldDeviceServiceServer
 	pb.UnsafeCancelServiceServer
+	pb.UnsafeKeepAliveServiceServer
 	pb.UnsafeOwnerServiceServer
 	s *Server
 }
@@ -96,7 +97,10 @@ func (v *service) startOrReattach(
 		if err != nil {
 			return key, nil, nil, err
 		}
-		toStream := func(b node.Binding) (node.Binding, error) { return newStreamBinding(peer, b), nil }
+		toStream := func(b node.Binding) (node.Binding, error) {
+			b.Client = r.GetClient()
+			return newStreamBinding(peer, b), checkClient(b.Client)
+		}
 		if err := v.s.changeBinding(ctx, key, peer.UID, toStream); err != nil {
 			return key, nil, nil, err
 		}
@@ -110,7 +114,8 @@ func (v *service) startOrReattach(
 	if r.GetPid() != 0 || r.GetDetach() != nil {
 		return ownership.Key{}, nil, nil, &inputError{"pid, detach", "", "belong to acquire: this hold is bound to its stream"}
 	}
-	req.Binding, req.Claims = node.Binding{Stream: true}, r.GetClaims()
+	req.Binding = node.Binding{Stream: true, Client: r.GetClient()}
+	req.Claims = r.GetClaims()
 	if err := v.s.holdBackNewJob(ctx, req, send); err != nil {
 		return ownership.Key{}, nil, nil, err
 	}

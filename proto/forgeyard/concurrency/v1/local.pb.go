@@ -23,6 +23,86 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type KeepAliveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"` // as in HoldRequest; required
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeepAliveRequest) Reset() {
+	*x = KeepAliveRequest{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeepAliveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeepAliveRequest) ProtoMessage() {}
+
+func (x *KeepAliveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeepAliveRequest.ProtoReflect.Descriptor instead.
+func (*KeepAliveRequest) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *KeepAliveRequest) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+type KeepAliveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeepAliveResponse) Reset() {
+	*x = KeepAliveResponse{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeepAliveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeepAliveResponse) ProtoMessage() {}
+
+func (x *KeepAliveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeepAliveResponse.ProtoReflect.Descriptor instead.
+func (*KeepAliveResponse) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{1}
+}
+
 type ReportCancelRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
@@ -35,7 +115,7 @@ type ReportCancelRequest struct {
 
 func (x *ReportCancelRequest) Reset() {
 	*x = ReportCancelRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -47,7 +127,7 @@ func (x *ReportCancelRequest) String() string {
 func (*ReportCancelRequest) ProtoMessage() {}
 
 func (x *ReportCancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -60,7 +140,7 @@ func (x *ReportCancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportCancelRequest.ProtoReflect.Descriptor instead.
 func (*ReportCancelRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{0}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ReportCancelRequest) GetHoldKey() string {
@@ -85,7 +165,7 @@ type ReportCancelResponse struct {
 
 func (x *ReportCancelResponse) Reset() {
 	*x = ReportCancelResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -97,7 +177,7 @@ func (x *ReportCancelResponse) String() string {
 func (*ReportCancelResponse) ProtoMessage() {}
 
 func (x *ReportCancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -110,7 +190,7 @@ func (x *ReportCancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportCancelResponse.ProtoReflect.Descriptor instead.
 func (*ReportCancelResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{1}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{3}
 }
 
 type TakeOfflineRequest struct {
@@ -123,7 +203,7 @@ type TakeOfflineRequest struct {
 
 func (x *TakeOfflineRequest) Reset() {
 	*x = TakeOfflineRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -135,7 +215,7 @@ func (x *TakeOfflineRequest) String() string {
 func (*TakeOfflineRequest) ProtoMessage() {}
 
 func (x *TakeOfflineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -148,7 +228,7 @@ func (x *TakeOfflineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOfflineRequest.ProtoReflect.Descriptor instead.
 func (*TakeOfflineRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{2}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TakeOfflineRequest) GetHoldKey() string {
@@ -173,7 +253,7 @@ type TakeOfflineResponse struct {
 
 func (x *TakeOfflineResponse) Reset() {
 	*x = TakeOfflineResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -185,7 +265,7 @@ func (x *TakeOfflineResponse) String() string {
 func (*TakeOfflineResponse) ProtoMessage() {}
 
 func (x *TakeOfflineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -198,7 +278,7 @@ func (x *TakeOfflineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOfflineResponse.ProtoReflect.Descriptor instead.
 func (*TakeOfflineResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{5}
 }
 
 type HoldRequest struct {
@@ -265,14 +345,19 @@ type HoldRequest struct {
 	// and not lost: its writes and its release wait until the authority has confirmed it. Nothing stops what the
 	// caller does without the sidecar. While the hold has work, only paused work has a grace. An older sidecar
 	// ignores this field over gRPC, and rejects it in JSON.
-	Grace         bool `protobuf:"varint,1042,opt,name=grace,proto3" json:"grace,omitempty"`
+	Grace bool `protobuf:"varint,1042,opt,name=grace,proto3" json:"grace,omitempty"`
+	// A random id of the calling process, the same for all of its holds. The caller then calls KeepAlive once in
+	// each keep_alive_interval. If it stays silent for longer than a hard deadline, the hold is lost with the reason
+	// caller-gone, unless it has a device, work or a running declared effect. Send it again with hold_key. Not
+	// with detach. A sidecar before 0.6 ignores this field over gRPC, and rejects it in JSON.
+	Client        string `protobuf:"bytes,1043,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +369,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +382,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{4}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HoldRequest) GetScope() string {
@@ -545,6 +630,13 @@ func (x *HoldRequest) GetGrace() bool {
 	return false
 }
 
+func (x *HoldRequest) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
 // HoldAsk is one more scope of a request.
 type HoldAsk struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -558,7 +650,7 @@ type HoldAsk struct {
 
 func (x *HoldAsk) Reset() {
 	*x = HoldAsk{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +662,7 @@ func (x *HoldAsk) String() string {
 func (*HoldAsk) ProtoMessage() {}
 
 func (x *HoldAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +675,7 @@ func (x *HoldAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldAsk.ProtoReflect.Descriptor instead.
 func (*HoldAsk) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{5}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HoldAsk) GetScope() string {
@@ -694,14 +786,15 @@ type HoldEvent struct {
 	NetworkNamespace uint64 `protobuf:"varint,1005,opt,name=network_namespace,json=networkNamespace,proto3" json:"network_namespace,omitempty"`
 	// With parked: opaque. It names the block of the scope, and stays the same when only the text changes.
 	// Absent if the scope is not blocked, or the sidecar or the authority is older than 0.5.
-	BlockId       *string `protobuf:"bytes,1006,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BlockId           *string              `protobuf:"bytes,1006,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
+	KeepAliveInterval *durationpb.Duration `protobuf:"bytes,1007,opt,name=keep_alive_interval,json=keepAliveInterval,proto3" json:"keep_alive_interval,omitempty"` // how often to call KeepAlive; absent: the hold names no client
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
 	*x = HoldEvent{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +806,7 @@ func (x *HoldEvent) String() string {
 func (*HoldEvent) ProtoMessage() {}
 
 func (x *HoldEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +819,7 @@ func (x *HoldEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEvent.ProtoReflect.Descriptor instead.
 func (*HoldEvent) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{6}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HoldEvent) GetHoldKey() string {
@@ -1107,6 +1200,13 @@ func (x *HoldEvent) GetBlockId() string {
 	return ""
 }
 
+func (x *HoldEvent) GetKeepAliveInterval() *durationpb.Duration {
+	if x != nil {
+		return x.KeepAliveInterval
+	}
+	return nil
+}
+
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
 // request for several scopes, all of them.
 type LocalReleaseRequest struct {
@@ -1136,7 +1236,7 @@ type LocalReleaseRequest struct {
 
 func (x *LocalReleaseRequest) Reset() {
 	*x = LocalReleaseRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1248,7 @@ func (x *LocalReleaseRequest) String() string {
 func (*LocalReleaseRequest) ProtoMessage() {}
 
 func (x *LocalReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1261,7 @@ func (x *LocalReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalReleaseRequest.ProtoReflect.Descriptor instead.
 func (*LocalReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{7}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LocalReleaseRequest) GetHoldKey() string {
@@ -1236,7 +1336,7 @@ type LocalClaimRequest struct {
 
 func (x *LocalClaimRequest) Reset() {
 	*x = LocalClaimRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1348,7 @@ func (x *LocalClaimRequest) String() string {
 func (*LocalClaimRequest) ProtoMessage() {}
 
 func (x *LocalClaimRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1361,7 @@ func (x *LocalClaimRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalClaimRequest.ProtoReflect.Descriptor instead.
 func (*LocalClaimRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LocalClaimRequest) GetHoldKey() string {
@@ -1279,7 +1379,7 @@ type LocalClaimResponse struct {
 
 func (x *LocalClaimResponse) Reset() {
 	*x = LocalClaimResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1391,7 @@ func (x *LocalClaimResponse) String() string {
 func (*LocalClaimResponse) ProtoMessage() {}
 
 func (x *LocalClaimResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1404,7 @@ func (x *LocalClaimResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalClaimResponse.ProtoReflect.Descriptor instead.
 func (*LocalClaimResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 type LocalSettleRequest struct {
@@ -1316,7 +1416,7 @@ type LocalSettleRequest struct {
 
 func (x *LocalSettleRequest) Reset() {
 	*x = LocalSettleRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1428,7 @@ func (x *LocalSettleRequest) String() string {
 func (*LocalSettleRequest) ProtoMessage() {}
 
 func (x *LocalSettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1441,7 @@ func (x *LocalSettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettleRequest.ProtoReflect.Descriptor instead.
 func (*LocalSettleRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LocalSettleRequest) GetHoldKey() string {
@@ -1370,7 +1470,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1482,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1495,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkRequest) GetHoldKey() string {
@@ -1441,7 +1541,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1553,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1566,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 type GiveBackRequest struct {
@@ -1480,7 +1580,7 @@ type GiveBackRequest struct {
 
 func (x *GiveBackRequest) Reset() {
 	*x = GiveBackRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1592,7 @@ func (x *GiveBackRequest) String() string {
 func (*GiveBackRequest) ProtoMessage() {}
 
 func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1605,7 @@ func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBackRequest.ProtoReflect.Descriptor instead.
 func (*GiveBackRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GiveBackRequest) GetScope() string {
@@ -1538,7 +1638,7 @@ type GiveBackResponse struct {
 
 func (x *GiveBackResponse) Reset() {
 	*x = GiveBackResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1650,7 @@ func (x *GiveBackResponse) String() string {
 func (*GiveBackResponse) ProtoMessage() {}
 
 func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1663,7 @@ func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBackResponse.ProtoReflect.Descriptor instead.
 func (*GiveBackResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GiveBackResponse) GetGivenBack() bool {
@@ -1584,7 +1684,7 @@ type DetachRequest struct {
 
 func (x *DetachRequest) Reset() {
 	*x = DetachRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1696,7 @@ func (x *DetachRequest) String() string {
 func (*DetachRequest) ProtoMessage() {}
 
 func (x *DetachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1709,7 @@ func (x *DetachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachRequest.ProtoReflect.Descriptor instead.
 func (*DetachRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DetachRequest) GetHoldKey() string {
@@ -1641,7 +1741,7 @@ type DetachResponse struct {
 
 func (x *DetachResponse) Reset() {
 	*x = DetachResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1753,7 @@ func (x *DetachResponse) String() string {
 func (*DetachResponse) ProtoMessage() {}
 
 func (x *DetachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1766,7 @@ func (x *DetachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachResponse.ProtoReflect.Descriptor instead.
 func (*DetachResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 type StatusRequest struct {
@@ -1677,7 +1777,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1789,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1802,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 type StatusResponse struct {
@@ -1727,7 +1827,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1839,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1852,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StatusResponse) GetNode() string {
@@ -1865,7 +1965,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1977,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1990,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchRequest) GetHoldKey() string {
@@ -1918,7 +2018,7 @@ type EffectsRequest struct {
 
 func (x *EffectsRequest) Reset() {
 	*x = EffectsRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +2030,7 @@ func (x *EffectsRequest) String() string {
 func (*EffectsRequest) ProtoMessage() {}
 
 func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +2043,7 @@ func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsRequest.ProtoReflect.Descriptor instead.
 func (*EffectsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EffectsRequest) GetScope() string {
@@ -1976,7 +2076,7 @@ type EffectsResponse struct {
 
 func (x *EffectsResponse) Reset() {
 	*x = EffectsResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2088,7 @@ func (x *EffectsResponse) String() string {
 func (*EffectsResponse) ProtoMessage() {}
 
 func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2101,7 @@ func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsResponse.ProtoReflect.Descriptor instead.
 func (*EffectsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EffectsResponse) GetEffects() []*Effect {
@@ -2032,7 +2132,7 @@ type BeginEffectRequest struct {
 
 func (x *BeginEffectRequest) Reset() {
 	*x = BeginEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2144,7 @@ func (x *BeginEffectRequest) String() string {
 func (*BeginEffectRequest) ProtoMessage() {}
 
 func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2157,7 @@ func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectRequest.ProtoReflect.Descriptor instead.
 func (*BeginEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BeginEffectRequest) GetHoldKey() string {
@@ -2136,7 +2236,7 @@ type BeginEffectResponse struct {
 
 func (x *BeginEffectResponse) Reset() {
 	*x = BeginEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2248,7 @@ func (x *BeginEffectResponse) String() string {
 func (*BeginEffectResponse) ProtoMessage() {}
 
 func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2261,7 @@ func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectResponse.ProtoReflect.Descriptor instead.
 func (*BeginEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BeginEffectResponse) GetEffect() *Effect {
@@ -2197,7 +2297,7 @@ type FinishEffectRequest struct {
 
 func (x *FinishEffectRequest) Reset() {
 	*x = FinishEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2309,7 @@ func (x *FinishEffectRequest) String() string {
 func (*FinishEffectRequest) ProtoMessage() {}
 
 func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2322,7 @@ func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectRequest.ProtoReflect.Descriptor instead.
 func (*FinishEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FinishEffectRequest) GetHoldKey() string {
@@ -2262,7 +2362,7 @@ type FinishEffectResponse struct {
 
 func (x *FinishEffectResponse) Reset() {
 	*x = FinishEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2374,7 @@ func (x *FinishEffectResponse) String() string {
 func (*FinishEffectResponse) ProtoMessage() {}
 
 func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2387,7 @@ func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectResponse.ProtoReflect.Descriptor instead.
 func (*FinishEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FinishEffectResponse) GetEffect() *Effect {
@@ -2321,7 +2421,7 @@ type BeginKeyRequest struct {
 
 func (x *BeginKeyRequest) Reset() {
 	*x = BeginKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2433,7 @@ func (x *BeginKeyRequest) String() string {
 func (*BeginKeyRequest) ProtoMessage() {}
 
 func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2446,7 @@ func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyRequest.ProtoReflect.Descriptor instead.
 func (*BeginKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *BeginKeyRequest) GetName() *IdempotencyKey {
@@ -2416,7 +2516,7 @@ type BeginKeyResponse struct {
 
 func (x *BeginKeyResponse) Reset() {
 	*x = BeginKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2528,7 @@ func (x *BeginKeyResponse) String() string {
 func (*BeginKeyResponse) ProtoMessage() {}
 
 func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2541,7 @@ func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyResponse.ProtoReflect.Descriptor instead.
 func (*BeginKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BeginKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2468,7 +2568,7 @@ type CompleteKeyRequest struct {
 
 func (x *CompleteKeyRequest) Reset() {
 	*x = CompleteKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2580,7 @@ func (x *CompleteKeyRequest) String() string {
 func (*CompleteKeyRequest) ProtoMessage() {}
 
 func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2593,7 @@ func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyRequest.ProtoReflect.Descriptor instead.
 func (*CompleteKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CompleteKeyRequest) GetName() *IdempotencyKey {
@@ -2570,7 +2670,7 @@ type CompleteKeyResponse struct {
 
 func (x *CompleteKeyResponse) Reset() {
 	*x = CompleteKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2682,7 @@ func (x *CompleteKeyResponse) String() string {
 func (*CompleteKeyResponse) ProtoMessage() {}
 
 func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2695,7 @@ func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyResponse.ProtoReflect.Descriptor instead.
 func (*CompleteKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CompleteKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2616,7 +2716,7 @@ type InspectKeyRequest struct {
 
 func (x *InspectKeyRequest) Reset() {
 	*x = InspectKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2728,7 @@ func (x *InspectKeyRequest) String() string {
 func (*InspectKeyRequest) ProtoMessage() {}
 
 func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2741,7 @@ func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyRequest.ProtoReflect.Descriptor instead.
 func (*InspectKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *InspectKeyRequest) GetName() *IdempotencyKey {
@@ -2674,7 +2774,7 @@ type InspectKeyResponse struct {
 
 func (x *InspectKeyResponse) Reset() {
 	*x = InspectKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2686,7 +2786,7 @@ func (x *InspectKeyResponse) String() string {
 func (*InspectKeyResponse) ProtoMessage() {}
 
 func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2699,7 +2799,7 @@ func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyResponse.ProtoReflect.Descriptor instead.
 func (*InspectKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InspectKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2718,7 +2818,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2830,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2843,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EvidenceRequest) GetScope() string {
@@ -2762,7 +2862,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2874,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2887,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EvidenceResponse) GetEvidence() *Evidence {
@@ -2810,7 +2910,7 @@ type LocalResolveRequest struct {
 
 func (x *LocalResolveRequest) Reset() {
 	*x = LocalResolveRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +2922,7 @@ func (x *LocalResolveRequest) String() string {
 func (*LocalResolveRequest) ProtoMessage() {}
 
 func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +2935,7 @@ func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveRequest.ProtoReflect.Descriptor instead.
 func (*LocalResolveRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LocalResolveRequest) GetHoldKey() string {
@@ -2883,7 +2983,7 @@ type LocalResolveResponse struct {
 
 func (x *LocalResolveResponse) Reset() {
 	*x = LocalResolveResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2995,7 @@ func (x *LocalResolveResponse) String() string {
 func (*LocalResolveResponse) ProtoMessage() {}
 
 func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +3008,7 @@ func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveResponse.ProtoReflect.Descriptor instead.
 func (*LocalResolveResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LocalResolveResponse) GetCode() string {
@@ -2934,7 +3034,7 @@ type WatchBlockedRequest struct {
 
 func (x *WatchBlockedRequest) Reset() {
 	*x = WatchBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3046,7 @@ func (x *WatchBlockedRequest) String() string {
 func (*WatchBlockedRequest) ProtoMessage() {}
 
 func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3059,7 @@ func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchBlockedRequest) GetKinds() []string {
@@ -2978,7 +3078,7 @@ type WatchBlockedResponse struct {
 
 func (x *WatchBlockedResponse) Reset() {
 	*x = WatchBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2990,7 +3090,7 @@ func (x *WatchBlockedResponse) String() string {
 func (*WatchBlockedResponse) ProtoMessage() {}
 
 func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3003,7 +3103,7 @@ func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchBlockedResponse) GetScopes() []*ClosedState {
@@ -3017,7 +3117,10 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"o\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"*\n" +
+	"\x10KeepAliveRequest\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\"\x13\n" +
+	"\x11KeepAliveResponse\"o\n" +
 	"\x13ReportCancelRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12=\n" +
 	"\fcancelled_at\x18\x02 \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\"\x16\n" +
@@ -3025,7 +3128,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\xb6\t\n" +
+	"\x13TakeOfflineResponse\"\xcf\t\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -3064,14 +3167,15 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x0eformer_request\x18\xf3\a \x01(\tR\rformerRequest\x12\x1b\n" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfined\x12\x11\n" +
 	"\x03job\x18\x91\b \x01(\tR\x03job\x12\x15\n" +
-	"\x05grace\x18\x92\b \x01(\bR\x05graceB\x13\n" +
+	"\x05grace\x18\x92\b \x01(\bR\x05grace\x12\x17\n" +
+	"\x06client\x18\x93\b \x01(\tR\x06clientB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xa3\x12\n" +
+	"\x11_expected_version\"\xef\x12\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3130,7 +3234,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\vhosts_proxy\x18\xec\a \x01(\tR\n" +
 	"hostsProxy\x12,\n" +
 	"\x11network_namespace\x18\xed\a \x01(\x04R\x10networkNamespace\x12\x1f\n" +
-	"\bblock_id\x18\xee\a \x01(\tH\x01R\ablockId\x88\x01\x01\x1a;\n" +
+	"\bblock_id\x18\xee\a \x01(\tH\x01R\ablockId\x88\x01\x01\x12J\n" +
+	"\x13keep_alive_interval\x18\xef\a \x01(\v2\x19.google.protobuf.DurationR\x11keepAliveInterval\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3303,7 +3408,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x11HeldDeviceService\x12j\n" +
 	"\vTakeOffline\x12,.forgeyard.concurrency.v1.TakeOfflineRequest\x1a-.forgeyard.concurrency.v1.TakeOfflineResponse2~\n" +
 	"\rCancelService\x12m\n" +
-	"\fReportCancel\x12-.forgeyard.concurrency.v1.ReportCancelRequest\x1a..forgeyard.concurrency.v1.ReportCancelResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\fReportCancel\x12-.forgeyard.concurrency.v1.ReportCancelRequest\x1a..forgeyard.concurrency.v1.ReportCancelResponse2x\n" +
+	"\x10KeepAliveService\x12d\n" +
+	"\tKeepAlive\x12*.forgeyard.concurrency.v1.KeepAliveRequest\x1a+.forgeyard.concurrency.v1.KeepAliveResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_local_proto_rawDescOnce sync.Once
@@ -3317,151 +3424,156 @@ func file_forgeyard_concurrency_v1_local_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
-	(*ReportCancelRequest)(nil),   // 0: forgeyard.concurrency.v1.ReportCancelRequest
-	(*ReportCancelResponse)(nil),  // 1: forgeyard.concurrency.v1.ReportCancelResponse
-	(*TakeOfflineRequest)(nil),    // 2: forgeyard.concurrency.v1.TakeOfflineRequest
-	(*TakeOfflineResponse)(nil),   // 3: forgeyard.concurrency.v1.TakeOfflineResponse
-	(*HoldRequest)(nil),           // 4: forgeyard.concurrency.v1.HoldRequest
-	(*HoldAsk)(nil),               // 5: forgeyard.concurrency.v1.HoldAsk
-	(*HoldEvent)(nil),             // 6: forgeyard.concurrency.v1.HoldEvent
-	(*LocalReleaseRequest)(nil),   // 7: forgeyard.concurrency.v1.LocalReleaseRequest
-	(*LocalClaimRequest)(nil),     // 8: forgeyard.concurrency.v1.LocalClaimRequest
-	(*LocalClaimResponse)(nil),    // 9: forgeyard.concurrency.v1.LocalClaimResponse
-	(*LocalSettleRequest)(nil),    // 10: forgeyard.concurrency.v1.LocalSettleRequest
-	(*WorkRequest)(nil),           // 11: forgeyard.concurrency.v1.WorkRequest
-	(*WorkResponse)(nil),          // 12: forgeyard.concurrency.v1.WorkResponse
-	(*GiveBackRequest)(nil),       // 13: forgeyard.concurrency.v1.GiveBackRequest
-	(*GiveBackResponse)(nil),      // 14: forgeyard.concurrency.v1.GiveBackResponse
-	(*DetachRequest)(nil),         // 15: forgeyard.concurrency.v1.DetachRequest
-	(*DetachResponse)(nil),        // 16: forgeyard.concurrency.v1.DetachResponse
-	(*StatusRequest)(nil),         // 17: forgeyard.concurrency.v1.StatusRequest
-	(*StatusResponse)(nil),        // 18: forgeyard.concurrency.v1.StatusResponse
-	(*WatchRequest)(nil),          // 19: forgeyard.concurrency.v1.WatchRequest
-	(*EffectsRequest)(nil),        // 20: forgeyard.concurrency.v1.EffectsRequest
-	(*EffectsResponse)(nil),       // 21: forgeyard.concurrency.v1.EffectsResponse
-	(*BeginEffectRequest)(nil),    // 22: forgeyard.concurrency.v1.BeginEffectRequest
-	(*BeginEffectResponse)(nil),   // 23: forgeyard.concurrency.v1.BeginEffectResponse
-	(*FinishEffectRequest)(nil),   // 24: forgeyard.concurrency.v1.FinishEffectRequest
-	(*FinishEffectResponse)(nil),  // 25: forgeyard.concurrency.v1.FinishEffectResponse
-	(*BeginKeyRequest)(nil),       // 26: forgeyard.concurrency.v1.BeginKeyRequest
-	(*BeginKeyResponse)(nil),      // 27: forgeyard.concurrency.v1.BeginKeyResponse
-	(*CompleteKeyRequest)(nil),    // 28: forgeyard.concurrency.v1.CompleteKeyRequest
-	(*CompleteKeyResponse)(nil),   // 29: forgeyard.concurrency.v1.CompleteKeyResponse
-	(*InspectKeyRequest)(nil),     // 30: forgeyard.concurrency.v1.InspectKeyRequest
-	(*InspectKeyResponse)(nil),    // 31: forgeyard.concurrency.v1.InspectKeyResponse
-	(*EvidenceRequest)(nil),       // 32: forgeyard.concurrency.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),      // 33: forgeyard.concurrency.v1.EvidenceResponse
-	(*LocalResolveRequest)(nil),   // 34: forgeyard.concurrency.v1.LocalResolveRequest
-	(*LocalResolveResponse)(nil),  // 35: forgeyard.concurrency.v1.LocalResolveResponse
-	(*WatchBlockedRequest)(nil),   // 36: forgeyard.concurrency.v1.WatchBlockedRequest
-	(*WatchBlockedResponse)(nil),  // 37: forgeyard.concurrency.v1.WatchBlockedResponse
-	nil,                           // 38: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	nil,                           // 39: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	nil,                           // 40: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
-	(*Holder)(nil),                // 42: forgeyard.concurrency.v1.Holder
-	(*durationpb.Duration)(nil),   // 43: google.protobuf.Duration
-	(*RequestOptions)(nil),        // 44: forgeyard.concurrency.v1.RequestOptions
-	(*Summary)(nil),               // 45: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                 // 46: forgeyard.concurrency.v1.Ahead
-	(*Effect)(nil),                // 47: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),        // 48: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),     // 49: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),              // 50: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),            // 51: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),           // 52: forgeyard.concurrency.v1.ClosedState
+	(*KeepAliveRequest)(nil),      // 0: forgeyard.concurrency.v1.KeepAliveRequest
+	(*KeepAliveResponse)(nil),     // 1: forgeyard.concurrency.v1.KeepAliveResponse
+	(*ReportCancelRequest)(nil),   // 2: forgeyard.concurrency.v1.ReportCancelRequest
+	(*ReportCancelResponse)(nil),  // 3: forgeyard.concurrency.v1.ReportCancelResponse
+	(*TakeOfflineRequest)(nil),    // 4: forgeyard.concurrency.v1.TakeOfflineRequest
+	(*TakeOfflineResponse)(nil),   // 5: forgeyard.concurrency.v1.TakeOfflineResponse
+	(*HoldRequest)(nil),           // 6: forgeyard.concurrency.v1.HoldRequest
+	(*HoldAsk)(nil),               // 7: forgeyard.concurrency.v1.HoldAsk
+	(*HoldEvent)(nil),             // 8: forgeyard.concurrency.v1.HoldEvent
+	(*LocalReleaseRequest)(nil),   // 9: forgeyard.concurrency.v1.LocalReleaseRequest
+	(*LocalClaimRequest)(nil),     // 10: forgeyard.concurrency.v1.LocalClaimRequest
+	(*LocalClaimResponse)(nil),    // 11: forgeyard.concurrency.v1.LocalClaimResponse
+	(*LocalSettleRequest)(nil),    // 12: forgeyard.concurrency.v1.LocalSettleRequest
+	(*WorkRequest)(nil),           // 13: forgeyard.concurrency.v1.WorkRequest
+	(*WorkResponse)(nil),          // 14: forgeyard.concurrency.v1.WorkResponse
+	(*GiveBackRequest)(nil),       // 15: forgeyard.concurrency.v1.GiveBackRequest
+	(*GiveBackResponse)(nil),      // 16: forgeyard.concurrency.v1.GiveBackResponse
+	(*DetachRequest)(nil),         // 17: forgeyard.concurrency.v1.DetachRequest
+	(*DetachResponse)(nil),        // 18: forgeyard.concurrency.v1.DetachResponse
+	(*StatusRequest)(nil),         // 19: forgeyard.concurrency.v1.StatusRequest
+	(*StatusResponse)(nil),        // 20: forgeyard.concurrency.v1.StatusResponse
+	(*WatchRequest)(nil),          // 21: forgeyard.concurrency.v1.WatchRequest
+	(*EffectsRequest)(nil),        // 22: forgeyard.concurrency.v1.EffectsRequest
+	(*EffectsResponse)(nil),       // 23: forgeyard.concurrency.v1.EffectsResponse
+	(*BeginEffectRequest)(nil),    // 24: forgeyard.concurrency.v1.BeginEffectRequest
+	(*BeginEffectResponse)(nil),   // 25: forgeyard.concurrency.v1.BeginEffectResponse
+	(*FinishEffectRequest)(nil),   // 26: forgeyard.concurrency.v1.FinishEffectRequest
+	(*FinishEffectResponse)(nil),  // 27: forgeyard.concurrency.v1.FinishEffectResponse
+	(*BeginKeyRequest)(nil),       // 28: forgeyard.concurrency.v1.BeginKeyRequest
+	(*BeginKeyResponse)(nil),      // 29: forgeyard.concurrency.v1.BeginKeyResponse
+	(*CompleteKeyRequest)(nil),    // 30: forgeyard.concurrency.v1.CompleteKeyRequest
+	(*CompleteKeyResponse)(nil),   // 31: forgeyard.concurrency.v1.CompleteKeyResponse
+	(*InspectKeyRequest)(nil),     // 32: forgeyard.concurrency.v1.InspectKeyRequest
+	(*InspectKeyResponse)(nil),    // 33: forgeyard.concurrency.v1.InspectKeyResponse
+	(*EvidenceRequest)(nil),       // 34: forgeyard.concurrency.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),      // 35: forgeyard.concurrency.v1.EvidenceResponse
+	(*LocalResolveRequest)(nil),   // 36: forgeyard.concurrency.v1.LocalResolveRequest
+	(*LocalResolveResponse)(nil),  // 37: forgeyard.concurrency.v1.LocalResolveResponse
+	(*WatchBlockedRequest)(nil),   // 38: forgeyard.concurrency.v1.WatchBlockedRequest
+	(*WatchBlockedResponse)(nil),  // 39: forgeyard.concurrency.v1.WatchBlockedResponse
+	nil,                           // 40: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	nil,                           // 41: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	nil,                           // 42: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
+	(*Holder)(nil),                // 44: forgeyard.concurrency.v1.Holder
+	(*durationpb.Duration)(nil),   // 45: google.protobuf.Duration
+	(*RequestOptions)(nil),        // 46: forgeyard.concurrency.v1.RequestOptions
+	(*Summary)(nil),               // 47: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                 // 48: forgeyard.concurrency.v1.Ahead
+	(*Effect)(nil),                // 49: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),        // 50: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),     // 51: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),              // 52: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),            // 53: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),           // 54: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
-	41, // 0: forgeyard.concurrency.v1.ReportCancelRequest.cancelled_at:type_name -> google.protobuf.Timestamp
-	42, // 1: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
-	43, // 2: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
-	43, // 3: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
-	5,  // 4: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
-	43, // 5: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
-	4,  // 6: forgeyard.concurrency.v1.HoldRequest.check_for:type_name -> forgeyard.concurrency.v1.HoldRequest
-	44, // 7: forgeyard.concurrency.v1.HoldRequest.options:type_name -> forgeyard.concurrency.v1.RequestOptions
-	43, // 8: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
-	43, // 9: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	43, // 10: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	45, // 11: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	38, // 12: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	43, // 13: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	42, // 14: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	43, // 15: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	39, // 16: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	46, // 17: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	43, // 18: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
-	6,  // 19: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	42, // 20: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	43, // 21: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
-	43, // 22: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	40, // 23: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
-	43, // 24: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
-	41, // 25: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
-	43, // 26: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	43, // 27: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	6,  // 28: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	47, // 29: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	47, // 30: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	47, // 31: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	48, // 32: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	49, // 33: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	48, // 34: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	49, // 35: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	48, // 36: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	49, // 37: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	50, // 38: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	51, // 39: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	52, // 40: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 41: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	4,  // 42: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	7,  // 43: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	10, // 44: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	17, // 45: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	19, // 46: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	20, // 47: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	22, // 48: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	24, // 49: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	26, // 50: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	28, // 51: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	30, // 52: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	32, // 53: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	34, // 54: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	36, // 55: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	8,  // 56: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	11, // 57: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	15, // 58: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	13, // 59: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	2,  // 60: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
-	0,  // 61: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
-	6,  // 62: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	6,  // 63: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	6,  // 64: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	6,  // 65: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	18, // 66: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	6,  // 67: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	21, // 68: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	23, // 69: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	25, // 70: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	27, // 71: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	29, // 72: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	31, // 73: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	33, // 74: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	35, // 75: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	37, // 76: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	9,  // 77: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	12, // 78: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	16, // 79: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	14, // 80: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	3,  // 81: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
-	1,  // 82: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
-	62, // [62:83] is the sub-list for method output_type
-	41, // [41:62] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	43, // 0: forgeyard.concurrency.v1.ReportCancelRequest.cancelled_at:type_name -> google.protobuf.Timestamp
+	44, // 1: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
+	45, // 2: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
+	45, // 3: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
+	7,  // 4: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
+	45, // 5: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
+	6,  // 6: forgeyard.concurrency.v1.HoldRequest.check_for:type_name -> forgeyard.concurrency.v1.HoldRequest
+	46, // 7: forgeyard.concurrency.v1.HoldRequest.options:type_name -> forgeyard.concurrency.v1.RequestOptions
+	45, // 8: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
+	45, // 9: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	45, // 10: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	47, // 11: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	40, // 12: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	45, // 13: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	44, // 14: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	45, // 15: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	41, // 16: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	48, // 17: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	45, // 18: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	8,  // 19: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
+	44, // 20: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	45, // 21: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
+	45, // 22: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	42, // 23: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	45, // 24: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
+	45, // 25: forgeyard.concurrency.v1.HoldEvent.keep_alive_interval:type_name -> google.protobuf.Duration
+	43, // 26: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
+	45, // 27: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	45, // 28: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	8,  // 29: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	49, // 30: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	49, // 31: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	49, // 32: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	50, // 33: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	51, // 34: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	50, // 35: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	51, // 36: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	50, // 37: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	51, // 38: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	52, // 39: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	53, // 40: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	54, // 41: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	6,  // 42: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	6,  // 43: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	9,  // 44: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	12, // 45: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	19, // 46: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	21, // 47: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	22, // 48: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	24, // 49: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	26, // 50: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	28, // 51: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	30, // 52: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	32, // 53: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	34, // 54: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	36, // 55: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	38, // 56: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	10, // 57: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	13, // 58: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	17, // 59: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	15, // 60: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	4,  // 61: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	2,  // 62: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
+	0,  // 63: forgeyard.concurrency.v1.KeepAliveService.KeepAlive:input_type -> forgeyard.concurrency.v1.KeepAliveRequest
+	8,  // 64: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	8,  // 65: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	8,  // 66: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	8,  // 67: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	20, // 68: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	8,  // 69: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	23, // 70: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	25, // 71: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	27, // 72: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	29, // 73: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	31, // 74: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	33, // 75: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	35, // 76: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	37, // 77: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	39, // 78: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	11, // 79: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	14, // 80: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	18, // 81: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	16, // 82: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	5,  // 83: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	3,  // 84: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
+	1,  // 85: forgeyard.concurrency.v1.KeepAliveService.KeepAlive:output_type -> forgeyard.concurrency.v1.KeepAliveResponse
+	64, // [64:86] is the sub-list for method output_type
+	42, // [42:64] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }
@@ -3471,18 +3583,18 @@ func file_forgeyard_concurrency_v1_local_proto_init() {
 	}
 	file_forgeyard_concurrency_v1_idempotency_proto_init()
 	file_forgeyard_concurrency_v1_lease_proto_init()
-	file_forgeyard_concurrency_v1_local_proto_msgTypes[4].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_local_proto_msgTypes[5].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_local_proto_msgTypes[6].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[7].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_local_proto_rawDesc), len(file_forgeyard_concurrency_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
-			NumServices:   4,
+			NumServices:   5,
 		},
 		GoTypes:           file_forgeyard_concurrency_v1_local_proto_goTypes,
 		DependencyIndexes: file_forgeyard_concurrency_v1_local_proto_depIdxs,

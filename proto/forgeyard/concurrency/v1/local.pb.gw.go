@@ -583,6 +583,33 @@ func local_request_CancelService_ReportCancel_0(ctx context.Context, marshaler r
 	return msg, metadata, err
 }
 
+func request_KeepAliveService_KeepAlive_0(ctx context.Context, marshaler runtime.Marshaler, client KeepAliveServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq KeepAliveRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.KeepAlive(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_KeepAliveService_KeepAlive_0(ctx context.Context, marshaler runtime.Marshaler, server KeepAliveServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq KeepAliveRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	msg, err := server.KeepAlive(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 // RegisterLocalServiceHandlerServer registers the http handlers for service LocalService to "mux".
 // UnaryRPC     :call LocalServiceServer directly.
 // StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
@@ -978,6 +1005,36 @@ func RegisterCancelServiceHandlerServer(ctx context.Context, mux *runtime.ServeM
 			return
 		}
 		forward_CancelService_ReportCancel_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+
+	return nil
+}
+
+// RegisterKeepAliveServiceHandlerServer registers the http handlers for service KeepAliveService to "mux".
+// UnaryRPC     :call KeepAliveServiceServer directly.
+// StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
+// Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterKeepAliveServiceHandlerFromEndpoint instead.
+// GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
+func RegisterKeepAliveServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux, server KeepAliveServiceServer) error {
+	mux.Handle(http.MethodPost, pattern_KeepAliveService_KeepAlive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/forgeyard.concurrency.v1.KeepAliveService/KeepAlive", runtime.WithHTTPPathPattern("/v1/keep-alive"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_KeepAliveService_KeepAlive_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_KeepAliveService_KeepAlive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -1541,4 +1598,68 @@ var (
 
 var (
 	forward_CancelService_ReportCancel_0 = runtime.ForwardResponseMessage
+)
+
+// RegisterKeepAliveServiceHandlerFromEndpoint is same as RegisterKeepAliveServiceHandler but
+// automatically dials to "endpoint" and closes the connection when "ctx" gets done.
+func RegisterKeepAliveServiceHandlerFromEndpoint(ctx context.Context, mux *runtime.ServeMux, endpoint string, opts []grpc.DialOption) (err error) {
+	conn, err := grpc.NewClient(endpoint, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+			return
+		}
+		go func() {
+			<-ctx.Done()
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+		}()
+	}()
+	return RegisterKeepAliveServiceHandler(ctx, mux, conn)
+}
+
+// RegisterKeepAliveServiceHandler registers the http handlers for service KeepAliveService to "mux".
+// The handlers forward requests to the grpc endpoint over "conn".
+func RegisterKeepAliveServiceHandler(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn) error {
+	return RegisterKeepAliveServiceHandlerClient(ctx, mux, NewKeepAliveServiceClient(conn))
+}
+
+// RegisterKeepAliveServiceHandlerClient registers the http handlers for service KeepAliveService
+// to "mux". The handlers forward requests to the grpc endpoint over the given implementation of "KeepAliveServiceClient".
+// Note: the gRPC framework executes interceptors within the gRPC handler. If the passed in "KeepAliveServiceClient"
+// doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
+// "KeepAliveServiceClient" to call the correct interceptors. This client ignores the HTTP middlewares.
+func RegisterKeepAliveServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux, client KeepAliveServiceClient) error {
+	mux.Handle(http.MethodPost, pattern_KeepAliveService_KeepAlive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/forgeyard.concurrency.v1.KeepAliveService/KeepAlive", runtime.WithHTTPPathPattern("/v1/keep-alive"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_KeepAliveService_KeepAlive_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_KeepAliveService_KeepAlive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	return nil
+}
+
+var (
+	pattern_KeepAliveService_KeepAlive_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1}, []string{"v1", "keep-alive"}, ""))
+)
+
+var (
+	forward_KeepAliveService_KeepAlive_0 = runtime.ForwardResponseMessage
 )

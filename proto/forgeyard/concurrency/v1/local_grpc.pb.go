@@ -1179,3 +1179,113 @@ var CancelService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "forgeyard/concurrency/v1/local.proto",
 }
+
+const (
+	KeepAliveService_KeepAlive_FullMethodName = "/forgeyard.concurrency.v1.KeepAliveService/KeepAlive"
+)
+
+// KeepAliveServiceClient is the client API for KeepAliveService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// KeepAliveService is for callers whose holds are to end when they freeze.
+type KeepAliveServiceClient interface {
+	// KeepAlive shows that a client runs. One call counts for all holds that name the client. It succeeds
+	// also if there is none, and revives no hold that has ended.
+	KeepAlive(ctx context.Context, in *KeepAliveRequest, opts ...grpc.CallOption) (*KeepAliveResponse, error)
+}
+
+type keepAliveServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewKeepAliveServiceClient(cc grpc.ClientConnInterface) KeepAliveServiceClient {
+	return &keepAliveServiceClient{cc}
+}
+
+func (c *keepAliveServiceClient) KeepAlive(ctx context.Context, in *KeepAliveRequest, opts ...grpc.CallOption) (*KeepAliveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(KeepAliveResponse)
+	err := c.cc.Invoke(ctx, KeepAliveService_KeepAlive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// KeepAliveServiceServer is the server API for KeepAliveService service.
+// All implementations must embed UnimplementedKeepAliveServiceServer
+// for forward compatibility.
+//
+// KeepAliveService is for callers whose holds are to end when they freeze.
+type KeepAliveServiceServer interface {
+	// KeepAlive shows that a client runs. One call counts for all holds that name the client. It succeeds
+	// also if there is none, and revives no hold that has ended.
+	KeepAlive(context.Context, *KeepAliveRequest) (*KeepAliveResponse, error)
+	mustEmbedUnimplementedKeepAliveServiceServer()
+}
+
+// UnimplementedKeepAliveServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedKeepAliveServiceServer struct{}
+
+func (UnimplementedKeepAliveServiceServer) KeepAlive(context.Context, *KeepAliveRequest) (*KeepAliveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method KeepAlive not implemented")
+}
+func (UnimplementedKeepAliveServiceServer) mustEmbedUnimplementedKeepAliveServiceServer() {}
+func (UnimplementedKeepAliveServiceServer) testEmbeddedByValue()                          {}
+
+// UnsafeKeepAliveServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to KeepAliveServiceServer will
+// result in compilation errors.
+type UnsafeKeepAliveServiceServer interface {
+	mustEmbedUnimplementedKeepAliveServiceServer()
+}
+
+func RegisterKeepAliveServiceServer(s grpc.ServiceRegistrar, srv KeepAliveServiceServer) {
+	// If the following call panics, it indicates UnimplementedKeepAliveServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&KeepAliveService_ServiceDesc, srv)
+}
+
+func _KeepAliveService_KeepAlive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KeepAliveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KeepAliveServiceServer).KeepAlive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: KeepAliveService_KeepAlive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KeepAliveServiceServer).KeepAlive(ctx, req.(*KeepAliveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// KeepAliveService_ServiceDesc is the grpc.ServiceDesc for KeepAliveService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var KeepAliveService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "forgeyard.concurrency.v1.KeepAliveService",
+	HandlerType: (*KeepAliveServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "KeepAlive",
+			Handler:    _KeepAliveService_KeepAlive_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "forgeyard/concurrency/v1/local.proto",
+}

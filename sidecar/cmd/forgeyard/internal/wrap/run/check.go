@@ -245,7 +245,7 @@ func (q checkRequest) acquireFirstBlocked(ctx context.Context) checkGrant {
 	job := append(slices.Clip(q.asked.options), client.Parent(q.job.parent))
 	for _, s := range q.asked.scopes {
 		g := checkGrant{run: q.newCheckRun(s)}
-		options := slices.Clip(g.run.request.options)
+		options := slices.Concat(g.run.request.options, []client.Option{client.NoKeepAlive()})
 		g.hold, g.err = q.sidecar.Acquire(ctx, s, append(options, client.CheckFor(q.asked.scopes[0], job...))...)
 		g.legacy = isUpgradeNeeded(g.err)
 		if g.legacy {

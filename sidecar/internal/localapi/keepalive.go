@@ -1,0 +1,28 @@
+package localapi
+
+import (
+	"context"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// KeepAlive implements pb.KeepAliveServiceServer.
+func (v *service) KeepAlive(ctx context.Context, r *pb.KeepAliveRequest) (*pb.KeepAliveResponse, error) {
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if r.GetClient() == "" {
+		return nil, toStatus(&inputError{"client", "", "must be the id that the requests for the holds have named"})
+	}
+	if err := checkClient(r.GetClient()); err != nil {
+		return nil, toStatus(err)
+	}
+	if err := v.s.cfg.Keeper.KeepAlive(ctx, peer.UID, r.GetClient()); err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.KeepAliveResponse{}, nil
+}
+
+func checkClient(id string) error { return checkLengths(textField{"client", id, lease.MaxName}) }

@@ -1,0 +1,68 @@
+package node_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+func (b *testBed) acquireAsClient(client string) ownership.Key {
+	key, _ := b.acquireHold()
+	b.applyEvent(node.Attach{Hold: key, Binding: node.Binding{Stream: true, Client: client}})
+	return key
+}
+
+// runConfirmed lets time pass with a renewed session, and applies the events in each second.
+func (b *testBed) runConfirmed(d time.Duration, events ...node.Event) {
+	for range d / time.Second {
+		b.advanceClock(time.Second / 2)
+		b.advanceClock(time.Second / 2)
+		for b.hasPending(isHeartbeat) {
+			b.renewSession()
+		}
+		for _, e := range events {
+			b.applyEvent(e)
+		}
+	}
+}
+
+func TestKeepAlive_CountsOnlyForItsUserAndClient(t *testing.T) {
+	b := setup(t)
+	key := b.acquireAsClient("one")
+	b.runConfirmed(time.Minute, node.KeepAlive{Client: "one"})
+	require.Equal(t, ownership.Owned, b.currentTerm(key).State)
+
+	b.runConfirmed(20*time.Second, node.KeepAlive{Client: "two"}, node.KeepAlive{UID: 7, Client: "one"})
+	require.Equal(t, ownership.Lost, b.entries[key].Term.State)
+	require.Equal(t, ownership.CallerGone, b.currentTerm(key).Reason)
+	require.True(t, b.hasPending(isRelease))
+
+	b.applyEvent(node.KeepAlive{Client: "one"})
+	require.Equal(t, ownership.Lost, b.currentTerm(key).State)
+}
+
+func TestSilentClient_KeepsItsHoldDuringADeclaredEffect(t *testing.T) {
+	isRunning := true
+	b := setup(t, func(c *node.Config) { c.HasDeclaredEffect = func(string) bool { return isRunning } })
+	key := b.acquireAsClient("one")
+	b.runConfirmed(time.Minute)
+	require.Equal(t, ownership.Owned, b.currentTerm(key).State)
+
+	isRunning = false
+	b.runConfirmed(2 * time.Second)
+	require.Equal(t, ownership.Lost, b.currentTerm(key).State)
+}
+
+func TestSilentClient_IsNotBlamedForAStalledSidecar(t *testing.T) {
+	b := setup(t)
+	key := b.acquireAsClient("one")
+	for range 4 {
+		b.advanceClock(5 * time.Second)
+		b.renewSession()
+	}
+	require.Equal(t, ownership.Owned, b.currentTerm(key).State)
+}
