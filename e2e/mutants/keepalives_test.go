@@ -17,6 +17,6 @@ func keepAliveGuards() []mutant {
 	}
 }
 
-func TestKeepAliveGuards(t *testing.T) {
+func TestEveryMutantOfKeepAlivesIsKilled(t *testing.T) {
 	build(t, keepAliveGuards()).killAll(t, keepAliveGuards())
 }
