@@ -24,7 +24,7 @@ func awaitState(t *testing.T, stream pb.LocalService_HoldClient, want ownership.
 
 func TestKeepAlive_OnlyASilentClientWithoutAnEffectLosesItsHold(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.LostAfter(8*time.Second, 0)})
+	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(time.Second, 0)})
 	c := dial(t, s)
 	holdSilently := func(name string) (pb.LocalService_HoldClient, string) {
 		stream, err := c.API().Hold(t.Context(), &pb.HoldRequest{Scope: "acme/environment:" + name, Client: name})
