@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/internal/cluster"
+	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
 func TestKeepAlive_AStandbyFollowsOnlyAFrozenHolder(t *testing.T) {
 	t.Parallel()
-	const shard = "acme/custom:shard"
+	const shard = "acme/workflow-group:shard"
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	running := s.startHolder(node.Socket, arguments{"scope": shard + "-running"})
