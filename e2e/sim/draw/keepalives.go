@@ -1,6 +1,7 @@
 package draw
 
 import (
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -16,8 +17,9 @@ func (a *generator) useKeepAlives() {
 		}
 		v.KeepsAlive = true
 		a.lines[i].Do = v
-		hasStarted := line.At < a.busy && v.Needs == ""
-		if hasStarted && a.OneIn(4) {
+		// Other jobs can start later than their line, and a pause needs a job that has started.
+		isFaultTarget := slices.ContainsFunc(a.jobs, func(j job) bool { return j.Job == v.Job })
+		if isFaultTarget && line.At < a.busy && a.OneIn(4) {
 			freeze := story.Pause{Job: v.Job, For: 10*time.Second + a.UpTo(20*time.Second)}
 			a.addLine(min(line.At+a.UpTo(2*time.Second), a.busy), freeze)
 		}
