@@ -119,7 +119,7 @@ type Summary struct {
 	Since     time.Time     `json:"since"`
 	Alive     bool          `json:"alive"`
 	ExpiresIn time.Duration `json:"expires_in"`     // of its session; zero when not alive
-	Until     time.Time     `json:"until,omitzero"` // the end of a keep or of an operator's claim
+	Until     time.Time     `json:"until,omitzero"` // the planned end of the lease, such as that of a loan or a keep
 }
 
 func newRejection(r Reason, detail string) Answer {
@@ -131,6 +131,7 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 	sum := &Summary{
 		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Origin: l.Origin, Node: l.Node, Epoch: l.Epoch,
 		State: l.State, Since: l.AcquiredAt, Alive: f.Alive(s), ExpiresIn: f.Remaining(s),
+		Until: l.PlannedEnd(),
 	}
 	if l.isSessionless() {
 		sum.Until = l.MaxUntil

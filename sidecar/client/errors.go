@@ -62,8 +62,12 @@ func (e *BusyError) Error() string {
 	if !h.Alive {
 		alive = "silent"
 	}
-	return plaintext.Visible(withOrigin(fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; its node is %s",
-		e.Scope, h.Holder, h.Node, h.Epoch, h.Since.Format("15:04:05 MST"), alive), h.Origin))
+	text := fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; its node is %s",
+		e.Scope, h.Holder, h.Node, h.Epoch, h.Since.Format("15:04:05 MST"), alive)
+	if !h.Until.IsZero() {
+		text += "; its lease is due to end at " + moment.Format(h.Until)
+	}
+	return plaintext.Visible(withOrigin(text, h.Origin))
 }
 
 // RefusedError is returned when a request cannot be granted as it is.

@@ -205,7 +205,7 @@ func (n *queue) handlePositionReply(reply *Reply) {
 		n.timers.cancel(r.holds[0], pollQueue)
 	case reply.Err == nil && s.State == waitqueue.Waiting:
 		t := &r.sent[0].term
-		n.requests.notifyWaiting(r, cmp.Or(s.HeldBy, t.Successor), t.Detail, new(s.Place))
+		n.requests.notifyWaiting(r, cmp.Or(s.HeldBy, t.Successor), cmp.Or(s.Detail, t.Detail), new(s.Place))
 	}
 }
 

@@ -46,6 +46,8 @@ type Core struct {
 	wakers  wakeRegistry
 	outages atomic.Pointer[inventory.Outages]
 
+	availability atomic.Pointer[inventory.Availability]
+
 	auditLog *audit.Log
 	refusals *refusals.Recorder
 }

@@ -34,13 +34,21 @@ func (c *Core) DeviceRules() inventory.Rules {
 // ReplaceDeviceOutages sets the outages that ExplainWait knows of.
 func (c *Core) ReplaceDeviceOutages(o inventory.Outages) { c.outages.Store(&o) }
 
-// ExplainWait returns a request as users see it, with the outage of a device that it waits for. It reads nothing.
+// ReplaceDeviceAvailability sets the uses of devices that ExplainWait knows of.
+func (c *Core) ReplaceDeviceAvailability(a inventory.Availability) { c.availability.Store(&a) }
+
+// ExplainWait returns a request as users see it, with the outage of a device that it waits for. If it waits
+// for any device, its Detail says why. It reads nothing.
 func (c *Core) ExplainWait(w waitqueue.Waiter) waitqueue.Waiter {
-	outages := c.outages.Load()
-	if outages == nil {
-		return w
+	if outages := c.outages.Load(); outages != nil {
+		w = outages.ExplainWait(c.Inventory(), c.DeviceRules(), w)
 	}
-	return outages.ExplainWait(c.Inventory(), c.DeviceRules(), w)
+	availability := c.availability.Load()
+	waitsForDevices := w.AsksForDevices() && w.State == waitqueue.Waiting
+	if availability != nil && waitsForDevices && w.Parked == "" {
+		w.Detail = availability.DescribeWait(c.Inventory(), c.DeviceRules(), w)
+	}
+	return w
 }
 
 // CheckMayAcquire fails if the grants of a node do not cover s, or if s is a device of other nodes.

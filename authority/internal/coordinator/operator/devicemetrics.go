@@ -70,7 +70,24 @@ func (s *DeviceScanner) Scan(ctx context.Context) error {
 	}
 	s.setCounts(counts)
 	c.core.ReplaceDeviceOutages(outages)
+	c.core.ReplaceDeviceAvailability(collectAvailability(rows))
 	return nil
+}
+
+func collectAvailability(rows []Device) inventory.Availability {
+	out := make(inventory.Availability, len(rows))
+	for _, row := range rows {
+		if row.isOutOfService {
+			continue
+		}
+		use := inventory.Use{IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
+		if row.State == DeviceHeld && len(row.Leases) == 1 {
+			use.Holder = row.Leases[0].Holder
+			use.EndsAt = row.Leases[0].PlannedEnd()
+		}
+		out[row.Scope] = use
+	}
+	return out
 }
 
 func (s *DeviceScanner) setCounts(counts map[DeviceState]int) {

@@ -35,6 +35,7 @@ type Device struct {
 	ByName  DeviceQueue
 
 	isOutOfService bool
+	keptFor        string // the id of the request for any device for which it is set aside
 }
 
 // Waiting returns how many requests wait for the device, by its name or by its labels.
@@ -162,7 +163,9 @@ func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Invent
 	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
 		return nil, err
 	}
-	c.showKeptDevices(inv, queues, rows)
+	if err := c.showKeptDevices(ctx, inv, view, queues, rows); err != nil {
+		return nil, err
+	}
 	return queues, nil
 }
 
@@ -283,27 +286,6 @@ func (c *Coordinator) listLabelQueue(d *inventory.Device, view View, queue scope
 		}
 	}
 	return q
-}
-
-// showKeptDevices shows a free device as kept, if a request that needs more than it is served first.
-func (c *Coordinator) showKeptDevices(inv *inventory.Inventory, queues map[scope.Scope][]waitqueue.Waiter, rows []Device) {
-	rules, now := c.core.DeviceRules(), c.StoreNow()
-	for i := range rows {
-		row := &rows[i]
-		if row.State != DeviceFree {
-			continue
-		}
-		set := findBlockingSet(queues[row.Scope], row.Scope, now)
-		needsSeveral := func(w waitqueue.Waiter) bool {
-			return len(w.Devices) > 1 && w.Parked == "" && rules.CouldServe(row.Device, w)
-		}
-		switch {
-		case set != nil:
-			row.State, row.Reason = DeviceKept, set.Holder.String()+" is served first, and waits for other scopes too"
-		case slices.ContainsFunc(queues[inv.QueueOf(row.Device)], needsSeveral):
-			row.State, row.Reason = DeviceKept, "an earlier job waits for several devices; until then only a job that names this one gets it"
-		}
-	}
 }
 
 // findBlockingSet returns the first request in the queue of s that keeps it from others while it waits for

@@ -81,7 +81,8 @@ func (s *txState) serveDeviceQueues(f lease.Facts, decidesAll bool) {
 }
 
 // serveDeviceQueue gives each waiter, in queue order, the first offered devices that fit (DESIGN 3, Devices).
-// It runs for each request of a batch, so it skips a waiter that no offered device fits, unless mustDecide.
+// It runs for each request of a batch, so a waiter that no offered device fits only takes its place in
+// line, unless mustDecide.
 func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide func(waitqueue.Waiter) bool) {
 	waiting := s.waitersFor([]scope.Scope{queue})
 	isWhole := s.isWholeQueueLoaded(queue)
@@ -89,19 +90,18 @@ func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide 
 		return
 	}
 	offer := s.offerDevices(f, queue)
-	waiting = slices.DeleteFunc(waiting, func(w waitqueue.Waiter) bool {
-		return !w.AsksForDevices() || (!mustDecide(w) && !offer.fitsAnySelector(w))
-	})
 	assigned := map[*inventory.Device]bool{} // to a waiter that will soon be granted
-	reserved := map[*inventory.Device]bool{} // for a waiter that lacks another device
-	for _, w := range s.orderDeviceWaiters(f, waiting) {
-		isUsable := func(d *inventory.Device) bool {
-			if assigned[d] {
-				return false
+	line := s.newDeviceLine(f)
+	isSkipped := func(w waitqueue.Waiter) bool { return !mustDecide(w) && !offer.fitsAnySelector(w) }
+	for _, w := range s.orderDeviceWaiters(f, waiting, isSkipped) {
+		if isSkipped(w) {
+			if w.Parked == "" {
+				line.Add(w, make(inventory.Choice, len(w.Devices)))
 			}
-			// A nested request may take a reserved device, because the others may wait for what its operation holds.
-			mayUse := !reserved[d] || w.Nested
-			return mayUse && s.mayTakeDevice(f, w, d)
+			continue
+		}
+		isUsable := func(d *inventory.Device) bool {
+			return !assigned[d] && line.MayTake(w, d) && s.mayTakeDevice(f, w, d)
 		}
 		choice := s.chooseDevices(w, offer, isUsable)
 		switch {
@@ -109,7 +109,7 @@ func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide 
 		case choice.IsComplete():
 			addDevices(assigned, choice)
 		case s.keepWaitingForDevices(f, w):
-			addDevices(reserved, choice)
+			line.Add(w, choice)
 		}
 	}
 	if !isWhole {
@@ -137,12 +137,23 @@ func addDevices(to map[*inventory.Device]bool, choice inventory.Choice) {
 	}
 }
 
-// orderDeviceWaiters returns those that still wait, in queue order.
-func (s *txState) orderDeviceWaiters(f lease.Facts, waiting []waitqueue.Waiter) []waitqueue.Waiter {
+// orderDeviceWaiters returns those that still wait for devices, in queue order. It includes the skipped ones
+// only if devices may be set aside, because nothing else depends on them.
+func (s *txState) orderDeviceWaiters(f lease.Facts, waiting []waitqueue.Waiter, isSkipped func(waitqueue.Waiter) bool) []waitqueue.Waiter {
 	var out []waitqueue.Waiter
+	needsLine := false
 	for _, w := range waiting {
+		if !w.AsksForDevices() || isSkipped(w) {
+			continue
+		}
 		w = s.expireOrPark(f, w)
 		if w.State == waitqueue.Waiting {
+			out = append(out, w)
+			needsLine = needsLine || len(w.Devices) > 1
+		}
+	}
+	for _, w := range waiting {
+		if needsLine && w.AsksForDevices() && isSkipped(w) {
 			out = append(out, w)
 		}
 	}
@@ -188,14 +199,10 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 }
 
 // keepWaitingForDevices handles a waiter that lacks a device, and reports whether it can expect one. With
-// its candidates locked, it parks a waiter that depends on an operator, and refuses one whose devices are gone.
+// its candidates locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
 func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool {
 	queue := w.Asks[0].Scope
-	detail := "no device with " + describeSelectors(w) + " is free"
-	if len(w.Selectors()) > 1 {
-		detail = "too few devices with " + describeSelectors(w) + " are free"
-	}
-	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: detail}}
+	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: inventory.DescribeShortage(w)}}
 	if !s.areCandidatesLocked(w) {
 		return w.Parked == ""
 	}
@@ -207,6 +214,8 @@ func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool 
 	if closed := s.checkDevicesOpen(f, w); closed != nil {
 		s.queues.answers[w.ID] = []lease.Answer{*closed}
 		next = w.ParkClosed(queue, closed.Reason, closed.Detail)
+	} else {
+		next = s.parkDuringOutage(f, next)
 	}
 	s.storeParking(w, next)
 	return next.Parked == ""
@@ -364,7 +373,7 @@ func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.
 	if !s.isLocked(d) {
 		return true
 	}
-	if first := s.firstWaiter(d.Scope); first != nil && isEarlierKey(first.Key(), w.Key()) { // it asks for d by name
+	if s.isNamedByEarlierRequest(w, d) {
 		return false
 	}
 	answer, ok := f.Admit(s.policyOf(d.Scope), s.settleScope(f, d.Scope, w.Session), request)

@@ -24,7 +24,8 @@ func (o Outages) ExplainWait(inv *Inventory, rules Rules, w waitqueue.Waiter) wa
 	if reason := o[w.ParkedBy]; reason != "" && w.ParkedFor == lease.ScopeCleaning {
 		return w.ParkClosed(w.ParkedBy, w.ParkedFor, reason) // the stored one is from before the first attempt
 	}
-	if !w.AsksForDevices() || w.Parked != "" {
+	hasOtherReason := w.Parked != "" && w.ParkedFor != lease.ScopeCleaning
+	if !w.AsksForDevices() || hasOtherReason {
 		return w
 	}
 	missing := o.findMissingDevice(inv, rules, w)
