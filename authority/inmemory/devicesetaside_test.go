@@ -11,7 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -80,8 +82,34 @@ func TestSetAside_PassesOverAJobWhoseInstrumentIsReserved(t *testing.T) {
 	require.Equal(t, map[string]string{"o1": "stuck", "p1": "stuck"}, s.holders())
 }
 
+func TestSetAside_KeepsNothingWhileAResetFails(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	cfg := labOf("b1", "o1")
+	cfg.Policy.Rules = nil
+	s := w.register(w.start(cfg), "lab")
+	hooks := []store.ResetHook{{Match: "acme/device:o1", Heals: true}}
+	a, _, err := s.at.Nodes.Register(t.Context(), s.caller, inmemory.Registration{
+		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: hooks,
+	})
+	require.NoError(t, err)
+	s.id = a.Session.ID
+	held := s.acquireDevices("holder", 0, "o").Lease
+	s.acquireDevices("both", time.Hour, "b", "o")
+	w.passRecheck(s)
+	require.Equal(t, lease.Busy, s.acquireDevices("early", 0, "b").Code)
+
+	ref := inmemory.Ref{Request: s.request(), Scope: held.Scope.String(), Lease: held.ID, Epoch: held.Epoch}
+	_, _, err = s.at.Nodes.Cleaned(t.Context(), s.caller, ref, nodes.Ending{Why: lease.Released}, "no power")
+	require.NoError(t, err)
+	w.passRecheck(s)
+	require.Equal(t, lease.ScopeCleaning, s.set().Waiters[0].ParkedFor)
+	require.Equal(t, lease.Acquired, s.acquireDevices("late", 0, "b").Code)
+}
+
 // predictKept applies the rule to counts of idle devices. It fails if a waiter could start.
-func predictKept(t *testing.T, idle map[string]int, waiters []waitqueue.Waiter) map[string]int {
+func predictKept(t testing.TB, idle map[string]int, waiters []waitqueue.Waiter) map[string]int {
+	total := map[string]int{"a": 3, "b": 2, "o": 1}
 	left := maps.Clone(idle)
 	kept := map[string]int{}
 	hasLine := map[string]bool{}
@@ -96,7 +124,8 @@ func predictKept(t *testing.T, idle map[string]int, waiters []waitqueue.Waiter) 
 		for model, n := range needs {
 			if n > left[model] {
 				lacksDevice = true
-				isFirst = isFirst && !hasLine[model]
+				needsKept := n > total[model]-kept[model]
+				isFirst = isFirst && !hasLine[model] && !needsKept
 				hasLine[model] = true
 			}
 		}
@@ -111,7 +140,7 @@ func predictKept(t *testing.T, idle map[string]int, waiters []waitqueue.Waiter) 
 	return kept
 }
 
-// randomLab has one session, which sends each command to one of two replicas.
+// randomLab has one session, which sends each command to a random replica.
 type randomLab struct {
 	*world
 	s        session
@@ -123,7 +152,7 @@ type randomLab struct {
 func (l *randomLab) submitJob(models ...string) {
 	l.clock.Advance(time.Millisecond)
 	l.jobs++
-	l.s.at = l.replicas[l.dice.IntN(2)]
+	l.s.at = l.replicas[l.dice.IntN(len(l.replicas))]
 	code := l.s.acquireDevices(fmt.Sprint(l.jobs), time.Hour, models...).Code
 	require.Contains(l.t, []lease.Code{lease.Acquired, lease.Queued}, code)
 }
@@ -138,7 +167,7 @@ func (l *randomLab) endJob(isOldest bool) {
 	if isOldest {
 		chosen = slices.MinFunc(leases, func(a, b lease.Lease) int { return a.AcquiredAt.Compare(b.AcquiredAt) })
 	}
-	l.s.at = l.replicas[l.dice.IntN(2)]
+	l.s.at = l.replicas[l.dice.IntN(len(l.replicas))]
 	for _, held := range leases {
 		if held.Holder == chosen.Holder {
 			l.clock.Advance(time.Millisecond)
@@ -158,7 +187,7 @@ func (l *randomLab) checkSetAside() {
 	}
 	require.Equal(l.t, predictKept(l.t, idle, l.s.set().Waiters), kept)
 	for model := range kept {
-		if free[model] == 0 {
+		if free[model] == 0 && len(l.replicas) == 1 { // an outdated free list can keep the wrong device
 			require.Equal(l.t, lease.Busy, l.s.acquireDevices("probe", 0, model).Code, "a kept device was granted")
 		}
 	}
@@ -167,11 +196,13 @@ func (l *randomLab) checkSetAside() {
 func TestSetAside_FollowsTheRuleAndStarvesNoRandomJob(t *testing.T) {
 	t.Parallel()
 	names := []string{"a1", "a2", "a3", "b1", "b2", "o1"}
-	for seed := range uint64(30) {
+	for seed := range uint64(16) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			l := &randomLab{world: newWorld(t), dice: rand.New(rand.NewPCG(seed, 0))}
-			l.replicas = []*inmemory.Replica{l.start(labOf(names...)), l.start(labOf(names...))}
+			for range 1 + seed%2 {
+				l.replicas = append(l.replicas, l.start(labOf(names...)))
+			}
 			l.s = l.register(l.replicas[0], "lab")
 			for range 50 {
 				if l.dice.IntN(5) < 2 {

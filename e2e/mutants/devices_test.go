@@ -15,7 +15,7 @@ func deviceRules() []mutant {
 		{"a request by label overtakes none by name", decide + "devicesetaside.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
 		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "line.Add(w, choice)", "", story("devices-in-order")},
 		{"no device is set aside for a job that is second in line", line, "if l.canStartNext(w, free, lacking) {", "if true {", "./authority/inmemory -run=TestSetAside"},
-		{"no device is set aside during an outage", decide + "devicequeue.go", "next = s.parkDuringOutage(f, next)", "", "./authority/inmemory -run=TestSetAside"},
+		{"no device is set aside during an outage", decide + "devicequeue.go", "next = s.parkDuringOutage(f, w)", "", "./authority/inmemory -run=TestSetAside"},
 		{"a nested job passes a job for several devices", line, "!isSetAside || w.Nested", "!isSetAside", story("devices-nested-passes")},
 		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},

@@ -87,6 +87,29 @@ func TestDevices_SayThatNoNodeCanRunTheReset(t *testing.T) {
 	})
 }
 
+func TestWaiting_NamesTheEndOfTheLoanAhead(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		loan := l.host.Hold(phone, "desk")
+		_, _, err := l.Nodes.RecordPlannedEnd(t.Context(), l.host.Caller, l.host.Ref(loan), 3*time.Hour)
+		require.NoError(t, err)
+		end := l.readPhone().Leases[0].PlannedEnd()
+		require.NotZero(t, end)
+		byName := l.host.Acquisition(phone, "named", time.Hour)
+		byLabel := l.host.Acquisition("acme/device:@any", "any", time.Hour)
+		byLabel.Any = []string{"model=a"}
+		l.host.Acquire(byName, lease.Queued)
+		l.host.Acquire(byLabel, lease.Queued)
+		require.NoError(t, l.scanner.Scan(t.Context()))
+
+		place, err := l.Nodes.Waiting(t.Context(), l.host.Caller, l.host.Session, byName.ID)
+		require.NoError(t, err)
+		require.Equal(t, end, place.HeldBy.Until)
+		place, err = l.Nodes.Waiting(t.Context(), l.host.Caller, l.host.Session, byLabel.ID)
+		require.NoError(t, err)
+		require.Contains(t, place.Waiter.Detail, "due to end at "+end.Format(time.DateTime))
+	})
+}
+
 func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
 	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
 		l.failReset()

@@ -93,6 +93,8 @@ type MoreLocksError struct {
 	Whole  []scope.Scope // scopes whose whole queue must be loaded
 
 	demands []inventory.Demand // the last attempt locks every device that could meet these
+
+	needsResets bool // the unsettled leases must be loaded, because they show failed resets
 }
 
 func (e *MoreLocksError) Error() string {
@@ -126,6 +128,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	}
 	if len(st.missingLocks) > 0 {
 		lacks := &MoreLocksError{Scopes: st.missingLocks, Whole: st.missingQueues, demands: st.listPossibleDemands()}
+		lacks.needsResets = st.devices.needsResets
 		return store.Changes{}, Outcome{}, lacks
 	}
 	st.serveAllQueues(f)

@@ -215,7 +215,7 @@ func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool 
 		s.queues.answers[w.ID] = []lease.Answer{*closed}
 		next = w.ParkClosed(queue, closed.Reason, closed.Detail)
 	} else {
-		next = s.parkDuringOutage(f, next)
+		next = s.parkDuringOutage(f, w)
 	}
 	s.storeParking(w, next)
 	return next.Parked == ""
@@ -316,6 +316,7 @@ type lockedDevices struct {
 	lastOffer     *deviceOffer              // nil after a change
 	lockedDemands map[inventory.Demand]bool // the results of isDemandLocked
 	demands       []inventory.Demand        // of the commands so far
+	needsResets   bool                      // a recheck has found a waiter for several devices
 
 	passedOn     []scope.Scope      // devices whose next lease is being granted without a reset
 	surveyNeeded *SurveyNeededError // fails the transaction

@@ -38,6 +38,7 @@ func (s *txState) isInService(f lease.Facts, d *inventory.Device) bool {
 }
 
 // findOutage says why a locked device is out of service for a time that nobody has to end, or returns nil.
+// Only a recheck and the report of a reset load the leases that show a failed reset.
 func (s *txState) findOutage(f lease.Facts, d *inventory.Device) *lease.Answer {
 	isBlocked := s.scopeRecord(d.Scope).State == lease.Blocked
 	if isBlocked && lease.CountFailedResets(s.remnantsOf(s.scopeID(d.Scope)).unsettled) > 0 {
@@ -53,10 +54,10 @@ func (s *txState) findOutage(f lease.Facts, d *inventory.Device) *lease.Answer {
 
 // parkDuringOutage parks a waiter for several devices if too few of them are in service. Its job waits on.
 // The stored waiter tells the transactions that lock none of these devices that it cannot start next. All
-// of its candidates must be locked.
+// of its candidates must be locked. It returns w unparked if there is no outage.
 func (s *txState) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
 	if len(w.Devices) == 1 || s.queues.newRequests[w.ID] { // a new request that is parked would be refused
-		return w
+		return w.Unpark()
 	}
 	queue := w.Asks[0].Scope
 	var missing *inventory.Device
@@ -64,15 +65,20 @@ func (s *txState) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.
 		if !s.decider.Devices.MayUse(w, d) {
 			return false
 		}
-		if s.findOutage(f, d) != nil {
+		mayStillFail := w.ParkedFor == lease.ScopeCleaning && s.scopeRecord(d.Scope).State == lease.Blocked
+		if mayStillFail || s.findOutage(f, d) != nil {
 			missing = cmp.Or(missing, d)
+			return false
 		}
 		return s.isInService(f, d)
 	})
 	if choice.IsComplete() || missing == nil {
-		return w
+		return w.Unpark()
 	}
 	outage := s.findOutage(f, missing)
+	if outage == nil { // it stays parked until the device opens
+		return w
+	}
 	detail := fmt.Sprintf("too few devices with %s are in service; %s: %s", describeSelectors(w), missing.Scope, outage.Detail)
 	return w.ParkClosed(queue, outage.Reason, detail)
 }
