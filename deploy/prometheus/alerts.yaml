@@ -88,6 +88,17 @@ groups:
           summary: "New lines of the audit log are not chained."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#the-audit-chain-lags-or-is-broken
 
+  - name: forgeyard-devices
+    rules:
+      - alert: ForgeyardDeviceDown
+        # The range bridges a restart of the authority, after which the series is missing for a moment.
+        expr: max by (job, scope, nodes) (max_over_time(concurrency_device_down[2m]))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.scope }}{{ with $labels.nodes }} on {{ . }}{{ end }} cannot work: its reset keeps failing, or its host is down."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-device-is-down
+
   - name: forgeyard-queues
     rules:
       - alert: ForgeyardLongWait

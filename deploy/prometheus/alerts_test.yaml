@@ -111,6 +111,28 @@ tests:
         eval_time: 25m
         exp_samples: [{labels: '{alertname="ForgeyardScopeBlocked"}', value: 2}]
 
+  - name: ForgeyardDeviceDown names the device and its host, and outlasts a restart of the authority
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x50}
+      - {series: 'concurrency_device_down{job="forgeyard-authority",instance="authority-1",scope="acme/device:b1",nodes="lab-1"}', values: 1x19 stale 1x19 stale}
+      # The host of this one only reboots.
+      - {series: 'concurrency_device_down{job="forgeyard-authority",instance="authority-1",scope="acme/device:b2",nodes="lab-2"}', values: 1x5 stale}
+    alert_rule_test:
+      - alertname: ForgeyardDeviceDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-authority, scope: "acme/device:b1", nodes: lab-1, severity: warning}
+            exp_annotations:
+              summary: "acme/device:b1 on lab-1 cannot work: its reset keeps failing, or its host is down."
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-device-is-down
+      - {alertname: ForgeyardDeviceDown, eval_time: 44m, exp_alerts: []}
+    promql_expr_test:
+      # It fires at each of the 30 evaluations.
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing"}[29m30s]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="ForgeyardDeviceDown"}', value: 30}]
+
   - name: ForgeyardUnknownCall
     interval: 1m
     input_series:

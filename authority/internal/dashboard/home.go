@@ -8,12 +8,17 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
+	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // Rows of the two small tables of the first page.
 const homeRows = 6
+
+// maxCaseNames is how many devices or hosts one case names.
+const maxCaseNames = 10
 
 type homeData struct {
 	Cases        []caseView
@@ -92,8 +97,24 @@ func (e caseView) Page() template.URL {
 		return "/nodes"
 	case len(e.Scopes) == 1:
 		return scopePageURL(e.Scopes[0].Name)
+	case e.Kind == overview.DeadHosts || e.Kind == overview.FailingResets:
+		return "/devices"
 	case e.Kind == overview.SlowHolders:
 		return "/waiting"
 	}
 	return "/blocked"
 }
+
+// DeviceNames lists the first devices among the scopes of the case. It is empty if there is none.
+func (e caseView) DeviceNames() string {
+	var names []string
+	for _, s := range e.Scopes {
+		if s.Scope.Kind() == scope.Device {
+			names = append(names, s.Name)
+		}
+	}
+	return textlist.JoinFirst(names, maxCaseNames, ", ")
+}
+
+// HostNames lists the first dead hosts.
+func (e caseView) HostNames() string { return textlist.JoinFirst(e.Hosts, maxCaseNames, ", ") }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // deviceScanInterval is the pause between two scans of the devices, and the timeout of one.
@@ -23,14 +25,20 @@ const deviceScanInterval = 10 * time.Second
 type DeviceScanner struct {
 	operator *Coordinator
 	devices  *prometheus.GaugeVec
+	down     *prometheus.GaugeVec
+	// downNodes has the label "nodes" of each series of down.
+	downNodes map[scope.Scope]string
 }
 
-// NewDeviceScanner registers the gauge, with every state at 0. It starts nothing.
+// NewDeviceScanner registers the gauges, with every state at 0. It starts nothing.
 func NewDeviceScanner(core *coordinator.Core) *DeviceScanner {
 	s := &DeviceScanner{operator: New(core)}
 	s.devices = promauto.With(core.Config().Metrics).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "concurrency_devices", Help: "Devices of the inventory, by the state that `forgeyard devices` shows.",
 	}, []string{"state"})
+	s.down = promauto.With(core.Config().Metrics).NewGaugeVec(prometheus.GaugeOpts{
+		Name: "concurrency_device_down", Help: "1 for each device whose reset keeps failing or whose host is dead, until it is back or drained.",
+	}, []string{"scope", "nodes"})
 	s.setCounts(nil)
 	return s
 }
@@ -69,6 +77,7 @@ func (s *DeviceScanner) Scan(ctx context.Context) error {
 		}
 	}
 	s.setCounts(counts)
+	s.setDownDevices(rows)
 	c.core.ReplaceDeviceOutages(outages)
 	return nil
 }
@@ -77,4 +86,24 @@ func (s *DeviceScanner) setCounts(counts map[DeviceState]int) {
 	for _, state := range allDeviceStates() {
 		s.devices.WithLabelValues(string(state)).Set(float64(counts[state]))
 	}
+}
+
+// setDownDevices does not reset the gauge, so a scrape never misses a device that stays down. A device whose
+// host has returned stays down until its reset has succeeded.
+func (s *DeviceScanner) setDownDevices(rows []Device) {
+	next := map[scope.Scope]string{}
+	for _, row := range rows {
+		_, wasDown := s.downNodes[row.Scope]
+		if row.hasFault || (wasDown && row.awaitsReset) {
+			next[row.Scope] = textlist.JoinFirst(row.Nodes, maxNamedNodes, ", ")
+			s.down.WithLabelValues(row.Scope.String(), next[row.Scope]).Set(1)
+		}
+	}
+	for device, formerNodes := range s.downNodes {
+		nodes, isDown := next[device]
+		if !isDown || nodes != formerNodes {
+			s.down.DeleteLabelValues(device.String(), formerNodes)
+		}
+	}
+	s.downNodes = next
 }

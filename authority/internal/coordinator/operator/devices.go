@@ -35,6 +35,8 @@ type Device struct {
 	ByName  DeviceQueue
 
 	isOutOfService bool
+	hasFault       bool
+	awaitsReset    bool // it is blocked until a reset, and is not drained
 }
 
 // Waiting returns how many requests wait for the device, by its name or by its labels.
@@ -158,6 +160,8 @@ func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Invent
 		state, reason := facts.deriveState()
 		row.State, row.Reason, row.Leases = state, view.Text(reason), facts.leases
 		row.isOutOfService = facts.isOutOfService(state)
+		row.hasFault = facts.deriveFault().Cause != ""
+		row.awaitsReset = facts.reset != nil && facts.isExpectedToWork()
 	}
 	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
 		return nil, err

@@ -107,3 +107,33 @@ func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
 		require.Equal(t, []string{byLabel.ID}, blocked.Rows[0].WaitersByLabel)
 	})
 }
+
+func (l deviceLab) countDownDevices() float64 {
+	require.NoError(l.t, l.scanner.Scan(l.t.Context()))
+	return l.Sum("concurrency_device_down", "scope", phone)
+}
+
+func TestDeviceFaults_NameADeadHostUntilItIsBack(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		require.Zero(t, l.countDownDevices())
+		l.host.Close()
+		require.Equal(t, 1.0, l.countDownDevices())
+		faults, err := l.Operator.ListDeviceFaults(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []operator.DeviceFault{{Scope: l.readPhone().Scope, Cause: operator.FaultNoNode, Nodes: []string{"ho*"}}}, faults)
+
+		l.Register("host-2", "")
+		require.Zero(t, l.countDownDevices())
+	})
+}
+
+func TestDeviceFaults_LastUntilTheResetHasSucceeded(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		l.failReset()
+		require.Zero(t, l.countDownDevices(), "one failure is no fault")
+		l.host.Close()
+		require.Equal(t, 1.0, l.countDownDevices())
+		l.Register("host", "")
+		require.Equal(t, 1.0, l.countDownDevices())
+	})
+}

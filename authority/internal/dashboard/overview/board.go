@@ -39,7 +39,8 @@ type Board struct {
 	// Version changes when anything but the time does.
 	Version uint64
 
-	resetting []*Scope // closed, and not in Closed
+	faults    []operator.DeviceFault // of the devices that the user reads
+	resetting []*Scope               // closed, and not in Closed
 	scopes    map[scope.Scope]*Scope
 	bySession map[string]*Node
 	byName    map[string][]*Node
@@ -81,6 +82,7 @@ func newBoard(r *records, p access.Person) *Board {
 	b.addClosedScopes(r, reads)
 	b.addReservations(r.reservations, p)
 	b.addUnknownOutcomes(r, p)
+	b.faults = slices.DeleteFunc(slices.Clone(r.faults), func(f operator.DeviceFault) bool { return !reads(f.Scope) })
 	b.sortWorstFirst()
 	b.Cases = b.buildCases(slices.DeleteFunc(slices.Clone(r.pending), func(f lease.PendingForce) bool { return !reads(f.Scope) }))
 	b.Version = b.computeVersion()
@@ -344,6 +346,6 @@ func (b *Board) computeVersion() uint64 {
 	for _, r := range b.Reservations {
 		fmt.Fprint(sum, r.ID, r.State, r.ExpiresAt.Unix())
 	}
-	fmt.Fprint(sum, b.Blocked, len(b.Calls), len(b.Keys), len(b.Cases))
+	fmt.Fprint(sum, b.Blocked, len(b.Calls), len(b.Keys), len(b.Cases), b.faults)
 	return sum.Sum64()
 }

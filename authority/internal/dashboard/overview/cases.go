@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
@@ -29,6 +30,8 @@ const (
 	ClosedScopes   Kind = "closed"        // by one event
 	SlowHolders    Kind = "holders"       // are overdue or have been waited for very long
 	UnwellNodes    Kind = "nodes"         // are silent with leases, uncertain or flapping
+	DeadHosts      Kind = "hosts"         // of devices
+	FailingResets  Kind = "resets"        // of devices that are still left to their hooks
 	SecondOperator Kind = "second-person" // must confirm a force release
 	UnknownKeys    Kind = "outcomes"      // of requests with an idempotency key
 )
@@ -41,6 +44,7 @@ type Case struct {
 	Since   time.Time
 	Scopes  []*Scope
 	Nodes   []*Node            // of ClosedScopes: those that have not reported
+	Hosts   []string           // of DeadHosts: names or patterns
 	Asked   lease.PendingForce // of SecondOperator
 	Waiting int                // requests that wait because of it
 }
@@ -56,7 +60,7 @@ func (b *Board) buildCases(pending []lease.PendingForce) []Case {
 			out = append(out, c)
 		}
 	}
-	out = slices.Concat(out, b.slowHolderCases(), b.unhealthyNodeCases(), b.unknownKeyCases())
+	out = slices.Concat(out, b.deviceCases(out), b.slowHolderCases(), b.unhealthyNodeCases(), b.unknownKeyCases())
 	slices.SortStableFunc(out, func(x, y Case) int { return cmp.Or(x.State.Compare(y.State), cmp.Compare(y.Waiting, x.Waiting)) })
 	return out
 }
@@ -124,6 +128,39 @@ func (b *Board) listUnreportedNodes(closed []*Scope) (out []*Node) {
 		}
 	}
 	slices.SortFunc(out, func(x, y *Node) int { return cmp.Compare(x.Name, y.Name) })
+	return out
+}
+
+// deviceCases returns one case for all dead hosts, and one for the failing resets that no listed case has.
+func (b *Board) deviceCases(listed []Case) []Case {
+	isListed := map[*Scope]bool{}
+	for _, c := range listed {
+		for _, s := range c.Scopes {
+			isListed[s] = true
+		}
+	}
+	hosts := Case{Kind: DeadHosts, State: Silent}
+	resets := Case{Kind: FailingResets, State: Resetting}
+	for _, fault := range b.faults {
+		s := b.Scope(fault.Scope)
+		if fault.Cause == operator.FaultNoNode {
+			hosts.Scopes = append(hosts.Scopes, s)
+			hosts.Hosts = append(hosts.Hosts, fault.Nodes...)
+		} else if !isListed[s] {
+			resets.Scopes = append(resets.Scopes, s)
+		}
+	}
+	slices.Sort(hosts.Hosts)
+	hosts.Hosts = slices.Compact(hosts.Hosts)
+	var out []Case
+	for _, c := range []Case{hosts, resets} {
+		if len(c.Scopes) == 0 {
+			continue
+		}
+		slices.SortFunc(c.Scopes, func(x, y *Scope) int { return strings.Compare(x.Name, y.Name) })
+		c.Waiting = WaitingFor(c.Scopes)
+		out = append(out, c)
+	}
 	return out
 }
 

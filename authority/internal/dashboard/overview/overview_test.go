@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -26,6 +27,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -50,6 +52,7 @@ type bench struct {
 	t     *testing.T
 	clock *clocktest.Manual
 	store *counted
+	core  *coordinator.Core
 	nodes *nodes.Coordinator
 	alive []*node
 }
@@ -64,6 +67,7 @@ func setup(t *testing.T) *bench {
 	})
 	require.NoError(t, e.Start(t.Context()))
 	t.Cleanup(e.Close)
+	b.core = core
 	b.nodes, b.Watcher = nodes.New(core), overview.New(core, operator.New(core))
 	return b
 }
@@ -217,4 +221,20 @@ func TestWaitingFor_CountsARequestByLabelOnce(t *testing.T) {
 	second := &overview.Scope{Closure: &operator.Closure{WaitersByLabel: []string{"any"}}}
 	require.Equal(t, 1, second.Waiting())
 	require.Equal(t, 2, overview.WaitingFor([]*overview.Scope{first, second}))
+}
+
+func TestCases_NameTheDeadHostOfADevice(t *testing.T) {
+	b := setup(t)
+	board, err := scope.Parse("acme/device:board-1")
+	require.NoError(t, err)
+	b.core.ReplaceDevices(t.Context(), []*inventory.Device{{Scope: board, Labels: "model=a", Nodes: []string{"lab-1"}}})
+	cases := b.fresh("acme").Cases
+	require.Len(t, cases, 1)
+	require.Equal(t, overview.DeadHosts, cases[0].Kind)
+	require.Equal(t, []string{"lab-1"}, cases[0].Hosts)
+	require.Equal(t, board, cases[0].Scopes[0].Scope)
+	require.Empty(t, b.fresh("globex").Cases)
+
+	b.join("lab-1", "acme")
+	require.Empty(t, b.fresh("acme").Cases)
 }

@@ -39,6 +39,7 @@ type records struct {
 	calls        []lease.Evidence
 	keys         []idempotency.Record
 	pending      []lease.PendingForce
+	faults       []operator.DeviceFault
 	usual        map[scope.Scope]coordinator.Usual
 }
 
@@ -48,7 +49,7 @@ func readerOfAllTenants() access.Person {
 
 func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	r, s := &records{}, w.store
-	var errs [8]error
+	var errs [9]error
 	r.leases, errs[0] = s.Leases(ctx, store.LeaseFilter{})
 	if errs[0] != nil { // the other reads would wait for the unreachable store too
 		return nil, fmt.Errorf("read the overview: %w", errs[0])
@@ -60,7 +61,8 @@ func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	r.keys, errs[4] = keys.Rows, err
 	errs[5] = errors.Join(w.readClosedScopes(ctx, r), w.readUsualDurations(ctx, r))
 	r.pending, errs[6] = w.coordinator.PendingForceReleases(ctx, readerOfAllTenants(), "")
-	r.nodes, errs[7] = w.coordinator.Fleet(ctx, readerOfAllTenants()) // last, so that no renewal looks older than it is
+	r.faults, errs[7] = w.coordinator.ListDeviceFaults(ctx)
+	r.nodes, errs[8] = w.coordinator.Fleet(ctx, readerOfAllTenants()) // last, so that no renewal looks older than it is
 	facts := w.coordinator.Facts()
 	r.now = facts.Now
 	for i, stored := range r.reservations {

@@ -139,9 +139,14 @@ func addUnsweptLeaseFindings(f *facts, v *verdict) {
 	}
 }
 
-// isBeingReset reports whether a reset hook runs on a blocked scope, or is still expected to.
+// isBeingReset reports whether a reset hook runs on a blocked scope, or is still expected to. An overdue
+// reset does not count, even during a retry: each retry would end the finding, and so its alert.
 func isBeingReset(f *facts, r lease.Record, since time.Time) bool {
 	if r.State != lease.Blocked || f.policyInForce(r).OnUncleanEnd != lease.CleanAfter {
+		return false
+	}
+	reset := f.deriveReset(r)
+	if reset != nil && reset.IsOverdue {
 		return false
 	}
 	return f.isLeftToHook(r) || len(f.held[r.Scope]) > 0 || !f.isSweepOverdue(since)

@@ -92,14 +92,19 @@ func (f *facts) isSweepOverdue(at time.Time) bool {
 
 // isLeftToHook reports whether a closed scope needs no operator, because its reset hook takes it.
 func (f *facts) isLeftToHook(r lease.Record) bool {
+	reset := f.deriveReset(r)
+	return reset != nil && reset.IsAutomatic
+}
+
+// deriveReset returns nil unless a lease has blocked the scope until a reset.
+func (f *facts) deriveReset(r lease.Record) *operator.Reset {
 	if len(f.unsettled[r.Scope]) == 0 {
-		return false
+		return nil
 	}
-	reset := operator.ResetFacts{
+	return operator.ResetFacts{
 		Now: f.Now, Record: r, OnUncleanEnd: f.policyInForce(r).OnUncleanEnd, HasHook: f.hasResetHook(r.Scope),
 		Held: f.held[r.Scope], Unsettled: f.unsettled[r.Scope], Reservations: f.Promises,
 	}.DeriveReset()
-	return reset != nil && reset.IsAutomatic
 }
 
 // reopensByItself reports whether a scope has a timed block. One that has outlasted its time twice needs a look,

@@ -52,3 +52,24 @@ func TestUnreconciled_ExpectsNoResetOfAnUnlistedDevice(t *testing.T) {
 	}
 	require.Len(t, checkUnreconciled(f).findings, 1)
 }
+
+func TestUnreconciled_ReportsAFailingResetDuringItsRetries(t *testing.T) {
+	t.Parallel()
+	board, err := scope.Parse("acme/device:board-1")
+	require.NoError(t, err)
+	now := time.Now()
+	failed := lease.Lease{Scope: board, EndedAt: now.Add(-time.Second), Marks: lease.Marks{"reset-attempt": "10"}}
+	retry := lease.Lease{Scope: board, Purpose: lease.Clean, Node: "lab"}
+	for name, held := range map[string][]lease.Lease{"just after a retry": nil, "during a retry": {retry}} {
+		f := &facts{
+			slack:         time.Minute,
+			policyInForce: func(lease.Record) lease.Policy { return lease.Policy{OnUncleanEnd: lease.CleanAfter} },
+			hasResetHook:  func(scope.Scope) bool { return true },
+			records: indexSurvey(store.Survey{
+				Now: now, Scopes: []lease.Record{{Scope: board, State: lease.Blocked}}, Unsettled: []lease.Lease{failed}, Leases: held,
+			}),
+		}
+		require.True(t, f.deriveReset(f.Scopes[0]).IsFailing, name)
+		require.False(t, isBeingReset(f, f.Scopes[0], failed.EndedAt), name)
+	}
+}
