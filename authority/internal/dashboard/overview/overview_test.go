@@ -92,8 +92,12 @@ func (n *node) next() nodes.Request {
 }
 
 // acquire returns the lease, or nothing for a request that waits.
-func (n *node) acquire(holder string, scopes ...string) (ref nodes.Ref) {
-	r := nodes.Acquisition{Request: n.next(), ID: ulid.Make().String(), Holder: lease.Holder{Kind: lease.HolderRun, ID: holder}, Wait: time.Hour}
+func (n *node) acquire(holder string, scopes ...string) nodes.Ref {
+	return n.acquireAs(lease.Holder{Kind: lease.HolderRun, ID: holder}, scopes...)
+}
+
+func (n *node) acquireAs(holder lease.Holder, scopes ...string) (ref nodes.Ref) {
+	r := nodes.Acquisition{Request: n.next(), ID: ulid.Make().String(), Holder: holder, Wait: time.Hour}
 	for _, s := range scopes {
 		r.Asks = append(r.Asks, nodes.Ask{Scope: s, Lease: ulid.Make().String()})
 	}
@@ -237,4 +241,20 @@ func TestCases_NameTheDeadHostOfADevice(t *testing.T) {
 
 	b.join("lab-1", "acme")
 	require.Empty(t, b.fresh("acme").Cases)
+}
+
+func TestCases_LeaveOutTheStandbyOfAController(t *testing.T) {
+	const shard = "acme/custom:shard-1"
+	b := setup(t)
+	n := b.join("node-a", "acme")
+	n.acquireAs(lease.Holder{Kind: lease.HolderController, ID: "replica-1"}, shard)
+	n.acquireAs(lease.Holder{Kind: lease.HolderController, ID: "replica-2"}, shard)
+	b.pass(overview.LongWait + time.Minute)
+	require.Len(t, b.fresh("acme").Waiters, 1)
+	require.Empty(t, b.fresh("acme").Cases)
+
+	n.acquire("web-6", shard)
+	require.Empty(t, b.fresh("acme").Cases, "the job has only begun to wait")
+	b.pass(overview.LongWait + time.Minute)
+	require.Len(t, b.fresh("acme").Cases, 1)
 }

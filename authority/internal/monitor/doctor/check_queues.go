@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -83,13 +84,16 @@ func isQueueStuck(f *facts, s scope.Scope, queue []*waitqueue.Waiter) bool {
 func isDomainBarred(f *facts, s scope.Scope) bool { return f.rules.Barred(s.String(), false) != nil }
 
 // checkLongWaits leaves out parked requests, and those that wait for their domain. Their scope is
-// closed on purpose, or is a finding already.
+// closed on purpose, or is a finding already. It also leaves out the standby of a controller.
 func checkLongWaits(f *facts) verdict {
 	v := verdict{summary: queuesSummary(f)}
 	for s, queue := range f.queues {
 		var oldest *waitqueue.Waiter
 		for _, w := range queue {
-			if w.Parked == "" && (oldest == nil || w.EnqueuedAt.Before(oldest.EnqueuedAt)) {
+			if w.Parked != "" || operator.IsStandby(w, f.held[s]) {
+				continue
+			}
+			if oldest == nil || w.EnqueuedAt.Before(oldest.EnqueuedAt) {
 				oldest = w
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -58,7 +59,9 @@ func (g gauges) updateFromFacts(f *facts) {
 	for _, w := range f.Waiters {
 		kind := w.Asks[0].Scope.Kind()
 		waiting[kind]++
-		oldest[kind] = max(oldest[kind], f.Now.Sub(w.EnqueuedAt))
+		if !operator.IsStandby(&w, f.held[w.Asks[0].Scope]) {
+			oldest[kind] = max(oldest[kind], f.Now.Sub(w.EnqueuedAt))
+		}
 	}
 	for _, l := range f.Leases {
 		leases[l.Scope.Kind()]++
