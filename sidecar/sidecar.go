@@ -136,6 +136,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	core.Go(func() error { return s.once.Run(inner) })
 	core.Go(func() error { s.watchClockSteps(inner); return nil })
 	core.Go(func() error { s.watchDiskSpace(inner); return nil })
+	core.Go(func() error { s.watchPorts(inner); return nil })
 	core.Go(func() error { s.watchdog.Run(inner); return nil })
 	core.Go(func() error { s.staleWrites.Run(inner, s.clock, up); return nil })
 	core.Go(func() error { return cred.Run(inner, up, up.Reregister) })

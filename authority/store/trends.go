@@ -15,6 +15,7 @@ type TrendFigures struct {
 	HeldMillis    int64
 	BlockedMillis int64
 	FailedResets  int64
+	FailedJobs    int64 // the grants whose job has reported a failure, and was not cancelled
 }
 
 // Plus returns the sum of two figures.
@@ -25,6 +26,7 @@ func (f TrendFigures) Plus(more TrendFigures) TrendFigures {
 	f.HeldMillis += more.HeldMillis
 	f.BlockedMillis += more.BlockedMillis
 	f.FailedResets += more.FailedResets
+	f.FailedJobs += more.FailedJobs
 	return f
 }
 

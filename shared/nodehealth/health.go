@@ -2,6 +2,7 @@ package nodehealth
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -17,6 +18,7 @@ type Health struct {
 	ClockAhead     *time.Duration `json:"clock_ahead,omitempty"` // of the store's clock; negative: behind; nil: not measured
 	Uncertain      []Period       `json:"uncertain,omitempty"`   // oldest first
 	DiskFull       bool           `json:"disk_full,omitempty"`
+	MissingPorts   []string       `json:"missing_ports,omitempty"`
 }
 
 // Period is a time in which a sidecar could not rely on its session, and let no new call leave.
@@ -48,6 +50,12 @@ func (h Health) Merge(r Report, at time.Time) Health {
 	}
 	if len(r.Host) <= 64 && hostPattern.MatchString(r.Host) {
 		next.Host = r.Host
+	}
+	for _, path := range r.MissingPorts {
+		isStorable := len(path) <= maxPortLength && !strings.ContainsRune(path, 0)
+		if isStorable && len(next.MissingPorts) < maxMissingPorts {
+			next.MissingPorts = append(next.MissingPorts, path)
+		}
 	}
 	started := at.Add(-max(r.Observed, 0))
 	for _, p := range h.Uncertain {

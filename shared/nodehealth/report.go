@@ -22,6 +22,9 @@ const (
 const (
 	Window     = time.Hour // a period is kept for so long after its end
 	MaxPeriods = 20        // the latest ones are kept
+
+	maxMissingPorts = 256
+	maxPortLength   = 512
 )
 
 // Report is what a sidecar says about itself. It replaces the former report of the same process.
@@ -35,6 +38,7 @@ type Report struct {
 	ClockAhead     *time.Duration // of the store's clock; negative: behind; nil: not measured
 	Uncertain      []Past         // oldest first
 	DiskFull       bool           // the disk of its data directory has no space left
+	MissingPorts   []string       // the paths in the labels of its devices that it does not see
 }
 
 // Renewal is how long the recent renewals took, from when a heartbeat was due to its

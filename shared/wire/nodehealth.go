@@ -17,7 +17,7 @@ func ToHealthReport(r *nodehealth.Report) *pb.HealthReport {
 	out := &pb.HealthReport{
 		Place: r.Place, Host: sanitizeText(r.Host), Observed: durationpb.New(r.Observed), UncertainAfter: durationpb.New(r.UncertainAfter),
 		RenewalUsual: durationpb.New(r.Renewal.Usual), RenewalSlowest: durationpb.New(r.Renewal.Slowest), ClockAhead: optionalDurationToProto(r.ClockAhead),
-		DiskFull: r.DiskFull,
+		DiskFull: r.DiskFull, MissingPorts: r.MissingPorts,
 	}
 	for _, p := range r.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.ReportedUncertainty{
@@ -34,6 +34,7 @@ func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 		Renewal: nodehealth.Renewal{Usual: m.GetRenewalUsual().AsDuration(), Slowest: m.GetRenewalSlowest().AsDuration()},
 	}
 	out.DiskFull = m.GetDiskFull()
+	out.MissingPorts = m.GetMissingPorts()
 	if m.GetClockAhead() != nil {
 		out.ClockAhead = new(m.GetClockAhead().AsDuration())
 	}

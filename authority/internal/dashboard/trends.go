@@ -14,13 +14,13 @@ import (
 
 // trendFigures are figures as a page shows them.
 type trendFigures struct {
-	Grants, Waits, FailedResets int
-	Waited, Held, Blocked       totalTime
+	Grants, Waits, FailedResets, FailedJobs int
+	Waited, Held, Blocked                   totalTime
 }
 
 func newTrendFigures(f store.TrendFigures) trendFigures {
 	return trendFigures{
-		Grants: int(f.Grants), Waits: int(f.Waits), FailedResets: int(f.FailedResets),
+		Grants: int(f.Grants), Waits: int(f.Waits), FailedResets: int(f.FailedResets), FailedJobs: int(f.FailedJobs),
 		Waited: totalTime(f.WaitedMillis), Held: totalTime(f.HeldMillis), Blocked: totalTime(f.BlockedMillis),
 	}
 }
@@ -265,10 +265,10 @@ func (d *Dashboard) showDeviceTrendsPage(r *request) (view, error) {
 func newDeviceTrendsExport(data deviceTrendsData) export {
 	e := export{
 		Name: "labels", About: data.Period.describeForExport(),
-		Columns: []string{"label", "devices", "utilisation", "grants", "waits", "waiting_seconds", "holding_seconds", "blocked_seconds", "failed_resets"},
+		Columns: []string{"label", "devices", "utilisation", "grants", "waits", "waiting_seconds", "holding_seconds", "blocked_seconds", "failed_resets", "failed_jobs"},
 	}
 	for _, r := range data.Rows {
-		e.Rows = append(e.Rows, []any{r.Label, r.Devices, r.Utilisation, r.Grants, r.Waits, r.Waited.toSeconds(), r.Held.toSeconds(), r.Blocked.toSeconds(), r.FailedResets})
+		e.Rows = append(e.Rows, []any{r.Label, r.Devices, r.Utilisation, r.Grants, r.Waits, r.Waited.toSeconds(), r.Held.toSeconds(), r.Blocked.toSeconds(), r.FailedResets, r.FailedJobs})
 	}
 	return e
 }

@@ -17,7 +17,8 @@ const addTrendSums = `WITH moved AS (
 		INSERT INTO trend_cursor AS c (id, body) SELECT 1, $2::text WHERE $1::text = '' OR EXISTS (SELECT FROM trend_cursor)
 		ON CONFLICT (id) DO UPDATE SET body = excluded.body WHERE c.body = $1 RETURNING id
 	), added AS (` + sqlread.InsertTrendSums + `
-		SELECT * FROM unnest($3::bigint[], $4::bigint[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bigint[], $10::bigint[], $11::bigint[])
+		SELECT * FROM unnest($3::bigint[], $4::bigint[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bigint[], $10::bigint[], $11::bigint[],
+			$12::bigint[])
 		WHERE EXISTS (SELECT FROM moved)` + sqlread.OnTrendConflict + `)
 	SELECT EXISTS (SELECT FROM moved)`
 
@@ -40,7 +41,8 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 		columnArray(sums, func(s store.TrendSum) int64 { return s.WaitedMillis }),
 		columnArray(sums, func(s store.TrendSum) int64 { return s.HeldMillis }),
 		columnArray(sums, func(s store.TrendSum) int64 { return s.BlockedMillis }),
-		columnArray(sums, func(s store.TrendSum) int64 { return s.FailedResets })))
+		columnArray(sums, func(s store.TrendSum) int64 { return s.FailedResets }),
+		columnArray(sums, func(s store.TrendSum) int64 { return s.FailedJobs })))
 }
 
 // ResetTrends implements store.Trends. It keeps the row of the cursor, which addTrendSums waits for.

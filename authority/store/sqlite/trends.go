@@ -14,7 +14,7 @@ const (
 	moveTrendCursor = `INSERT INTO trend_cursor (id, body) SELECT 1, ?2 WHERE ?1 = (` + sqlread.TrendCursorQuery + `)
 		ON CONFLICT (id) DO UPDATE SET body = excluded.body`
 
-	addTrendSum = sqlread.InsertTrendSums + `VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)` + sqlread.OnTrendConflict
+	addTrendSum = sqlread.InsertTrendSums + `VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)` + sqlread.OnTrendConflict
 )
 
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
@@ -33,7 +33,7 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 			return err
 		}
 		for _, r := range sums {
-			_, err := tx.ExecContext(ctx, addTrendSum, r.Width, r.Start, r.Scope, r.Grants, r.Waits, r.WaitedMillis, r.HeldMillis, r.BlockedMillis, r.FailedResets)
+			_, err := tx.ExecContext(ctx, addTrendSum, r.Width, r.Start, r.Scope, r.Grants, r.Waits, r.WaitedMillis, r.HeldMillis, r.BlockedMillis, r.FailedResets, r.FailedJobs)
 			if err != nil {
 				return translateError(err)
 			}

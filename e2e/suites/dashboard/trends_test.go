@@ -172,6 +172,7 @@ func checkKnownTrends(t *testing.T, v visitor) {
 	delete(pixel8, "utilisation")
 	assert.Equal(t, map[string]float64{
 		"devices": 2, "grants": 200, "waits": 50, "waiting_seconds": 50 * 90, "holding_seconds": 200 * 600, "blocked_seconds": 2 * 3600, "failed_resets": 2,
+		"failed_jobs": 0,
 	}, pixel8)
 	assert.Contains(t, v.open("/device-trends?period=month&as=csv").HTML, "model=pixel7,1,0.02")
 	assert.NotContains(t, v.open("/device-trends").HTML, "<b>cracked")

@@ -34,6 +34,11 @@ type Device struct {
 	ByLabel DeviceQueue
 	ByName  DeviceQueue
 
+	// Only Coordinator.Devices sets the next three fields.
+	RecentJobs       int // that got it in the last 24 hours
+	RecentFailedJobs int
+	MissingPorts     []string // the paths in its labels that none of its live nodes sees
+
 	isOutOfService bool
 	hasFault       bool
 	awaitsReset    bool // it is blocked until a reset, and is not drained
@@ -84,6 +89,12 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	devices := page.Map(found, func(d *inventory.Device) Device { return Device{Device: d} })
 	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And(allDevices), devices.Rows); err != nil {
 		return none, fmt.Errorf("read the state of the devices: %w", err)
+	}
+	if err := c.addRecentJobs(ctx, of.And(allDevices), devices.Rows); err != nil {
+		return none, fmt.Errorf("count the recent jobs of the devices: %w", err)
+	}
+	if err := c.addMissingPorts(ctx, devices.Rows); err != nil {
+		return none, fmt.Errorf("read the missing ports of the devices: %w", err)
 	}
 	return devices, nil
 }

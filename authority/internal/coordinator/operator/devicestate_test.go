@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
@@ -14,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -110,7 +112,14 @@ func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
 
 func (l deviceLab) countDownDevices() float64 {
 	require.NoError(l.t, l.scanner.Scan(l.t.Context()))
-	return l.Sum("concurrency_device_down", "scope", phone)
+	families, err := l.Core.Config().Metrics.(prometheus.Gatherer).Gather()
+	require.NoError(l.t, err)
+	for _, family := range families {
+		if family.GetName() == "concurrency_device_down" {
+			return l.Sum(family.GetName(), "scope", phone)
+		}
+	}
+	return 0
 }
 
 func TestDeviceFaults_NameADeadHostUntilItIsBack(t *testing.T) {
@@ -135,5 +144,27 @@ func TestDeviceFaults_LastUntilTheResetHasSucceeded(t *testing.T) {
 		require.Equal(t, 1.0, l.countDownDevices())
 		l.Register("host", "")
 		require.Equal(t, 1.0, l.countDownDevices())
+	})
+}
+
+func TestDevices_ShowAMissingPortAndStayFree(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		const port = "/dev/ttyUSB7"
+		l.Core.ReplaceDevices(t.Context(), []*inventory.Device{{Scope: l.readPhone().Scope, Labels: "tty=" + port, Nodes: []string{"ho*"}}})
+		l.Register("other", "") // It cannot reach the phone, so its report does not count.
+		require.Empty(t, l.readPhone().MissingPorts)
+
+		report := store.HealthReport{Node: "host", Tenants: l.host.Caller.Tenants, At: time.Now(), Report: nodehealth.Report{MissingPorts: []string{port}}}
+		require.NoError(t, l.Core.Config().Store.ReportHealth(t.Context(), []store.HealthReport{report}))
+		require.Equal(t, []string{port}, l.readPhone().MissingPorts)
+		require.Equal(t, operator.DeviceFree, l.readPhone().State)
+	})
+}
+
+func TestDevices_CountTheirRecentJobs(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		l.host.Hold(phone, "job")
+		require.Equal(t, 1, l.readPhone().RecentJobs)
+		require.Zero(t, l.readPhone().RecentFailedJobs)
 	})
 }

@@ -46,6 +46,24 @@ func (c *Coordinator) DeviceTrends(ctx context.Context, p access.Person, period 
 	return report, groupByLabel(devices, report.Scopes), nil
 }
 
+// addRecentJobs counts from the trends, and not from the last leases, among which the health checks of an idle
+// device would replace its jobs. of selects at least the rows.
+func (c *Coordinator) addRecentJobs(ctx context.Context, of store.Selection, rows []Device) error {
+	if len(rows) == 0 || !c.cfg.Store.Has(fullstore.Trends) {
+		return nil
+	}
+	report, err := c.readTrends(ctx, trends.Query{Scopes: of, Period: trends.Day, ByScope: true})
+	if err != nil {
+		return err
+	}
+	for i := range rows {
+		figures := report.Scopes[rows[i].Scope.String()]
+		rows[i].RecentJobs = int(figures.Grants)
+		rows[i].RecentFailedJobs = int(figures.FailedJobs)
+	}
+	return nil
+}
+
 func (c *Coordinator) readTrends(ctx context.Context, q trends.Query) (trends.Report, error) {
 	err := input.CheckFilter("period", q.Period, []trends.Period{trends.Day, trends.Week, trends.Month})
 	if err != nil {

@@ -76,6 +76,10 @@ func (t *tally) addLease(l lease.Lease, until time.Time) {
 		grant.Waits = 1
 		grant.WaitedMillis = waited.Milliseconds()
 	}
+	result := l.JobResult()
+	if result.Status == lease.JobFailed && result.Interruption != lease.JobCancelled {
+		grant.FailedJobs = 1
+	}
 	t.addEvent(scope, l.AcquiredAt, grant)
 }
 

@@ -172,3 +172,17 @@ func TestSum_PrunesOldSums(t *testing.T) {
 		require.Empty(t, sums)
 	}
 }
+
+func TestRead_CountsFailedJobsButNotCancelledOnes(t *testing.T) {
+	t.Parallel()
+	s := newScriptedStore(t)
+	for _, marks := range []lease.Marks{{"result": "failed"}, {"result": "failed", "interruption": "cancelled"}, {"result": "succeeded"}, nil} {
+		l := s.newLease(prod, 20*time.Minute, time.Minute)
+		l.Marks = marks
+		s.ended = append(s.ended, l)
+	}
+	report, err := History{Store: s}.Read(t.Context(), s.now, Query{Period: Day, ByScope: true})
+	require.NoError(t, err)
+	require.EqualValues(t, 4, report.Scopes[prod].Grants)
+	require.EqualValues(t, 1, report.Scopes[prod].FailedJobs)
+}

@@ -196,6 +196,9 @@ func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesReques
 		}
 		row.Waiting, row.Waiters = int32(d.ByLabel.Count), toDeviceWaiters(d.ByLabel)
 		row.WaitingByName, row.WaitersByName = int32(d.ByName.Count), toDeviceWaiters(d.ByName)
+		row.RecentJobs = int32(d.RecentJobs)
+		row.RecentFailedJobs = int32(d.RecentFailedJobs)
+		row.MissingPorts = d.MissingPorts
 		out.Devices = append(out.Devices, row)
 	}
 	return out, nil

@@ -10,15 +10,16 @@ const TrendCursorQuery = `SELECT coalesce(max(body), '') FROM trend_cursor`
 
 // InsertTrendSums and OnTrendConflict surround the source of the rows that are added to the sums.
 const (
-	InsertTrendSums = `INSERT INTO trend_sum AS t (width, start, scope, grants, waits, waited_ms, held_ms, blocked_ms, failed_resets) `
+	InsertTrendSums = `INSERT INTO trend_sum AS t (width, start, scope, grants, waits, waited_ms, held_ms, blocked_ms, failed_resets, failed_jobs) `
 	OnTrendConflict = ` ON CONFLICT (width, start, scope) DO UPDATE SET grants = t.grants + excluded.grants,
 	waits = t.waits + excluded.waits, waited_ms = t.waited_ms + excluded.waited_ms, held_ms = t.held_ms + excluded.held_ms,
-	blocked_ms = t.blocked_ms + excluded.blocked_ms, failed_resets = t.failed_resets + excluded.failed_resets`
+	blocked_ms = t.blocked_ms + excluded.blocked_ms, failed_resets = t.failed_resets + excluded.failed_resets,
+	failed_jobs = t.failed_jobs + excluded.failed_jobs`
 )
 
 // ScanTrendSum reads a row of listsql.Dialect.TrendSums.
 func ScanTrendSum(r Row) (s store.TrendSum, err error) {
-	err = r.Decode(&s.Start, &s.Scope, &s.Grants, &s.Waits, &s.WaitedMillis, &s.HeldMillis, &s.BlockedMillis, &s.FailedResets)
+	err = r.Decode(&s.Start, &s.Scope, &s.Grants, &s.Waits, &s.WaitedMillis, &s.HeldMillis, &s.BlockedMillis, &s.FailedResets, &s.FailedJobs)
 	return s, err
 }
 

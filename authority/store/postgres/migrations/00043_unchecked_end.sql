@@ -19,3 +19,6 @@ BEGIN
         unchecked_end = excluded.unchecked_end, revision = s.revision + 1;
 END $$;
 -- +goose StatementEnd
+
+-- Older replicas add no failed jobs to the trends.
+ALTER TABLE trend_sum ADD COLUMN IF NOT EXISTS failed_jobs bigint NOT NULL DEFAULT 0;

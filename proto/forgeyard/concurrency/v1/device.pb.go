@@ -164,9 +164,13 @@ type Device struct {
 	Leases  []*Lease `protobuf:"bytes,6,rep,name=leases,proto3" json:"leases,omitempty"`    // Its holders, with their nodes.
 	Waiting int32    `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"` // The number of requests that wait by labels, and that it could serve.
 	// The first ten of them. Empty if the caller may not read their queue, TENANT/device:@any.
-	Waiters       []*DeviceWaiter `protobuf:"bytes,8,rep,name=waiters,proto3" json:"waiters,omitempty"`
-	WaitingByName int32           `protobuf:"varint,9,opt,name=waiting_by_name,json=waitingByName,proto3" json:"waiting_by_name,omitempty"` // The number of requests that name it and wait.
-	WaitersByName []*DeviceWaiter `protobuf:"bytes,10,rep,name=waiters_by_name,json=waitersByName,proto3" json:"waiters_by_name,omitempty"` // The first ten of them. They have no labels.
+	Waiters          []*DeviceWaiter `protobuf:"bytes,8,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	WaitingByName    int32           `protobuf:"varint,9,opt,name=waiting_by_name,json=waitingByName,proto3" json:"waiting_by_name,omitempty"`           // The number of requests that name it and wait.
+	WaitersByName    []*DeviceWaiter `protobuf:"bytes,10,rep,name=waiters_by_name,json=waitersByName,proto3" json:"waiters_by_name,omitempty"`           // The first ten of them. They have no labels.
+	RecentJobs       int32           `protobuf:"varint,11,opt,name=recent_jobs,json=recentJobs,proto3" json:"recent_jobs,omitempty"`                     // The number of jobs that got it in the last 24 hours.
+	RecentFailedJobs int32           `protobuf:"varint,12,opt,name=recent_failed_jobs,json=recentFailedJobs,proto3" json:"recent_failed_jobs,omitempty"` // Those of them that reported a failure, and were not cancelled.
+	// The paths in its labels, such as a serial port, that none of its live nodes sees. They do not change its state.
+	MissingPorts  []string `protobuf:"bytes,13,rep,name=missing_ports,json=missingPorts,proto3" json:"missing_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +275,27 @@ func (x *Device) GetWaitersByName() []*DeviceWaiter {
 	return nil
 }
 
+func (x *Device) GetRecentJobs() int32 {
+	if x != nil {
+		return x.RecentJobs
+	}
+	return 0
+}
+
+func (x *Device) GetRecentFailedJobs() int32 {
+	if x != nil {
+		return x.RecentFailedJobs
+	}
+	return 0
+}
+
+func (x *Device) GetMissingPorts() []string {
+	if x != nil {
+		return x.MissingPorts
+	}
+	return nil
+}
+
 // DeviceWaiter is a request that waits for a device.
 type DeviceWaiter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -346,7 +371,7 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\x13ListDevicesResponse\x12:\n" +
 	"\adevices\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DeviceR\adevices\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xf0\x03\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xe4\x04\n" +
 	"\x06Device\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12D\n" +
 	"\x06labels\x18\x02 \x03(\v2,.forgeyard.concurrency.v1.Device.LabelsEntryR\x06labels\x12\x14\n" +
@@ -358,7 +383,11 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\awaiters\x18\b \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\awaiters\x12&\n" +
 	"\x0fwaiting_by_name\x18\t \x01(\x05R\rwaitingByName\x12N\n" +
 	"\x0fwaiters_by_name\x18\n" +
-	" \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\rwaitersByName\x1a9\n" +
+	" \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\rwaitersByName\x12\x1f\n" +
+	"\vrecent_jobs\x18\v \x01(\x05R\n" +
+	"recentJobs\x12,\n" +
+	"\x12recent_failed_jobs\x18\f \x01(\x05R\x10recentFailedJobs\x12#\n" +
+	"\rmissing_ports\x18\r \x03(\tR\fmissingPorts\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +

@@ -36,6 +36,7 @@ type HealthReport struct {
 	UncertainAfter *durationpb.Duration   `protobuf:"bytes,7,opt,name=uncertain_after,json=uncertainAfter,proto3" json:"uncertain_after,omitempty"` // of its configuration
 	Host           string                 `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`                                           // the name of its machine
 	DiskFull       bool                   `protobuf:"varint,9,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`                  // the disk of its data directory has no space left
+	MissingPorts   []string               `protobuf:"bytes,10,rep,name=missing_ports,json=missingPorts,proto3" json:"missing_ports,omitempty"`      // the paths in the labels of its devices that it does not see
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -131,6 +132,13 @@ func (x *HealthReport) GetDiskFull() bool {
 		return x.DiskFull
 	}
 	return false
+}
+
+func (x *HealthReport) GetMissingPorts() []string {
+	if x != nil {
+		return x.MissingPorts
+	}
+	return nil
 }
 
 // ReportedUncertainty is a time in which a sidecar could not rely on its session.
@@ -387,7 +395,7 @@ var File_forgeyard_concurrency_v1_health_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"%forgeyard/concurrency/v1/health.proto\x12\x18forgeyard.concurrency.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x03\n" +
+	"%forgeyard/concurrency/v1/health.proto\x12\x18forgeyard.concurrency.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\tR\x05place\x12>\n" +
 	"\rrenewal_usual\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\frenewalUsual\x12B\n" +
@@ -398,7 +406,9 @@ const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"\bobserved\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bobserved\x12B\n" +
 	"\x0funcertain_after\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0euncertainAfter\x12\x12\n" +
 	"\x04host\x18\b \x01(\tR\x04host\x12\x1b\n" +
-	"\tdisk_full\x18\t \x01(\bR\bdiskFull\"\x9f\x01\n" +
+	"\tdisk_full\x18\t \x01(\bR\bdiskFull\x12#\n" +
+	"\rmissing_ports\x18\n" +
+	" \x03(\tR\fmissingPorts\"\x9f\x01\n" +
 	"\x13ReportedUncertainty\x12+\n" +
 	"\x03ago\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03ago\x121\n" +
 	"\x06lasted\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06lasted\x12\x14\n" +

@@ -1,6 +1,7 @@
 package renewals
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -40,6 +41,7 @@ type Monitor struct {
 	due           boottime.Instant // of the next heartbeat; zero: unknown
 	ahead         *time.Duration
 	isDiskFull    bool
+	missingPorts  []string
 	reported      Delivery         // the last one that was answered
 	urgentChanges uint64           // counts what must be reported at once
 	generation    epoch.Generation // of the last confirmed heartbeat
@@ -125,6 +127,19 @@ func (m *Monitor) SetDiskFull(isFull bool) {
 	defer m.mu.Unlock()
 	if m.isDiskFull != isFull {
 		m.isDiskFull = isFull
+		m.urgentChanges++
+	}
+}
+
+// SetMissingPorts takes the sorted ports of devices that this node does not see. The next heartbeat reports a change.
+func (m *Monitor) SetMissingPorts(paths []string) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !slices.Equal(m.missingPorts, paths) {
+		m.missingPorts = paths
 		m.urgentChanges++
 	}
 }

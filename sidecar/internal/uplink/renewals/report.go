@@ -78,7 +78,7 @@ func (m *Monitor) Pending(now boottime.Instant) Delivery {
 	}
 	r := &nodehealth.Report{
 		Place: m.cfg.Place, Host: m.cfg.Host, Observed: now.Sub(m.started), UncertainAfter: m.cfg.Budget.UncertainAfter,
-		Renewal: renewal, ClockAhead: m.ahead, DiskFull: m.isDiskFull,
+		Renewal: renewal, ClockAhead: m.ahead, DiskFull: m.isDiskFull, MissingPorts: m.missingPorts,
 	}
 	for _, p := range m.past {
 		r.Uncertain = append(r.Uncertain, nodehealth.Past{Ago: now.Sub(p.start), Lasted: p.end.Sub(p.start), Cause: p.cause, Lost: p.lost})

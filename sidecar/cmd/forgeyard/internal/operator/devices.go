@@ -51,7 +51,7 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 }
 
 func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
-	g.Row("DEVICE", "LABELS", "STATE", "HOLDER", "HOST", "WHY")
+	g.Row("DEVICE", "LABELS", "STATE", "HOLDER", "HOST", "WHY", "FAILED JOBS")
 	for _, d := range devices {
 		var holders, hosts []string
 		for _, l := range d.GetLeases() {
@@ -61,7 +61,7 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 			hosts = d.GetNodes()
 		}
 		labels, _ := device.NewLabels(d.GetLabels()) // the authority has checked them
-		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), describeDevice(d))
+		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), describeDevice(d), formatFailedJobs(d))
 	}
 }
 
@@ -74,20 +74,35 @@ func formatDeviceHolder(d *pb.Device, l *pb.Lease) string {
 	return show.Holder(l.GetHolder()) + " until " + show.When(l.GetPlannedEnd())
 }
 
-// describeDevice says why no job gets a device now, and which jobs wait for it.
-func describeDevice(d *pb.Device) string {
-	waiting := d.GetWaitingByName() + d.GetWaiting()
-	if waiting == 0 {
-		return d.GetReason()
+// formatFailedJobs is empty unless a recent job has failed, so that a flaky device stands out.
+func formatFailedJobs(d *pb.Device) string {
+	if d.GetRecentFailedJobs() == 0 {
+		return ""
 	}
-	text := fmt.Sprintf("waiting: %d", waiting)
+	return fmt.Sprintf("%d of %d", d.GetRecentFailedJobs(), d.GetRecentJobs())
+}
+
+// describeDevice says why no job gets a device now, which of its ports are missing, and which jobs wait for it.
+func describeDevice(d *pb.Device) string {
+	var parts []string
+	if d.GetReason() != "" {
+		parts = append(parts, d.GetReason())
+	}
+	for _, path := range d.GetMissingPorts() {
+		parts = append(parts, "its port "+path+" is missing")
+	}
+	if d.GetWaitingByName()+d.GetWaiting() > 0 {
+		parts = append(parts, describeDeviceWaiters(d))
+	}
+	return strings.Join(parts, "; ")
+}
+
+func describeDeviceWaiters(d *pb.Device) string {
+	text := fmt.Sprintf("waiting: %d", d.GetWaitingByName()+d.GetWaiting())
 	waiters := slices.Concat(d.GetWaitersByName(), d.GetWaiters())
 	for _, w := range waiters[:min(len(waiters), maxNamedWaiters)] {
 		wanted := show.Yes(len(w.GetLabels()) > 0, "for "+strings.Join(w.GetLabels(), " and "), "by name")
 		text += fmt.Sprintf(", %s %s", show.Holder(w.GetHolder()), wanted)
 	}
-	if d.GetReason() == "" {
-		return text
-	}
-	return d.GetReason() + "; " + text
+	return text
 }
