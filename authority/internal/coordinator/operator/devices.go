@@ -34,8 +34,15 @@ type Device struct {
 	ByLabel DeviceQueue
 	ByName  DeviceQueue
 
+	// Only Coordinator.Devices sets the next three fields.
+	RecentJobs       int // that got it in the last 24 hours
+	RecentFailedJobs int
+	MissingPorts     []string // the paths in its labels that none of its live nodes sees
+
 	isOutOfService bool
 	keptFor        string // the id of the request for any device for which it is set aside
+	hasFault       bool
+	awaitsReset    bool // it is blocked until a reset, and is not drained
 }
 
 // Waiting returns how many requests wait for the device, by its name or by its labels.
@@ -83,6 +90,12 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	devices := page.Map(found, func(d *inventory.Device) Device { return Device{Device: d} })
 	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And(allDevices), devices.Rows); err != nil {
 		return none, fmt.Errorf("read the state of the devices: %w", err)
+	}
+	if err := c.addRecentJobs(ctx, of.And(allDevices), devices.Rows); err != nil {
+		return none, fmt.Errorf("count the recent jobs of the devices: %w", err)
+	}
+	if err := c.addMissingPorts(ctx, devices.Rows); err != nil {
+		return none, fmt.Errorf("read the missing ports of the devices: %w", err)
 	}
 	return devices, nil
 }
@@ -159,6 +172,8 @@ func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Invent
 		state, reason := facts.deriveState()
 		row.State, row.Reason, row.Leases = state, view.Text(reason), facts.leases
 		row.isOutOfService = facts.isOutOfService(state)
+		row.hasFault = facts.deriveFault().Cause != ""
+		row.awaitsReset = facts.reset != nil && facts.isExpectedToWork()
 	}
 	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
 		return nil, err
