@@ -103,7 +103,7 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 func TestDelay_DoesNotAddUp(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
-	const delay = 6 * time.Second // longer than a freeze of the machine
+	const delay = 10 * time.Second // twice as long as a freeze of the machine
 	addr, heard := startEchoServer(t, "one")
 	r, err := relay.New(addr)
 	require.NoError(t, err)

@@ -103,8 +103,11 @@ func (h *Hold) shouldReopen() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	hasLeft := h.released && !h.followsRelease
+	if hasLeft || h.hasEnded() {
+		return false
+	}
 	isWaiting := h.event.State == ownership.Waiting || h.queuedAs != "" // its turn may just have come
-	return (h.owned || isWaiting) && !hasLeft && !h.hasEnded()
+	return h.owned || isWaiting
 }
 
 // hasEnded reports whether no scope is held any more.

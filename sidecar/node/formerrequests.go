@@ -145,7 +145,8 @@ func (n *formerRequests) tryResume(r *request) bool {
 // If r were sent first, it would take the turn of that request, or be refused as a deadlock with its grant.
 func (n *formerRequests) waitForFormerPeer(r *request) bool {
 	_, hasRecord := n.findRecord(r)
-	if hasRecord || r.Heir || r.Wait <= 0 || !n.hasPeerRecord(r) {
+	mayWait := r.Wait > 0 && !r.Heir
+	if hasRecord || !mayWait || !n.hasPeerRecord(r) {
 		return false
 	}
 	n.requests.retryAfter(r, minRetryDelay)
@@ -182,9 +183,12 @@ func (n *formerRequests) isOwnGrant(r *request, a *lease.Answer) bool {
 // mayHaveLeftovers reports whether the authority may still have a former request of r, or its grant. A deadlock
 // that it finds then may be none.
 func (n *formerRequests) mayHaveLeftovers(r *request) bool {
+	if r.FormerRequest == "" {
+		return false
+	}
 	isGivingBack := len(n.queue.cancelling) > 0 || len(n.strays.leases) > 0
 	isFetching := n.sets.message != 0 || n.sets.wanted == atOnce
-	return r.FormerRequest != "" && (len(n.byID) > 0 || isGivingBack || isFetching)
+	return len(n.byID) > 0 || isGivingBack || isFetching
 }
 
 // retryAfterOwnGrant treats the scope as busy until that grant has ended.

@@ -255,7 +255,8 @@ func (n *session) closeIfIdle(e Close) {
 	n.useReports.sendReports()
 	n.delegations.closeAll()
 	keepsSession := func(h *hold) bool {
-		return h.stage != remembered && (e.IsRestart || h.request.queueState == unqueued || h.isGranted())
+		onlyWaits := h.request.queueState != unqueued && !h.isGranted()
+		return h.stage != remembered && (e.IsRestart || !onlyWaits)
 	}
 	canSend := n.isActive() && n.connected
 	hasLeftovers := len(n.strays.leases) > 0 || len(n.former.byID) > 0

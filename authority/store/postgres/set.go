@@ -29,7 +29,8 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 	p.Queue(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`)
 	p.Queue(`SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = $1`, session)
 	p.Queue(selectLeases+` FROM lease l WHERE l.session = $1 AND l.state <> 'ended' ORDER BY l.id`, session)
-	if len(known) > 0 {
+	hasKnown := len(known) > 0
+	if hasKnown {
 		p.Queue(selectLeases+knownEndedLeases, known, session)
 		p.Queue(selectLeases+` FROM lease l WHERE l.scope_id = ANY(ARRAY(SELECT l.scope_id`+knownEndedLeases+`))
 			AND l.state <> 'ended' ORDER BY l.epoch`, known, session)
@@ -40,7 +41,7 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 	p.Queue(`COMMIT`)
 
 	results := s.pool.Pool.SendBatch(ctx, p)
-	set, err := readSet(results, len(known) > 0)
+	set, err := readSet(results, hasKnown)
 	return set, cmp.Or(err, translateError(results.Close()))
 }
 

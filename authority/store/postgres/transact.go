@@ -213,7 +213,7 @@ func (s *Store) buildLoadPipeline(l *pendingLoad, mine replicaRow) *pgx.Batch {
 	p.Queue(s.txSettings)
 	queueCommandInserts(p, b.Commands)
 	p.Queue(`SELECT `+sqlread.RecordColumns+`, revision FROM scope WHERE id = ANY($1::bytea[]) ORDER BY id FOR UPDATE`, l.ids)
-	p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, l.ids)
+	p.Queue(leasesOnScopes+` ORDER BY l.epoch`, l.ids)
 	queueKeyLocks(p, b.Keys)
 	s.queueSessionLocks(p, l, l.withQueues)
 	if b.Evidence {

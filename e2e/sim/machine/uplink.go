@@ -45,8 +45,8 @@ func (u *uplink) isInPhase(p phase) bool { return u.current != nil && u.current.
 
 func (u *uplink) isUsable() bool { return u.isInPhase(joined) }
 
-// carrier returns the connection on which messages leave, or nil.
-func (u *uplink) carrier() *connection {
+// sendingConnection returns the connection on which messages leave, or nil.
+func (u *uplink) sendingConnection() *connection {
 	switch {
 	case u.isUsable():
 		return u.current
@@ -335,7 +335,7 @@ func (u *uplink) sendMessage(m node.Message) {
 	q := &pendingMessage{Message: m, firstSentAt: u.agenda.Now()}
 	u.pending = append(u.pending, q)
 	u.watch.onMessage(m)
-	if m.Command == nil && u.carrier() == nil && !u.isInPhase(joining) {
+	if m.Command == nil && u.sendingConnection() == nil && !u.isInPhase(joining) {
 		u.After(0, func() { u.failMessage(q) })
 		return
 	}
@@ -348,7 +348,7 @@ func (u *uplink) sendMessage(m node.Message) {
 func (u *uplink) isAwaiting(q *pendingMessage) bool { return slices.Contains(u.pending, q) }
 
 func (u *uplink) send(q *pendingMessage) {
-	c := u.carrier()
+	c := u.sendingConnection()
 	if c == nil || q.on == c || !u.isAwaiting(q) {
 		return
 	}

@@ -331,8 +331,11 @@ func (db *database) drawStepDuration(p memory.Point) time.Duration {
 // waitsForSync reports whether a real database waits for its disk at a step. A single statement has no
 // step for its commit, so its response is late instead.
 func waitsForSync(p memory.Point) bool {
-	isSingleWrite := p.Call == "Heartbeat" || p.Call == "Renew" || p.Call == "SeeNode" || p.Call == "CountClockStep"
-	return p.Step == memory.StepCommit || isSingleWrite && p.Step == memory.StepAnswer
+	switch p.Call {
+	case "Heartbeat", "Renew", "SeeNode", "CountClockStep":
+		return p.Step == memory.StepCommit || p.Step == memory.StepAnswer
+	}
+	return p.Step == memory.StepCommit
 }
 
 // shouldFail reports whether a step fails.

@@ -11,6 +11,16 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
+func findPython(t *testing.T) string {
+	t.Helper()
+	python, err := exec.LookPath("python3")
+	if err != nil && os.Getenv("CI") == "" {
+		t.Skip("python3 is missing: `make deps` installs it")
+	}
+	require.NoError(t, err)
+	return python
+}
+
 // A sidecar of 0.3 rejects a release with a field that it does not know, such as the result.
 func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
 	t.Parallel()
@@ -18,11 +28,7 @@ func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
 }
 
 func testPythonClientAtAnOldSidecar(t *testing.T, from release) {
-	python, err := exec.LookPath("python3")
-	if err != nil && os.Getenv("CI") == "" {
-		t.Skip("python3 is missing: `make deps` installs it")
-	}
-	require.NoError(t, err)
+	python := findPython(t)
 	old, new := buildVersions(t, from)
 	dir := shortdir.NewForLogs(t)
 	operator := user{t: t, command: new, authority: startDev(t, new, dir)}

@@ -19,11 +19,7 @@ import (
 
 func TestStop_LetsTheJobsOfOldAndNewClientsWaitForTheNextProcess(t *testing.T) {
 	t.Parallel()
-	python, err := exec.LookPath("python3")
-	if err != nil && os.Getenv("CI") == "" {
-		t.Skip("python3 is missing: `make deps` installs it")
-	}
-	require.NoError(t, err)
+	python := findPython(t)
 	from := previousRelease(t)
 	old, new := buildVersions(t, from)
 	dir := shortdir.NewForLogs(t)

@@ -124,8 +124,8 @@ type assembler struct {
 	next    int // the index of the part that continues it
 }
 
-// add returns the message that a text completes.
-func (a *assembler) add(text string) (_ message, isComplete bool) {
+// addPart returns the message that a text completes.
+func (a *assembler) addPart(text string) (_ message, isComplete bool) {
 	var p part
 	if json.Unmarshal([]byte(text), &p) != nil {
 		return message{}, false

@@ -131,7 +131,7 @@ func (r *Relay) askOtherReplicas(ctx context.Context, q question) (result Result
 	responses := make(chan response, len(awaited))
 	stopWaiting := r.beginWaiting(q.ID, responses)
 	defer stopWaiting()
-	if err := r.send(bounded, "", q); err != nil {
+	if err := r.sendMessage(bounded, "", q); err != nil {
 		r.logFailure(ctx, err)
 		return result
 	}
@@ -184,8 +184,8 @@ func (r *Relay) findWaiter(id string) chan<- response {
 	return r.waiting[id]
 }
 
-// send sends a question, or the response to the question replyTo.
-func (r *Relay) send(ctx context.Context, replyTo string, body any) error {
+// sendMessage sends a question, or the response to the question replyTo.
+func (r *Relay) sendMessage(ctx context.Context, replyTo string, body any) error {
 	texts, err := r.codec.encode(header{From: r.cfg.Incarnation, ReplyTo: replyTo}, body)
 	if err != nil {
 		return err
@@ -195,7 +195,7 @@ func (r *Relay) send(ctx context.Context, replyTo string, body any) error {
 
 // receiveText must not block, because the hints about grants arrive on the same connection.
 func (r *Relay) receiveText(text string) {
-	m, isComplete := r.assembler.add(text)
+	m, isComplete := r.assembler.addPart(text)
 	if !isComplete || m.From == r.cfg.Incarnation {
 		return
 	}
@@ -209,7 +209,7 @@ func (r *Relay) receiveText(text string) {
 	case r.slots <- struct{}{}:
 		go func() {
 			defer func() { <-r.slots }()
-			r.logFailure(context.Background(), r.respond(m))
+			r.logFailure(context.Background(), r.respondToQuestion(m))
 		}()
 	default: // the other replica tells its operator
 	}
@@ -227,8 +227,8 @@ func (r *Relay) deliverResponse(m message, waiter chan<- response) {
 	}
 }
 
-// respond also responds if it has none of the nodes, so that the other replica need not wait.
-func (r *Relay) respond(m message) error {
+// respondToQuestion also responds if it has none of the nodes, so that the other replica need not wait.
+func (r *Relay) respondToQuestion(m message) error {
 	var q question
 	if err := r.codec.decode(m, &q); err != nil {
 		return err
@@ -237,7 +237,7 @@ func (r *Relay) respond(m message) error {
 	cutEffects(reports)
 	ctx, cancel := context.WithTimeout(context.Background(), sendTimeout)
 	defer cancel()
-	return r.send(ctx, q.ID, response{Incarnation: r.cfg.Incarnation, Replica: r.cfg.Replica, Reports: reports})
+	return r.sendMessage(ctx, q.ID, response{Incarnation: r.cfg.Incarnation, Replica: r.cfg.Replica, Reports: reports})
 }
 
 // cutEffects keeps an equal share of the newest effects of each node, if all of them together are too many.

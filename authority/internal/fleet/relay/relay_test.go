@@ -204,7 +204,7 @@ func TestAssembler_DropsAMessageWithoutAllItsParts(t *testing.T) {
 	var a assembler
 	addAll := func(texts ...string) (m message, isComplete bool) {
 		for _, text := range texts {
-			m, isComplete = a.add(text)
+			m, isComplete = a.addPart(text)
 		}
 		return m, isComplete
 	}

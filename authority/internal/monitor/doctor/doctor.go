@@ -99,7 +99,7 @@ func (d *Doctor) awaitNextRun(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
-		isSilent := d.core.Engine.History().Silent > d.cfg.Timing.Interval
+		isSilent := d.isSilent(d.core.Engine.History())
 		if left <= 0 || isSilent != last.isSilent {
 			return
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -174,7 +175,7 @@ func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	f.records, f.rules = indexSurvey(s), d.cfg.Core.Facts(s.Now)
 	f.rules.Generation = s.Generation
 	history := d.core.Engine.History()
-	f.wasSilent = history.Silent > d.cfg.Timing.Interval
+	f.wasSilent = d.isSilent(history)
 	f.pause = d.carried.trackExpiryPause(s.Now, history.Pause, d.core.MaxTTL+d.core.LockDelay)
 	f.queuesBefore, f.queuesHalfway = d.carried.sampleQueueLengths(d.core.Clock.Boot(), f.queues, d.cfg.Limits.QueueWindow)
 }
@@ -268,13 +269,16 @@ func (d *Doctor) storeReplicaNote(ctx context.Context, n replicaNote) {
 // its next sweep.
 func (d *Doctor) awaitCommit(ctx context.Context, f *facts) {
 	seen := f.history.Generation // only one from before the survey can be compared with it
-	interval := d.cfg.Timing.Interval
-	if d.core.Engine.History().Silent > interval {
-		_ = clock.Wait(ctx, d.core.Clock, interval) // a run that is cancelled is dropped
+	if d.isSilent(d.core.Engine.History()) {
+		_ = clock.Wait(ctx, d.core.Clock, d.cfg.Timing.Interval) // a run that is cancelled is dropped
 	}
 	f.history = d.core.Engine.History()
-	f.history.Generation, f.silent = seen, f.history.Silent > interval
+	f.history.Generation = seen
+	f.silent = d.isSilent(f.history)
 }
+
+// isSilent reports whether the store has not responded to the engine for a whole interval.
+func (d *Doctor) isSilent(h engine.History) bool { return h.Silent > d.cfg.Timing.Interval }
 
 // recheckDelay is the time that a sidecar gets to notice a lost lease. One that has just resumed
 // after a pause can report a hold as owned although its gate is closed.

@@ -87,7 +87,7 @@ func (b *addressBook) refreshLocked(port *portAddresses) {
 	lookups.SetLimit(maxLookups)
 	for i, host := range port.hosts {
 		lookups.Go(func() error {
-			found[i] = b.resolver.resolve(host)
+			found[i] = b.resolver.resolveHost(host)
 			return nil
 		})
 	}

@@ -81,8 +81,8 @@ func lookUpListedHost(ctx context.Context, network, host string) ([]netip.Addr, 
 	return addresses, nil
 }
 
-// resolve waits for a new lookup. If that finds no address, the former ones stay.
-func (r *hostResolver) resolve(host string) hostAddresses {
+// resolveHost waits for a new lookup. If that finds no address, the former ones stay.
+func (r *hostResolver) resolveHost(host string) hostAddresses {
 	families := listFamilies()
 	results := make([]lookupResult, len(families))
 	var lookups sync.WaitGroup
@@ -110,7 +110,7 @@ func (r *hostResolver) resolve(host string) hostAddresses {
 	}
 	r.hosts[host] = knownHost{addresses: addresses, problem: problem}
 	if problem != former.problem && r.ctx.Err() == nil {
-		r.warn(host, problem, err)
+		r.logProblem(host, problem, err)
 	}
 	return addresses
 }
@@ -129,7 +129,7 @@ func findProblem(results []lookupResult) (problem lookupProblem, err error) {
 	return problem, err
 }
 
-func (r *hostResolver) warn(host string, problem lookupProblem, err error) {
+func (r *hostResolver) logProblem(host string, problem lookupProblem, err error) {
 	switch problem {
 	case nameNotFound:
 		r.log.Warn("the host of a provider does not exist, so its scopes protect only the addresses that it had before; "+
