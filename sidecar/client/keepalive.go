@@ -9,10 +9,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// NoKeepAlive keeps the hold while this process is frozen, as in a debugger. No standby takes over then.
+// NoKeepAlive lets no standby take over while this process is frozen.
 //
-// By default, a process that is frozen beyond its hard deadline loses the hold, with the reason caller-gone.
-// That never happens to a hold on a device, or during Work, Supervise or a declared effect.
+// By default, the sidecar ends the hold of a process that is frozen beyond its hard deadline. It never does that
+// to a hold on a device, or during Work, Supervise or a declared effect. With or without this option, a process
+// that wakes after its hard deadline can find the context of the hold ended.
 func NoKeepAlive() Option { return func(o *options) { o.request.Client = "" } }
 
 // keepAlive shows the sidecar that this process runs, with one call for all holds of a Client.

@@ -36,6 +36,11 @@ func TestKeepAlive_OnlyASilentClientWithoutAnEffectLosesItsHold(t *testing.T) {
 	_, pushingKey := holdSilently("pushing")
 	_, err = c.API().BeginEffect(within(t), &pb.BeginEffectRequest{HoldKey: pushingKey, Provider: "git", Operation: "push"})
 	require.NoError(t, err)
+	_, unsureKey := holdSilently("unsure")
+	begun, err := c.API().BeginEffect(within(t), &pb.BeginEffectRequest{HoldKey: unsureKey, Provider: "git", Operation: "push"})
+	require.NoError(t, err)
+	_, err = c.API().FinishEffect(within(t), &pb.FinishEffectRequest{HoldKey: unsureKey, Effect: begun.GetEffect().GetId(), Outcome: "unknown"})
+	require.NoError(t, err)
 	frozen, frozenKey := holdSilently("frozen")
 
 	lost := awaitState(t, frozen, ownership.Lost)
@@ -43,7 +48,7 @@ func TestKeepAlive_OnlyASilentClientWithoutAnEffectLosesItsHold(t *testing.T) {
 	require.Equal(t, string(ownership.CallerGone), lost.GetReason())
 	_, err = c.API().BeginEffect(within(t), &pb.BeginEffectRequest{HoldKey: frozenKey, Provider: "git", Operation: "push"})
 	require.Error(t, err)
-	for _, key := range []string{running.Key(), pushingKey} {
+	for _, key := range []string{running.Key(), pushingKey, unsureKey} {
 		stream, err := c.API().Watch(within(t), &pb.WatchRequest{HoldKey: key})
 		require.NoError(t, err)
 		awaitState(t, stream, ownership.Owned)

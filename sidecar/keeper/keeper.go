@@ -139,13 +139,14 @@ func (cfg *Config) nodeConfig(nonce string) node.Config {
 	return c
 }
 
+// hasDeclaredEffect counts an unknown outcome too: a restart or an outage gives that to an effect that goes on.
 func (cfg *Config) hasDeclaredEffect(lease string) bool {
-	open, _ := cfg.Effects.Counts(lease)
-	if open == 0 {
+	open, unknown := cfg.Effects.Counts(lease)
+	if open+unknown == 0 {
 		return false
 	}
-	isRunning := func(e effect.Effect) bool { return e.Declared && e.State == effect.Started }
-	return slices.ContainsFunc(cfg.Effects.Left(lease, math.MaxInt32), isRunning)
+	mayRun := func(e effect.Effect) bool { return e.Declared && (e.Open() || e.State == effect.Unknown) }
+	return slices.ContainsFunc(cfg.Effects.Left(lease, math.MaxInt32), mayRun)
 }
 
 // Status is what the keeper knows of its session.

@@ -106,7 +106,7 @@ func (n *clients) checkSilence() {
 // loseHolds ends the holds of r, unless the gate cannot stop all that happens under them. A request that
 // waits keeps its turn.
 func (n *clients) loseHolds(r *request) {
-	if slices.ContainsFunc(r.holds, n.mayActOutsideGate) {
+	if slices.ContainsFunc(r.holds, n.outlastsSilence) {
 		return
 	}
 	for _, h := range r.holds {
@@ -114,6 +114,17 @@ func (n *clients) loseHolds(r *request) {
 			n.losses.markLost(h, lapsed, ownership.CallerGone, clientSilent)
 		}
 	}
+}
+
+// outlastsSilence also looks at the requests inside h, because the loss of h would cut their calls.
+func (n *clients) outlastsSilence(h *hold) bool {
+	for first := range h.request.members {
+		inner := first.request
+		if inner.isInside(h) && slices.ContainsFunc(inner.holds, n.mayActOutsideGate) {
+			return true
+		}
+	}
+	return n.mayActOutsideGate(h)
 }
 
 // mayActOutsideGate reports whether a silent process, or one that it has started, may still act under h.

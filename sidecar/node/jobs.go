@@ -243,7 +243,8 @@ func (h *hold) mayStillBeUsed() bool {
 	case b.Detach > 0:
 		return true
 	case b.Stream: // its caller may be paused, unless it has closed the stream of a valid hold by itself
-		return h.term.Reason != ownership.CallerGone || h.request.hasTimedOut
+		isStreamGone := h.term.Reason == ownership.CallerGone && h.term.State != ownership.Lost
+		return !isStreamGone || h.request.hasTimedOut
 	}
 	return !h.callerLeft
 }

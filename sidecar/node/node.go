@@ -37,7 +37,7 @@ type Config struct {
 	// SearchesProcesses says that Work.Search is answered. Without it, the work of a caller counts as
 	// stopped when the authority would grant its scope to others.
 	SearchesProcesses bool
-	// HasDeclaredEffect reports whether a declared effect runs under a lease. It must not block, and may be nil.
+	// HasDeclaredEffect reports whether a declared effect may still run under a lease. It must not block, and may be nil.
 	HasDeclaredEffect func(lease string) bool
 }
 

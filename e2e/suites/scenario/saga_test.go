@@ -38,6 +38,13 @@ func TestMain(m *testing.M) {
 		fmt.Println(takeAndStay(text))
 		os.Exit(1)
 	}
+	if socket := os.Getenv(asHolderOfMany); socket != "" {
+		if err := holdManyScopes(socket); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
 	if url := os.Getenv(asMigrator); url != "" {
 		if err := runMigrations(url); err != nil {
 			fmt.Println(err)
