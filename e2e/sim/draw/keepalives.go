@@ -1,27 +1,47 @@
 package draw
 
 import (
-	"slices"
+	"cmp"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// useKeepAlives lets jobs send keep-alives, and freezes some of them for about a hard deadline or longer.
+// useKeepAlives lets about half of the jobs send keep-alives, and adds a controller that freezes.
 func (a *generator) useKeepAlives() {
 	for i, line := range a.lines {
 		v, isRun := line.Do.(story.Run)
 		canKeepAlive := isRun && v.Key == "" && v.Loop <= 0
-		if !canKeepAlive || !a.OneIn(2) {
-			continue
+		if canKeepAlive && a.OneIn(2) {
+			v.KeepsAlive = true
+			a.lines[i].Do = v
 		}
-		v.KeepsAlive = true
-		a.lines[i].Do = v
-		// Other jobs can start later than their line, and a pause needs a job that has started.
-		isFaultTarget := slices.ContainsFunc(a.jobs, func(j job) bool { return j.Job == v.Job })
-		if isFaultTarget && line.At < a.busy && a.OneIn(4) {
-			freeze := story.Pause{Job: v.Job, For: 10*time.Second + a.UpTo(20*time.Second)}
-			a.addLine(min(line.At+a.UpTo(2*time.Second), a.busy), freeze)
-		}
+	}
+	a.freezeController(oneOf(a, a.nodes...))
+}
+
+// freezeController draws a client that is frozen for about its hard deadline or longer, and its standby.
+// Some have a program or a command inside them.
+func (a *generator) freezeController(node story.Node) {
+	ttl := cmp.Or(node.TTL, 15*time.Second)
+	if ttl > time.Minute { // the freeze would outlast most of the history
+		return
+	}
+	at := a.begin + a.UpTo(a.busy-a.begin-2*ttl)
+	controller := a.longCommand(at, node.Name, ttl)
+	controller.Command = false
+	controller.KeepsAlive = true
+	a.addJob(controller)
+
+	frozenAt := at + time.Second + a.UpTo(3*time.Second)
+	a.addLine(frozenAt, story.Pause{Job: controller.Job, For: ttl*4/5 + a.UpTo(ttl)})
+	a.addJob(a.extraJob(frozenAt, controller.Scopes[0]))
+	if a.OneIn(2) {
+		inner := a.longCommand(at+time.Second, node.Name, ttl)
+		inner.Inside = controller.Job
+		inner.Command = a.OneIn(2)
+		inner.Calls = 4
+		inner.Rest = ttl / 2
+		a.addJob(inner)
 	}
 }
