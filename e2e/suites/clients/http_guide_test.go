@@ -40,6 +40,10 @@ release; echo $? >verdict
 touch finished
 `
 
+func readHTTPExamples() []string {
+	return archtest.CodeBlocks(poll.ReadText("../../../docs/guides/http-api.md"), "sh")
+}
+
 // httpOutage runs the example of the HTTP guide with an outage after its first line.
 type httpOutage struct {
 	*site
@@ -66,7 +70,7 @@ func beginHTTPOutage(t *testing.T) *httpOutage {
 	require.NoError(t, err)
 	t.Cleanup(func() { o.sidecar.Kill() })
 
-	blocks := archtest.CodeBlocks(poll.ReadText("../../../docs/guides/http-api.md"), "sh")
+	blocks := readHTTPExamples()
 	apiFunction, _, _ := strings.Cut(blocks[0], "\n")
 	example := strings.Split(strings.TrimSpace(blocks[1]), "\n")
 	require.Len(t, example, 3)
@@ -133,4 +137,42 @@ func TestHTTPGuide_CallsReportALoss(t *testing.T) {
 	require.NotEqual(t, epoch+"\n", o.runShell("jq -r .epoch shared"))
 	o.awaitEvent(`"lost"`)
 	require.Empty(t, o.plans.takeArrivals())
+}
+
+func TestHTTPGuide_AHoldOutlastsRestartsOfTheSidecar(t *testing.T) {
+	t.Parallel()
+	requirePrograms(t, false, "curl", "jq")
+	s := newSite(t)
+	opts := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: s.dir}
+	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
+	require.NoError(t, err)
+	t.Cleanup(func() { authority.Kill() })
+	sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{Node: "node-1", Session: cluster.LongSession()})
+	require.NoError(t, err)
+	t.Cleanup(func() { sidecar.Kill() })
+	s.setenv("FORGEYARD_SOCKET=" + sidecar.Socket)
+	script := s.startServer("sh", "-c", joinLines("cd work", readHTTPExamples()[2]))
+
+	readEvents := func() string { return poll.ReadText(filepath.Join(s.work, "events")) }
+	awaitOwnedAfter := func(earlier string) {
+		t.Helper()
+		isOwned := func() bool { return strings.Contains(strings.TrimPrefix(readEvents(), earlier), `"owned"`) }
+		require.True(t, poll.Until(waitTimeout, 50*time.Millisecond, isOwned), script.Tail())
+	}
+	awaitOwnedAfter("")
+	for _, end := range []func() error{sidecar.Stop, func() error { return sidecar.Kill() }} {
+		require.NoError(t, end())
+		earlier := readEvents()
+		require.NoError(t, sidecar.Restart(t.Context()))
+		awaitOwnedAfter(earlier)
+	}
+	require.Equal(t, "1\n", s.runShell(`jq -s 'map(select(.state == "owned") | .lease) | unique | length' events`))
+
+	s.runShell(`curl -fsS --unix-socket "$FORGEYARD_SOCKET" http://sidecar/v1/release -d "$(head -1 events | jq '{hold_key}')"`)
+	select {
+	case <-script.Gone():
+	case <-time.After(waitTimeout):
+		t.Fatalf("the loop goes on after the release:\n%s", readEvents())
+	}
+	require.Equal(t, "released\n", s.runShell("tail -1 events | jq -r .reason"))
 }
