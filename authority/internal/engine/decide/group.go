@@ -93,6 +93,29 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 	return waiting, nil
 }
 
+// checkMissedCancel refuses a request that arrives after one in mode cancel-previous, but whose earlier wait
+// puts it before that one. It would have been replaced, had they arrived in order. Without the refusal it would
+// get the scope that the other has freed, and nothing would ask it to stop.
+func (s *txState) checkMissedCancel(f lease.Facts, w waitqueue.Waiter, r Submission) *lease.Answer {
+	joinsQueue := w.Mode == lease.ModeQueue && r.Wait > 0
+	continuesWork := w.Heir || w.Continues || w.Finishing
+	if !joinsQueue || !w.Supersedable || continuesWork {
+		return nil
+	}
+	s.ensureQueueHeads(f, w)
+	for _, a := range w.Asks {
+		first, exists := s.lookupWaiter(s.queues.heads[s.scopeID(a.Scope)].first.ID)
+		if !exists || first.Mode != lease.ModeCancelPrevious {
+			continue
+		}
+		mayGoFirst := w.Priority > first.Priority || isOlderThanOrdinal(first, w.Ordinal)
+		if isEarlierKey(w.Key(), first.Key()) && !mayGoFirst {
+			return new(replacedByNewerRefusal(w, first))
+		}
+	}
+	return nil
+}
+
 // isOlderThanOrdinal reports whether w is older than work with this ordinal. A rollback goes back on purpose.
 func isOlderThanOrdinal(w waitqueue.Waiter, ordinal uint64) bool {
 	return w.Ordinal != 0 && w.Ordinal < ordinal && !w.Rollback

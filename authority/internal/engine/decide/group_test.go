@@ -53,6 +53,53 @@ func TestFC37_ASupersededHolderStopsBeforeTheNextIsGranted(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, w.waiters[last].State)
 }
 
+func TestCancelPrevious_ReplacesAnOlderRequestThatArrivesLate(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		waited     time.Duration
+		change     func(*waitqueue.Waiter)
+		isReplaced bool
+		goesFirst  bool
+	}{
+		"it asked earlier":        {waited: time.Minute, isReplaced: true},
+		"it asked later":          {waited: time.Millisecond},
+		"it is not supersedable":  {waited: time.Minute, change: func(v *waitqueue.Waiter) { v.Supersedable = false }, goesFirst: true},
+		"it has a higher ordinal": {waited: time.Minute, change: func(v *waitqueue.Waiter) { v.Ordinal = 8 }, goesFirst: true},
+		"it has a priority":       {waited: time.Minute, change: func(v *waitqueue.Waiter) { v.Priority = 1 }, goesFirst: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld()
+			group := w.addScope("group", 1)
+			w.openSessions("a", "b")
+			_, running := w.submitWaiting("a", withCancelPrevious, group)
+			w.claimLease(*running.Lease)
+			newer, _ := w.submitWaiting("a", func(v *waitqueue.Waiter) {
+				withCancelPrevious(v)
+				v.Ordinal = 7
+			}, group)
+			w.now = w.now.Add(time.Second)
+
+			late := waitqueue.Waiter{
+				ID: "late", Session: "b", Node: "node-b", Purpose: lease.Work, Mode: lease.ModeQueue, Supersedable: true,
+				Holder: lease.Holder{Kind: lease.HolderController, ID: "standby"},
+				Asks:   []waitqueue.Ask{{Scope: group, Units: 1, Lease: "L-late"}},
+			}
+			if tc.change != nil {
+				tc.change(&late)
+			}
+			a := w.runActions(decide.Submit(decide.Submission{
+				Waiter: late, Nonce: "nonce-b", Wait: time.Hour, Waited: tc.waited, MaxPriority: waitqueue.MaxPriority,
+			}))[0]
+			require.Equal(t, tc.isReplaced, a.Reason == lease.ReplacedByNewer, a.Detail)
+
+			w.releaseLease(w.leasesOf(group)[0])
+			require.Equal(t, tc.goesFirst, w.waiters[late.ID].State == waitqueue.Granted)
+			require.Equal(t, !tc.goesFirst, w.waiters[newer].State == waitqueue.Granted)
+		})
+	}
+}
+
 // Field case FC-32: A newer deployment evicted a rollback from the queue (CUDly 1812).
 // Here: Work that is not supersedable is never replaced. The refusal names it, and all others stay as they were.
 func TestFC32_WhatMustNotBeSupersededIsNamedAndAllStayAsTheyWere(t *testing.T) {

@@ -95,6 +95,9 @@ func (s *txState) applyRequestMode(f lease.Facts, w waitqueue.Waiter, r Submissi
 			return *refused
 		}
 	}
+	if replaced := s.checkMissedCancel(f, w, r); replaced != nil {
+		return *replaced
+	}
 	a := s.grantOrQueue(f, w, r)
 	switch {
 	case a.Code == lease.Acquired || a.Code == lease.Queued:
