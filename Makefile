@@ -258,21 +258,28 @@ chaos-sites: build ## Two sites under all their faults: one seeded run (SEED=1 F
 # The module e2e/bench pins the version of etcd.
 BENCH  := $(BIN)/bench
 LIMITS := e2e/bench/limits.json
-.PHONY: $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl
+.PHONY: $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl $(BENCH)/etcdcontroller
 $(BENCH)/bench:
 	@$(GO) -C e2e/bench build -o $@ .
 $(BENCH)/etcd:
 	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/server/v3
 $(BENCH)/etcdctl:
 	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/etcdctl/v3
+$(BENCH)/etcdcontroller:
+	@$(GO) -C e2e/bench build -o $@ ./etcdcontroller
 
 .PHONY: bench
-bench: bench-peers bench-scale ## All figures of docs/internals/benchmarks.md, as Markdown
+bench: bench-peers bench-shards bench-scale ## All figures of docs/internals/benchmarks.md and docs/alternatives.md, as Markdown
 
 .PHONY: bench-peers
 bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx, and the cost of --confine: 30 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
 	@deploy/deps install bench
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) $(ARGS)
+
+.PHONY: bench-shards
+bench-shards: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdcontroller ## Takeovers of the Go guide's controller beside the same on etcd, for docs/alternatives.md: 10 minutes (ARGS="-rounds 1")
+	@deploy/deps install bench
+	@$(ALONE) $(BENCH)/bench -bin $(BIN) -shards -rounds 3 $(ARGS)
 
 .PHONY: bench-scale
 bench-scale: build ## Many sidecars, leases, scopes, waiters and effects: 15 minutes (ONLY=Fleet, LONG=1)

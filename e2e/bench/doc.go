@@ -12,5 +12,7 @@
 // and allocations. Background work is left out (TestCountWork_LeavesOutBackgroundWork). With -check,
 // it fails if a count is above its limit in a file (TestCompareCounts_FailsWhenACountRises).
 //
+// With -shards, it runs the faults of package shards against one controller on Forgeyard and on etcd.
+//
 // It is a module of its own, so that the product does not depend on the clients of the peers.
 package main

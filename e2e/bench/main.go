@@ -34,6 +34,7 @@ type options struct {
 	profiles string
 	check    string
 	record   string
+	shards   bool
 }
 
 func main() {
@@ -47,6 +48,7 @@ func main() {
 	flag.StringVar(&o.profiles, "profiles", "", "`folder` for CPU profiles of client, sidecars and authority")
 	flag.StringVar(&o.check, "check", "", "`file` of limits: fail if a count is above its limit")
 	flag.StringVar(&o.record, "record", "", "`file` of limits: measure the counts and write the file")
+	flag.BoolVar(&o.shards, "shards", false, "instead of the rows, measure the takeovers of a controller with shards")
 	flag.Parse()
 	log.SetFlags(0)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -94,6 +96,9 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.close()) }()
+	if o.shards {
+		return compareControllers(ctx, l)
+	}
 	return runBenchmark(ctx, l, pattern)
 }
 

@@ -1,17 +1,29 @@
 // Package client is the Go library for controllers. It acquires and releases
 // scopes through the sidecar of this machine.
 //
+// A controller needs only these names:
+//
+//   - [Dial] returns a client, and [Client.Acquire] a [Hold] on a scope.
+//   - [Wait] and [Patient] make a replica wait as a standby. With [Mode], the preferred
+//     replica takes its scope back.
+//   - [Hold.Context] ends when the work has to stop.
+//   - [Part.HTTPClient] sends fenced writes, and [Part.Token] returns the fencing token for
+//     other writes. A Hold has both methods.
+//   - [Hold.ReleaseChecked] ends the hold, and returns an error if it was lost.
+//
+// The guide docs/guides/go.md has a whole controller with replicas and shards.
+//
+// # Holds
+//
 // A Hold is bound to the connection on which it was acquired, so it ends at once
-// when the process dies. When the sidecar stops, the hold becomes uncertain. The
+// when the process dies. A frozen process loses it too: see [NoKeepAlive].
+// When the sidecar stops, the hold becomes uncertain. The
 // library then attaches it to the next sidecar by its key, until the hard deadline.
 // The context of the hold ends with a *LostError as its cause when the sidecar
 // reports the loss, and at the hard deadline when the sidecar reports nothing.
 // With the option Grace, a hold outlasts an outage of the authority, and its calls wait.
 //
-// End a hold with ReleaseChecked, which also returns a loss, or with Release.
-//
-// Send mutations to providers with the HTTPClient of the hold. Its requests carry
-// the fencing token. It neither retries nor follows redirects.
+// # Other uses
 //
 // Declare work that no proxy sees, such as a git push: call Hold.Begin before it and
 // Effect.Finish after it. An effect without Finish has an unknown outcome.

@@ -132,7 +132,7 @@ func TestRun_FullLevelHasEverySuite(t *testing.T) {
 func TestRun_EveryCheckOfTheMakefileHasALevel(t *testing.T) {
 	t.Parallel()
 	notChecks := []string{"help", "install", "up", "down", "generate", "bench-record", "clean"}
-	partsOfOthers := []string{"lint-action", "browser", "bench-peers", "bench-scale"}
+	partsOfOthers := []string{"lint-action", "browser", "bench-peers", "bench-shards", "bench-scale"}
 	gate := runChecks(t, "CI_LEVEL=gate")
 	full := runChecks(t, "CI_LEVEL=full")
 	nightly := runChecks(t, "CI_LEVEL=nightly")

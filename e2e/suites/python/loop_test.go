@@ -4,9 +4,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -70,44 +67,26 @@ func (s *stack) servePlans(plans *planServer, window string) *cluster.Sidecar {
 	return s.startSidecar(cluster.SidecarConfig{Node: "node-a", Providers: []cluster.Provider{provider}})
 }
 
-// buildGoLoop builds the loop of the Go guide as printed.
-func buildGoLoop(t *testing.T) string {
-	dir := t.TempDir()
-	source, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "loop")
-	require.NoError(t, os.WriteFile(source, []byte(readExamples(t, "go")[1]), 0o600))
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, source).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return program
-}
-
-func TestTheLoopsOfTheGuidesHealWithoutAnOperator(t *testing.T) {
+func TestTheLoopOfThePythonGuideHealsWithoutAnOperator(t *testing.T) {
 	t.Parallel()
-	goLoop := buildGoLoop(t)
-	for language, start := range map[string]func(*stack, string) *program{
-		"go": func(s *stack, socket string) *program { return s.startProgram(socket, goLoop) },
-		"python": func(s *stack, socket string) *program {
-			return s.startPython(socket, "-c", readExamples(s.t, "python")[4])
-		},
+	for name, tc := range map[string]struct {
+		plans     *planServer
+		window    string
+		failsPass bool
+	}{
+		"one 503 over a former plan": {plans: &planServer{plan: "v40", failures: 1}},
+		"503 for a whole pass":       {plans: &planServer{failures: 4}, window: "4s", failsPass: true},
 	} {
-		for name, tc := range map[string]struct {
-			plans     *planServer
-			window    string
-			failsPass bool
-		}{
-			"one 503 over a former plan": {plans: &planServer{plan: "v40", failures: 1}},
-			"503 for a whole pass":       {plans: &planServer{failures: 4}, window: "4s", failsPass: true},
-		} {
-			t.Run(language+"/"+name, func(t *testing.T) {
-				t.Parallel()
-				s := startStack(t, "clean")
-				loop := start(s, s.servePlans(tc.plans, tc.window).Socket)
-				hasHealed := poll.Until(waitTimeout, pollInterval, func() bool { return tc.plans.countPasses() >= 2 || loop.hasEnded() })
-				require.True(t, hasHealed && !loop.hasEnded(), loop.output())
-				require.Equal(t, tc.failsPass, strings.Contains(loop.output(), "failed: "), loop.output())
-				require.NoError(t, loop.Stop())
-				require.NoError(t, loop.Err(), loop.output())
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startStack(t, "clean")
+			loop := s.startPython(s.servePlans(tc.plans, tc.window).Socket, "-c", readExamples(t, "python")[4])
+			hasHealed := poll.Until(waitTimeout, pollInterval, func() bool { return tc.plans.countPasses() >= 2 || loop.hasEnded() })
+			require.True(t, hasHealed && !loop.hasEnded(), loop.output())
+			require.Equal(t, tc.failsPass, strings.Contains(loop.output(), "failed: "), loop.output())
+			require.NoError(t, loop.Stop())
+			require.NoError(t, loop.Err(), loop.output())
+		})
 	}
 }
 

@@ -1,0 +1,98 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Result is what the provider has seen of the faults. Each duration lasts from the fault until standbys have
+// written to all shards of the replica.
+type Result struct {
+	Killed      time.Duration
+	Frozen      time.Duration
+	DeadMachine time.Duration
+	Stopped     time.Duration // the slowest of the restarts
+
+	StaleWrites int
+	Shards      [Replicas]int // of each replica, after the restarts
+}
+
+// fault takes a replica out of service, and brings it back.
+type fault struct {
+	begin func(replica int) error
+	end   func(ctx context.Context, replica int) error
+}
+
+// RunFaults kills a replica, freezes one, and kills a machine. Each time it picks the replica with the most
+// shards. Then it restarts all replicas in turn.
+func (c *Controller) RunFaults(ctx context.Context) (r Result, err error) {
+	r.Killed, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.kill, end: c.startReplica})
+	if err != nil {
+		return r, fmt.Errorf("kill a replica: %w", err)
+	}
+	r.Frozen, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.freeze, end: c.wake})
+	if err != nil {
+		return r, fmt.Errorf("freeze a replica: %w", err)
+	}
+	r.DeadMachine, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.killMachine, end: c.startReplica})
+	if err != nil {
+		return r, fmt.Errorf("kill a machine: %w", err)
+	}
+	for replica := range Replicas {
+		took, err := c.measureTakeover(ctx, replica, fault{begin: c.stop, end: c.startReplica})
+		if err != nil {
+			return r, fmt.Errorf("restart replica %d: %w", replica, err)
+		}
+		r.Stopped = max(r.Stopped, took)
+	}
+	r.StaleWrites = c.provider.countStaleWrites()
+	r.Shards = c.provider.countShards()
+	return r, nil
+}
+
+// measureTakeover returns when the replica is back in service.
+func (c *Controller) measureTakeover(ctx context.Context, replica int, f fault) (took time.Duration, err error) {
+	before := c.provider.listOwners()
+	began := time.Now()
+	if err := f.begin(replica); err != nil {
+		return 0, err
+	}
+	err = c.awaitEachShard(ctx, "taken over", func(_ int, o owner) bool { return o.replica != replica })
+	if err != nil {
+		return 0, err
+	}
+	for shard, o := range c.provider.listOwners() {
+		if before[shard].replica == replica {
+			took = max(took, o.firstWrite.Sub(began))
+		}
+	}
+	if err := f.end(ctx, replica); err != nil {
+		return 0, err
+	}
+	return took, c.awaitSteadyState(ctx)
+}
+
+func (c *Controller) kill(replica int) error { return c.replicas[replica].Kill() }
+
+func (c *Controller) freeze(replica int) error { return c.replicas[replica].Pause() }
+
+// wake first waits for a pass, so that the replica's own clock can tell it that its locks have expired.
+func (c *Controller) wake(ctx context.Context, replica int) error {
+	return errors.Join(c.awaitPass(ctx), c.replicas[replica].Resume())
+}
+
+// killMachine kills the replica last, so that nothing on its machine can report its end.
+func (c *Controller) killMachine(replica int) error {
+	return errors.Join(c.system.KillMachine(replica), c.kill(replica))
+}
+
+// stop fails unless SIGTERM ends the replica cleanly.
+func (c *Controller) stop(replica int) error {
+	p := c.replicas[replica]
+	if err := p.Stop(); err != nil {
+		return err
+	}
+	return p.Err()
+}

@@ -1,0 +1,152 @@
+package controllers_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/measure"
+	"github.com/forgeyard/concurrency/e2e/shards"
+	"github.com/forgeyard/concurrency/shared/guard"
+)
+
+const (
+	waitTimeout  = 2 * time.Minute
+	pollInterval = 200 * time.Millisecond
+)
+
+// startSystem starts an authority with the policy of the guide, followed by more rules.
+func startSystem(t *testing.T, moreRules ...any) *shards.Forgeyard {
+	bin, err := cluster.Programs(t.TempDir())
+	require.NoError(t, err)
+	guide, err := shards.BuildGuide(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	guide.Policy["rules"] = append(guide.Policy["rules"].([]any), moreRules...)
+
+	opts := cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}
+	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{
+		Policy: guide.Policy,
+		More:   map[string]any{"doctor": map[string]any{"long_wait": "1s"}},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { authority.Kill() })
+	system := &shards.Forgeyard{Options: opts, Authority: authority, Program: guide.Program}
+	t.Cleanup(system.Close)
+	return system
+}
+
+func startController(t *testing.T, system *shards.Forgeyard) *shards.Controller {
+	c, err := shards.Start(t.Context(), system)
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	return c
+}
+
+func TestGuideController_StandbysTakeOver(t *testing.T) {
+	const (
+		machineStall = 5 * time.Second
+		afterExit    = 5*time.Second + machineStall // less than any expiry takes
+		afterSilence = 20*time.Second + machineStall
+	)
+	r, err := startController(t, startSystem(t)).RunFaults(t.Context())
+	require.NoError(t, err)
+	t.Logf("%+v", r)
+
+	require.Zero(t, r.StaleWrites)
+	require.Less(t, r.Stopped, afterExit)
+	require.Less(t, r.Killed, afterExit)
+	require.Less(t, r.Frozen, afterSilence)
+	require.Less(t, r.DeadMachine, afterSilence)
+	require.Equal(t, [shards.Replicas]int{67, 67, 66}, r.Shards)
+}
+
+func TestGuideController_StandbysAreNoProblem(t *testing.T) {
+	system := startSystem(t)
+	startController(t, system)
+	readGauge := func(name string) float64 {
+		value, err := measure.Metric(t.Context(), system.Authority.Ops, name, `kind="custom"`)
+		require.NoError(t, err)
+		return value
+	}
+	const standbys = shards.Count * (shards.Replicas - 1)
+	require.True(t, poll.Until(waitTimeout, pollInterval, func() bool { return readGauge("concurrency_requests_waiting") == standbys }))
+	require.Zero(t, readGauge("concurrency_oldest_wait_seconds"))
+
+	// A job that waits shows that the doctor has looked at waits that are older than long_wait.
+	forgeyard := filepath.Join(system.Options.Bin, "forgeyard")
+	job, err := cluster.Start(cluster.Command{
+		Name: "job",
+		Path: forgeyard,
+		Args: []string{"run", "--scope", "acme/custom:shard-7", "--holder", "run:late-job", "--wait", "10m", "--", "true"},
+		Env:  []string{"FORGEYARD_SOCKET=" + system.Socket(0)},
+		Dir:  system.Options.Dir,
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { job.Kill() })
+	var report string
+	require.True(t, poll.Until(waitTimeout, pollInterval, func() bool {
+		out, _ := exec.CommandContext(t.Context(), forgeyard, "-c", system.Authority.OperatorConfig, "doctor").CombinedOutput()
+		report = string(out)
+		return strings.Contains(report, "run:late-job has waited")
+	}), "the doctor does not report the job")
+	require.Equal(t, 1, strings.Count(report, " has waited "), report)
+	require.Positive(t, readGauge("concurrency_oldest_wait_seconds"))
+}
+
+// flakyPlans responds with 503 to the first write of each lease.
+type flakyPlans struct {
+	mu     sync.Mutex
+	writes map[string]int // by path and token
+	healed int            // leases with a write that has succeeded
+}
+
+func (p *flakyPlans) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodPut { // so no probe finds an outcome
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	lease := r.URL.Path + " " + r.Header.Get(guard.HeaderToken)
+	p.writes[lease]++
+	switch p.writes[lease] {
+	case 1:
+		w.WriteHeader(http.StatusServiceUnavailable)
+	case 2:
+		p.healed++
+	}
+}
+
+func (p *flakyPlans) countHealed() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.healed
+}
+
+func TestGuideController_NextPassSettlesAnUnknownWrite(t *testing.T) {
+	system := startSystem(t, map[string]any{"match": "acme/custom:*", "why": "test", "on_unclean_end": "reconcile"})
+	plans := &flakyPlans{writes: map[string]int{}}
+	server := httptest.NewServer(plans)
+	t.Cleanup(server.Close)
+
+	// The second process gets a shard only if the first one has not left it blocked.
+	for process := 1; process <= 2; process++ {
+		replica, err := system.StartReplica(t.Context(), 0, server.URL)
+		require.NoError(t, err)
+		t.Cleanup(func() { replica.Kill() })
+		hasHealed := poll.Until(waitTimeout, pollInterval, func() bool { return plans.countHealed() >= process*shards.Count })
+		require.True(t, hasHealed, replica.Tail())
+		require.NoError(t, replica.Stop())
+		require.NoError(t, replica.Err(), replica.Tail())
+	}
+}
