@@ -17,7 +17,7 @@ import (
 // compareControllers runs the faults on both systems in each round, and prints the figures of all rounds.
 func compareControllers(ctx context.Context, l *lab) error {
 	load := loadAverage()
-	product, err := startGuideSystem(ctx, l)
+	guide, err := shards.BuildGuide(ctx, l.dir)
 	if err != nil {
 		return err
 	}
@@ -27,8 +27,8 @@ func compareControllers(ctx context.Context, l *lab) error {
 	}
 	peer := etcdSystem{address: e.address, dir: l.dir}
 	var ours, theirs []shards.Result
-	for range l.rounds {
-		r, err := runControllerFaults(ctx, "Forgeyard", product)
+	for round := range l.rounds {
+		r, err := runGuideFaults(ctx, l, guide, round)
 		if err != nil {
 			return err
 		}
@@ -44,19 +44,17 @@ func compareControllers(ctx context.Context, l *lab) error {
 	return nil
 }
 
-func startGuideSystem(ctx context.Context, l *lab) (*shards.Forgeyard, error) {
-	guide, err := shards.BuildGuide(ctx, l.dir)
-	if err != nil {
-		return nil, err
-	}
+// runGuideFaults starts an authority and sidecars for this round alone.
+func runGuideFaults(ctx context.Context, l *lab, guide shards.Guide, round int) (shards.Result, error) {
 	rules, _ := guide.Policy["rules"].([]any) // without them, no replica gets its shards back
-	p, err := stack{name: "shards", bin: l.bin, store: l.store, rules: rules}.startAuthority(ctx, l)
+	p, err := stack{name: fmt.Sprint("shards-", round), bin: l.bin, store: l.store, rules: rules}.startAuthority(ctx, l)
 	if err != nil {
-		return nil, err
+		return shards.Result{}, err
 	}
+	defer p.authority.Kill()
 	system := &shards.Forgeyard{Options: p.options, Authority: p.authority, Program: guide.Program}
-	l.atClose(system.Close)
-	return system, nil
+	defer system.Close()
+	return runControllerFaults(ctx, "Forgeyard", system)
 }
 
 func runControllerFaults(ctx context.Context, name string, system shards.System) (shards.Result, error) {

@@ -59,6 +59,7 @@ func BuildGuide(ctx context.Context, dir string) (Guide, error) {
 }
 
 // Forgeyard is the System that gives each replica a sidecar, with the times of an installed one.
+// It serves one Controller, because a sidecar keeps the provider of its first start.
 type Forgeyard struct {
 	Options   cluster.Options
 	Authority *cluster.Authority

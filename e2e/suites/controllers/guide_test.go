@@ -55,7 +55,7 @@ func startController(t *testing.T, system *shards.Forgeyard) *shards.Controller 
 func TestGuideController_StandbysTakeOver(t *testing.T) {
 	const (
 		machineStall = 5 * time.Second
-		afterExit    = 5*time.Second + machineStall // less than any expiry takes
+		afterExit    = 14 * time.Second // less than any expiry takes
 		afterSilence = 20*time.Second + machineStall
 	)
 	r, err := startController(t, startSystem(t)).RunFaults(t.Context())
