@@ -5,5 +5,9 @@
 //
 //	go test -v -run TestTheDoctorFinds ./e2e/suites/monitoring
 //
+// To see the alerts about devices with the times of the shipped rules, which takes a quarter of an hour:
+//
+//	go test -v -timeout 30m -run TestPrometheus_NamesEachDevice ./e2e/suites/monitoring -shipped-times
+//
 // Not guaranteed: how Grafana draws a dashboard. Only its queries are checked.
 package monitoring

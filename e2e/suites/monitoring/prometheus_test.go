@@ -2,11 +2,11 @@ package monitoring_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,18 +25,19 @@ func installedSession() cluster.Session {
 }
 
 // startPrometheus runs the shipped configuration and rules against the authority, and returns its address.
-func (s *stack) startPrometheus() string {
+// changes are pairs of an old and a new text in these files.
+func (s *stack) startPrometheus(changes ...string) string {
 	t := s.t
-	rules, err := filepath.Abs(rulesDir + "/alerts.yaml")
-	require.NoError(t, err)
 	config := strings.NewReplacer(
-		"[alerts.yaml]", "["+strconv.Quote(rules)+"]",
 		`"authority-1.example.com:7402", "authority-2.example.com:7402"`, strconv.Quote(s.authority.Ops),
 		`"runner-1.example.com:7410"`, "",
 	).Replace(string(readFile(t, rulesDir+"/prometheus.yaml")))
 	require.NotContains(t, config, "example.com")
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(dir+"/prometheus.yaml", []byte(config), 0o600))
+	rules := string(readFile(t, rulesDir+"/alerts.yaml"))
+	changed := strings.NewReplacer(changes...)
+	require.NoError(t, os.WriteFile(dir+"/prometheus.yaml", []byte(changed.Replace(config)), 0o600))
+	require.NoError(t, os.WriteFile(dir+"/alerts.yaml", []byte(changed.Replace(rules)), 0o600))
 
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -56,25 +57,30 @@ func (s *stack) startPrometheus() string {
 	return address
 }
 
+// alert is one that is pending or firing.
+type alert struct {
+	State               string
+	ActiveAt            time.Time
+	Labels, Annotations map[string]string
+}
+
+func listActiveAlerts(t *testing.T, prometheus string) []alert {
+	_, body := getFromOps(t, prometheus, "/api/v1/alerts")
+	var response struct{ Data struct{ Alerts []alert } }
+	require.NoError(t, json.Unmarshal([]byte(body), &response), body)
+	return response.Data.Alerts
+}
+
 // awaitFiringAlert returns the annotations of the alert about a node.
 func awaitFiringAlert(t *testing.T, prometheus, node string) (annotations map[string]string) {
 	waitUntil(t, "an alert names "+node, func() (string, bool) {
-		_, body := getFromOps(t, prometheus, "/api/v1/alerts")
-		var response struct {
-			Data struct {
-				Alerts []struct {
-					State               string
-					Labels, Annotations map[string]string
-				}
-			}
-		}
-		require.NoError(t, json.Unmarshal([]byte(body), &response), body)
-		for _, a := range response.Data.Alerts {
+		alerts := listActiveAlerts(t, prometheus)
+		for _, a := range alerts {
 			if a.State == "firing" && a.Labels["node"] == node {
 				annotations = a.Annotations
 			}
 		}
-		return body, annotations != nil
+		return fmt.Sprint(alerts), annotations != nil
 	})
 	return annotations
 }

@@ -59,8 +59,8 @@ func (s *stack) startReplica(c cluster.Serving) *cluster.Authority {
 	return a
 }
 
-func (s *stack) startSidecar(node string) *cluster.Sidecar {
-	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: node, Session: cluster.Session{
+func (s *stack) startSidecar(node string, hooks ...cluster.Cleaning) *cluster.Sidecar {
+	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: node, Cleaning: hooks, Session: cluster.Session{
 		TTL: 15 * time.Second, Interval: 500 * time.Millisecond, UncertainAfter: 9 * time.Second, KillGrace: time.Second, Margin: time.Second,
 	}})
 	require.NoError(s.t, err)
@@ -91,8 +91,13 @@ func getFromOps(t *testing.T, address, path string) (int, string) {
 // waitUntil polls, because a check can only be asked for. try returns what it saw.
 func waitUntil(t *testing.T, what string, try func() (seen string, done bool)) {
 	t.Helper()
+	waitUpTo(t, 2*time.Minute, what, try)
+}
+
+func waitUpTo(t *testing.T, timeout time.Duration, what string, try func() (seen string, done bool)) {
+	t.Helper()
 	var seen string
-	if !poll.Until(2*time.Minute, 100*time.Millisecond, func() (done bool) { seen, done = try(); return done }) {
+	if !poll.Until(timeout, 100*time.Millisecond, func() (done bool) { seen, done = try(); return done }) {
 		t.Fatalf("not seen: %s\n%s", what, seen)
 	}
 }

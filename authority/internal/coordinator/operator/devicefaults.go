@@ -19,7 +19,7 @@ type FaultCause string
 // The causes. The first that applies counts.
 const (
 	FaultNoNode FaultCause = "no-node" // none of its nodes is alive, or none that can run the reset that it waits for
-	FaultReset  FaultCause = "reset"   // its reset or health check keeps failing or is overdue, or it is quarantined
+	FaultReset  FaultCause = "reset"   // its reset or health check keeps failing or is late, or it is quarantined
 )
 
 // DeviceFault is a device that cannot work until somebody repairs it or its host.
@@ -50,7 +50,8 @@ func (c *Coordinator) ListDeviceFaults(ctx context.Context) ([]DeviceFault, erro
 	return faults, nil
 }
 
-// deriveFault does not follow the state of the device, because a lease, a retry or a freeze hides a fault there.
+// deriveFault decides for the gauge and for the dashboard. It does not follow the state of the device, because
+// a lease, a retry or a freeze hides a fault there.
 func (d deviceFacts) deriveFault() DeviceFault {
 	s := d.device.Scope
 	switch {
@@ -60,7 +61,7 @@ func (d deviceFacts) deriveFault() DeviceFault {
 		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: d.device.Nodes}
 	case d.nodes.areAllSilent(s.Tenant(), d.resetNodes):
 		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: d.resetNodes}
-	case d.record.State == lease.Quarantined || d.isResetFailing():
+	case d.record.State == lease.Quarantined || d.reset.isFault():
 		return DeviceFault{Scope: s, Cause: FaultReset}
 	}
 	return DeviceFault{}
@@ -71,6 +72,11 @@ func (d deviceFacts) isExpectedToWork() bool {
 	return d.rules.Elsewhere(d.device.Scope) == nil && d.describeInForce(reservation.Drain) == ""
 }
 
-func (d deviceFacts) isResetFailing() bool {
-	return d.reset != nil && (d.reset.IsOverdue || d.reset.Failures >= failedResetsUntilFault)
+// isFault reports whether the reset keeps its device from working. The start of a run does not change that,
+// so the fault of a dead host lasts until the device has been reset.
+func (r *Reset) isFault() bool {
+	if r == nil {
+		return false
+	}
+	return r.IsOverdue || r.isDelayed || r.Failures >= failedResetsUntilFault
 }

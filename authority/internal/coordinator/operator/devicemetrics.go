@@ -105,13 +105,11 @@ func (s *DeviceScanner) setCounts(counts map[DeviceState]int) {
 	}
 }
 
-// setDownDevices does not reset the gauge, so a scrape never misses a device that stays down. A device whose
-// host has returned stays down until its reset has succeeded.
+// setDownDevices does not reset the gauge, so a scrape never misses a device that stays down.
 func (s *DeviceScanner) setDownDevices(rows []Device) {
 	next := map[scope.Scope]string{}
 	for _, row := range rows {
-		_, wasDown := s.downNodes[row.Scope]
-		if row.hasFault || (wasDown && row.awaitsReset) {
+		if row.hasFault {
 			next[row.Scope] = textlist.JoinFirst(row.Nodes, maxNamedNodes, ", ")
 			s.down.WithLabelValues(row.Scope.String(), next[row.Scope]).Set(1)
 		}

@@ -42,7 +42,6 @@ type Device struct {
 	isOutOfService bool
 	keptFor        string // the id of the request for any device for which it is set aside
 	hasFault       bool
-	awaitsReset    bool // it is blocked until a reset, and is not drained
 }
 
 // Waiting returns how many requests wait for the device, by its name or by its labels.
@@ -173,7 +172,6 @@ func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Invent
 		row.State, row.Reason, row.Leases = state, view.Text(reason), facts.leases
 		row.isOutOfService = facts.isOutOfService(state)
 		row.hasFault = facts.deriveFault().Cause != ""
-		row.awaitsReset = facts.reset != nil && facts.isExpectedToWork()
 	}
 	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
 		return nil, err

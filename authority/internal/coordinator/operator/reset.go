@@ -32,6 +32,10 @@ type Reset struct {
 	Node        string // that runs the hook now; empty: none
 	Failures    int
 	LastFailure string
+
+	// isDelayed is true if the present or next run starts more than maxResetPause after the scope was blocked.
+	// Unlike IsOverdue, it stays true until the scope opens.
+	isDelayed bool
 }
 
 // ResetFacts are the records of one scope from which its Reset follows.
@@ -61,8 +65,10 @@ func (f ResetFacts) DeriveReset() *Reset {
 		return nil
 	}
 	r := &Reset{Failures: lease.CountFailedResets(f.Unsettled)}
+	runStart := f.Now
 	if at := slices.IndexFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Clean }); at >= 0 {
 		r.Node = f.Held[at].Node
+		runStart = f.Held[at].AcquiredAt
 	}
 	ends := slices.SortedFunc(slices.Values(f.Unsettled), func(a, b lease.Lease) int { return a.EndedAt.Compare(b.EndedAt) })
 	for _, l := range ends {
@@ -79,6 +85,7 @@ func (f ResetFacts) DeriveReset() *Reset {
 	isLate := isIdleTooLong || isClosedTooLong || r.IsFailing
 	r.IsOverdue = !r.IsStopped && isLate
 	r.IsAutomatic = !r.IsOverdue
+	r.isDelayed = runStart.Sub(ends[0].EndedAt) > maxResetPause
 	return r
 }
 

@@ -57,3 +57,29 @@ func TestDeriveReset_NeedsAnOperatorOnlyIfNoHookHelps(t *testing.T) {
 		require.Equal(t, c.text, f.DeriveReset().String(), name)
 	}
 }
+
+func TestDeriveReset_StaysAFaultWhileTheHookRuns(t *testing.T) {
+	t.Parallel()
+	blockedAt := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for name, c := range map[string]struct {
+		runAfter time.Duration
+		attempt  string // of the last failure
+		isFault  bool
+	}{
+		"a slow first run":                     {runAfter: time.Second},
+		"a retry after two failures":           {runAfter: time.Minute, attempt: "2"},
+		"a retry after three failures":         {runAfter: time.Minute, attempt: "3", isFault: true},
+		"the first run of a host that is back": {runAfter: 15 * time.Minute, isFault: true},
+	} {
+		ended := lease.Lease{State: lease.Ended, Unsettled: true, EndedAt: blockedAt}
+		if c.attempt != "" {
+			ended.Marks = lease.Marks{"reset-failed": "no power", "reset-attempt": c.attempt}
+		}
+		f := ResetFacts{
+			Now: blockedAt.Add(20 * time.Minute), Record: lease.Record{State: lease.Blocked}, OnUncleanEnd: lease.CleanAfter,
+			Held:      []lease.Lease{{Purpose: lease.Clean, Node: "lab-1", AcquiredAt: blockedAt.Add(c.runAfter)}},
+			Unsettled: []lease.Lease{ended},
+		}
+		require.Equal(t, c.isFault, f.DeriveReset().isFault(), name)
+	}
+}
