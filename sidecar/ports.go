@@ -4,21 +4,15 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/portguard"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
-
-// portListInterval is how often watchPorts asks the authority for the ports of the devices.
-const portListInterval = time.Minute
 
 func (s *Sidecar) newPortGuard() *portguard.Guard {
 	return portguard.New(portguard.Config{
@@ -38,23 +32,13 @@ func (s *Sidecar) listDevicePaths(ctx context.Context) (map[string][]string, err
 	return s.uplink.ListDevicePaths(ctx)
 }
 
-// watchPorts lets the heartbeats report the ports that are missing. The former list of ports stays while the
-// authority does not respond.
+// watchPorts lets the heartbeats report the ports that are missing.
 func (s *Sidecar) watchPorts(ctx context.Context) {
-	var devices map[string][]string
-	var listDue boottime.Instant
 	for clock.Wait(ctx, s.clock, s.cfg.Session.Interval) == nil {
-		now := s.clock.Boot()
-		if s.uplink.Address() != "" && !now.Before(listDue) {
-			listDue = now.Add(portListInterval)
-			limited, cancel := context.WithTimeout(ctx, s.cfg.Session.Interval)
-			listed, err := s.uplink.ListDevicePaths(limited)
-			cancel()
-			if err == nil {
-				devices = listed
-			}
+		isConnected := s.uplink.Address() != ""
+		if isConnected {
+			s.health.SetMissingPorts(s.ports.ListMissing(ctx))
 		}
-		s.health.SetMissingPorts(ports.ListAbsent(devices))
 	}
 }
 

@@ -53,7 +53,7 @@ func (h Health) Merge(r Report, at time.Time) Health {
 	}
 	for _, path := range r.MissingPorts {
 		isStorable := len(path) <= maxPortLength && !strings.ContainsRune(path, 0)
-		if isStorable && len(next.MissingPorts) < maxMissingPorts {
+		if isStorable && len(next.MissingPorts) < MaxMissingPorts {
 			next.MissingPorts = append(next.MissingPorts, path)
 		}
 	}

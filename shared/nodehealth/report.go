@@ -23,7 +23,7 @@ const (
 	Window     = time.Hour // a period is kept for so long after its end
 	MaxPeriods = 20        // the latest ones are kept
 
-	maxMissingPorts = 256
+	MaxMissingPorts = 256 // the first ones are kept
 	maxPortLength   = 512
 )
 

@@ -75,3 +75,16 @@ func TestThePageOfADevice_ShowsLabelsAndWaitersAndDrains(t *testing.T) {
 	v.press(v.click(page, "Undrain"), "Lift the drain", "reason", "has a new cable")
 	require.NotContains(t, listDevice(), "drained")
 }
+
+func TestThePageOfDevices_ShowsMissingPortsAndFailedJobs(t *testing.T) {
+	t.Parallel()
+	port := t.TempDir() + "/tty"
+	board := map[string]any{"scope": "acme/device:board", "labels": map[string]any{"model": "imx8", "tty": port}}
+	s := startStack(t, cluster.Serving{More: map[string]any{"devices": []any{board}}})
+	node := s.startNode("node-a", "", steadySession())
+	require.Error(t, s.newCommand(node, "run", "--any", "model=imx8", "--wait", "1m", "--", "false").Run())
+
+	v := s.signInAs("oncall-1")
+	v.waitForText("/devices", "its port "+port+" is missing")
+	v.waitForText("/devices", "1 of 1 job failed in the last 24 h")
+}

@@ -329,3 +329,25 @@ func TestPorts_ClientThatKeepsThePortIsAwaited(t *testing.T) {
 	require.NoError(t, l.boards[1].line.Close())
 	l.awaitStates("free free free free")
 }
+
+func TestDevices_ShowAMissingPortAndFailedJobs(t *testing.T) {
+	t.Parallel()
+	board := &serialBoard{t: t, link: shortdir.New(t) + "/tty"}
+	board.plugIn()
+	l := startLab(t, cluster.Serving{}, phoneEntry(1, "tty", board.link))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	isShown := func(text string) bool { return strings.Contains(l.runForgeyard(nil, 0, "devices"), text) }
+	note := "its port " + board.link + " is missing"
+	require.False(t, isShown(note))
+
+	require.NoError(t, os.Remove(board.link))
+	l.waitUntil("the port is shown as missing", func() bool { return isShown(note) })
+	require.Equal(t, "free", l.deviceStates())
+	l.runForgeyard(node, 0, "run", "--any", "model=pixel8", "--wait", "2m", "--", "true")
+	l.runForgeyard(node, 1, "run", "--any", "model=pixel8", "--wait", "2m", "--", "false")
+	l.waitUntil("the failed job is shown", func() bool { return isShown("1 of 2") })
+	require.True(t, isShown(note))
+
+	board.plugIn()
+	l.waitUntil("the port is back", func() bool { return !isShown(note) })
+}

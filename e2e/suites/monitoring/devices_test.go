@@ -53,6 +53,10 @@ func startFaultyLab(t *testing.T) *faultyLab {
 		cluster.Cleaning{Match: failsCheck, Command: hook, Timeout: time.Minute, Every: 10 * time.Second},
 		cluster.Cleaning{Match: neverRetried, Command: hook, Timeout: time.Minute})
 	l.lab2 = l.startSidecar("lab-2", cluster.Cleaning{Match: heldOnDead, Command: []string{"/bin/true"}, Timeout: time.Minute})
+	waitUntil(t, "the authority has seen both hosts", func() (string, bool) {
+		_, metrics := getFromOps(t, l.authority.Ops, "/metrics")
+		return metrics, !strings.Contains(metrics, "concurrency_device_down{")
+	})
 	if *shippedTimes {
 		l.prometheus = l.startPrometheus()
 		return l

@@ -105,8 +105,9 @@ func (c *Coordinator) DrainDevice(ctx context.Context, caller Caller, r Ref, why
 // ListDevicePaths returns the paths in the labels of each device that the caller may hold. It reads no store.
 func (c *Coordinator) ListDevicePaths(caller Caller) map[scope.Scope][]string {
 	paths := map[scope.Scope][]string{}
+	rules := c.core.DeviceRules()
 	for _, d := range c.core.Inventory().ListWithPaths() {
-		if access.NodeMay(caller.Node, caller.Tenants, d.Scope) == nil && c.core.CheckMayAcquire(caller.Node, d.Scope) == nil {
+		if access.NodeOf(caller.Tenants, d.Scope.Tenant()) && rules.CheckNode(caller.Node, d) == nil {
 			paths[d.Scope] = d.Labels.Paths()
 		}
 	}

@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // addMissingPorts sets Device.MissingPorts from the health reports. It reads nothing if no device has a port.
@@ -29,7 +28,7 @@ func (c *Coordinator) addMissingPorts(ctx context.Context, rows []Device) error 
 	for i := range rows {
 		row := &rows[i]
 		for _, path := range row.Labels.Paths() {
-			if isReported[path] && c.isPortMissing(nodes, row.Scope, path) {
+			if isReported[path] && c.isPortMissing(nodes, row.Device, path) {
 				row.MissingPorts = append(row.MissingPorts, path)
 			}
 		}
@@ -38,10 +37,11 @@ func (c *Coordinator) addMissingPorts(ctx context.Context, rows []Device) error 
 }
 
 // isPortMissing reports whether some of the nodes may hold the device, and all of those miss the path.
-func (c *Coordinator) isPortMissing(nodes []store.Node, device scope.Scope, path string) bool {
+func (c *Coordinator) isPortMissing(nodes []store.Node, d *inventory.Device, path string) bool {
+	rules := c.core.DeviceRules()
 	isMissing := false
 	for _, n := range nodes {
-		mayHold := access.NodeOf(n.Tenants, device.Tenant()) && c.core.CheckMayAcquire(n.Name, device) == nil
+		mayHold := access.NodeOf(n.Tenants, d.Scope.Tenant()) && rules.CheckNode(n.Name, d) == nil
 		if !mayHold {
 			continue
 		}
@@ -62,7 +62,7 @@ func (c *Coordinator) readLiveNodes(ctx context.Context) ([]store.Node, error) {
 	rules := c.Facts()
 	isAlive := map[string]bool{}
 	for _, s := range sessions {
-		if s.End == lease.SessionOpen && !rules.Gone(s) {
+		if isSessionAlive(rules, s) {
 			isAlive[store.NodeKey(s.Node, s.Tenants)] = true
 		}
 	}

@@ -90,12 +90,10 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And(allDevices), devices.Rows); err != nil {
 		return none, fmt.Errorf("read the state of the devices: %w", err)
 	}
-	if err := c.addRecentJobs(ctx, of.And(allDevices), devices.Rows); err != nil {
-		return none, fmt.Errorf("count the recent jobs of the devices: %w", err)
-	}
 	if err := c.addMissingPorts(ctx, devices.Rows); err != nil {
 		return none, fmt.Errorf("read the missing ports of the devices: %w", err)
 	}
+	c.addRecentJobs(ctx, of.And(allDevices), devices.Rows)
 	return devices, nil
 }
 

@@ -167,11 +167,15 @@ type liveNodes struct {
 func newLiveNodes(f lease.Facts, sessions []lease.Session) *liveNodes {
 	n := &liveNodes{tenants: map[string][]string{}, matched: map[[2]string]bool{}}
 	for _, s := range sessions {
-		if s.End == lease.SessionOpen && !f.Gone(s) {
+		if isSessionAlive(f, s) {
 			n.tenants[s.Node] = append(n.tenants[s.Node], s.Tenants...)
 		}
 	}
 	return n
+}
+
+func isSessionAlive(f lease.Facts, s lease.Session) bool {
+	return s.End == lease.SessionOpen && !f.Gone(s)
 }
 
 // areAllSilent reports whether there are patterns, and no live node of the tenant matches one.

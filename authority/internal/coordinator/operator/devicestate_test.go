@@ -1,16 +1,17 @@
 package operator_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -135,7 +136,7 @@ func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
 
 func (l deviceLab) countDownDevices() float64 {
 	require.NoError(l.t, l.scanner.Scan(l.t.Context()))
-	families, err := l.Core.Config().Metrics.(prometheus.Gatherer).Gather()
+	families, err := l.Metrics.Gather()
 	require.NoError(l.t, err)
 	for _, family := range families {
 		if family.GetName() == "concurrency_device_down" {
@@ -183,7 +184,29 @@ func TestDevices_ShowAMissingPortAndStayFree(t *testing.T) {
 func TestDevices_CountTheirRecentJobs(t *testing.T) {
 	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
 		l.host.Hold(phone, "job")
-		require.Equal(t, 1, l.readPhone().RecentJobs)
+		isCounted := func() bool { return l.readPhone().RecentJobs == 1 }
+		require.Eventually(t, isCounted, time.Minute, 10*time.Millisecond, "a slow read of the trends counts nothing")
 		require.Zero(t, l.readPhone().RecentFailedJobs)
+	})
+}
+
+// stalledTrends is a store whose trends never respond.
+type stalledTrends struct{ fullstore.Store }
+
+func (stalledTrends) TrendSums(ctx context.Context, _ store.TrendQuery) ([]store.TrendSum, string, error) {
+	<-ctx.Done()
+	return nil, "", ctx.Err()
+}
+
+func TestDevices_AreListedWhileTheTrendsStall(t *testing.T) {
+	t.Parallel()
+	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
+		r := replicatest.Start(t, replicatest.Config{Store: stalledTrends{db.Open(t, clock.System())}, Clock: clock.System()})
+		s, err := scope.Parse(phone)
+		require.NoError(t, err)
+		r.Core.ReplaceDevices(t.Context(), []*inventory.Device{{Scope: s, Labels: "model=a"}})
+		list, err := r.Operator.Devices(t.Context(), replicatest.Admin(), operator.DeviceQuery{})
+		require.NoError(t, err)
+		require.Equal(t, operator.DeviceFree, list.Rows[0].State)
 	})
 }

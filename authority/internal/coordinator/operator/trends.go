@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
@@ -13,6 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
+
+// recentJobsTimeout is how long a list of devices waits for the trends.
+const recentJobsTimeout = 3 * time.Second
 
 // LabelTrend is the figures of the devices that have one label.
 type LabelTrend struct {
@@ -47,21 +53,26 @@ func (c *Coordinator) DeviceTrends(ctx context.Context, p access.Person, period 
 }
 
 // addRecentJobs counts from the trends, and not from the last leases, among which the health checks of an idle
-// device would replace its jobs. of selects at least the rows.
-func (c *Coordinator) addRecentJobs(ctx context.Context, of store.Selection, rows []Device) error {
+// device would replace its jobs. of selects at least the rows. If the trends fail or are slow, the counts stay 0,
+// because the states of the devices matter more.
+func (c *Coordinator) addRecentJobs(ctx context.Context, of store.Selection, rows []Device) {
 	if len(rows) == 0 || !c.cfg.Store.Has(fullstore.Trends) {
-		return nil
+		return
 	}
-	report, err := c.readTrends(ctx, trends.Query{Scopes: of, Period: trends.Day, ByScope: true})
+	limited, cancel := context.WithTimeout(ctx, recentJobsTimeout)
+	defer cancel()
+	report, err := c.readTrends(limited, trends.Query{Scopes: of, Period: trends.Day, ByScope: true})
 	if err != nil {
-		return err
+		if ctx.Err() == nil {
+			c.cfg.Log.Warn("cannot read the trends: the list of devices shows no failed jobs", zap.Error(err))
+		}
+		return
 	}
 	for i := range rows {
 		figures := report.Scopes[rows[i].Scope.String()]
 		rows[i].RecentJobs = int(figures.Grants)
 		rows[i].RecentFailedJobs = int(figures.FailedJobs)
 	}
-	return nil
 }
 
 func (c *Coordinator) readTrends(ctx context.Context, q trends.Query) (trends.Report, error) {

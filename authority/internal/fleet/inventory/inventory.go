@@ -23,7 +23,17 @@ func (d *Device) CheckReachable(node string) error {
 	if d.isReachable(node) {
 		return nil
 	}
-	return fmt.Errorf("node %s cannot reach %s: the inventory lists it for the nodes %s", node, d.Scope, strings.Join(d.Nodes, ", "))
+	return &unreachableError{node: node, device: d}
+}
+
+// unreachableError formats its text only on demand, because callers that filter the whole inventory discard it.
+type unreachableError struct {
+	node   string
+	device *Device
+}
+
+func (e *unreachableError) Error() string {
+	return fmt.Sprintf("node %s cannot reach %s: the inventory lists it for the nodes %s", e.node, e.device.Scope, strings.Join(e.device.Nodes, ", "))
 }
 
 func (d *Device) isReachable(node string) bool {

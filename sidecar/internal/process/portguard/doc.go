@@ -1,5 +1,6 @@
 // Package portguard keeps the local ports of a device for its holder (DESIGN 4.11). It notes at a grant who has
-// them open, finds the processes that delay the release, and tells confined runs which ports to cover.
+// them open, finds the processes that delay the release, and tells confined runs which ports to cover. It
+// also lists the ports that are missing.
 //
 // # Guarantees
 //

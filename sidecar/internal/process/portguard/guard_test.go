@@ -91,3 +91,31 @@ func TestGuard_NewRunsShareOnlyARecentListWithoutPorts(t *testing.T) {
 	require.Equal(t, 3, countQueriesOfThreeRuns(restarted))
 	require.Equal(t, listed, restarted.listDevices())
 }
+
+func TestListMissing_AsksOnceAMinuteAndWritesOnlyAChange(t *testing.T) {
+	t.Parallel()
+	listed := map[string][]string{}
+	queries := 0
+	now := clocktest.New(time.Now())
+	now.Advance(time.Second)
+	g := New(Config{Dir: t.TempDir(), Clock: now, Log: zap.NewNop(), ListDevicePaths: func(context.Context) (map[string][]string, error) {
+		queries++
+		return listed, nil
+	}})
+	require.Empty(t, g.ListMissing(t.Context()))
+	require.Empty(t, g.ListMissing(t.Context()))
+	require.Equal(t, 1, queries)
+	require.NoFileExists(t, g.inventoryPath())
+	require.False(t, g.hadNoPortsLately(), "a new run must ask for itself")
+
+	absent := t.TempDir() + "/tty"
+	listed = map[string][]string{"acme/device:a": {os.DevNull, absent}, "acme/device:b": {absent}}
+	now.Advance(idleRefreshInterval)
+	require.Equal(t, []string{absent}, g.ListMissing(t.Context()))
+
+	require.NoError(t, os.Remove(g.inventoryPath()))
+	now.Advance(idleRefreshInterval)
+	require.Equal(t, []string{absent}, g.ListMissing(t.Context()))
+	require.Equal(t, 3, queries)
+	require.NoFileExists(t, g.inventoryPath())
+}

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 // updateTimeout replaces responseTimeout once there is a list, so that an authority that hangs hardly delays a job.
@@ -26,24 +27,32 @@ type inventory struct {
 	checkedAt boottime.Instant    // askedAt of the last query that has ended; zero: none has
 }
 
+// beginQuery records a query, unless the last one is younger than maxAge.
+func (inv *inventory) beginQuery(c clock.Clock, maxAge time.Duration) (now boottime.Instant, isDue bool) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	now = c.Boot()
+	isFresh := inv.askedAt != 0 && now.Sub(inv.askedAt) < maxAge
+	if !isFresh {
+		inv.askedAt = now
+	}
+	return now, !isFresh
+}
+
 // refreshInventory asks the authority, unless the last query is younger than maxAge. After a failure the
 // former list stays.
 func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
 	inv := &g.inventory
-	inv.mu.Lock()
-	now := g.cfg.Clock.Boot()
-	isFresh := now.Sub(inv.askedAt) < maxAge
-	if !isFresh {
-		inv.askedAt = now
+	now, isDue := inv.beginQuery(g.cfg.Clock, maxAge)
+	if !isDue {
+		return
 	}
 	timeout := responseTimeout
+	inv.mu.Lock()
 	if inv.paths != nil {
 		timeout = updateTimeout
 	}
 	inv.mu.Unlock()
-	if isFresh {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	paths, err := g.cfg.ListDevicePaths(ctx)

@@ -92,19 +92,6 @@ func IsAbsent(path string) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 }
 
-// ListAbsent returns the sorted paths for which IsAbsent holds. devices has the paths of each device.
-func ListAbsent(devices map[string][]string) (absent []string) {
-	for _, paths := range devices {
-		for _, path := range paths {
-			if IsAbsent(path) {
-				absent = append(absent, path)
-			}
-		}
-	}
-	slices.Sort(absent)
-	return slices.Compact(absent)
-}
-
 // MayNamePort reports whether a path leads to a port, or a port may appear there later.
 func MayNamePort(path string) bool {
 	_, isPort := resolvePort(path)
