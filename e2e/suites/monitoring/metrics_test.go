@@ -212,7 +212,10 @@ func requireSeriesOfAlerts(t *testing.T, served []series) {
 		return slices.ContainsFunc(served, func(s series) bool { return s.name == name && s.labels[label] == value })
 	}
 	// Prometheus makes up. The others have a series for each problem, and none before.
-	later := []string{"up", "forgeyard_policy_refused", "concurrency_blocked_scope", "forgeyard_unwell_node_lease_end_timestamp_seconds"}
+	later := []string{
+		"up", "forgeyard_policy_refused", "concurrency_blocked_scope", "concurrency_device_down",
+		"forgeyard_unwell_node_lease_end_timestamp_seconds",
+	}
 	watched := map[string]bool{}
 	for _, a := range readAlerts(t) {
 		for _, sel := range parseSelectors(a.Expr) {
