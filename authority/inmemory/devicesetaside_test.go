@@ -1,10 +1,6 @@
 package inmemory_test
 
 import (
-	"fmt"
-	"maps"
-	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -16,25 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
-
-// countIdle counts the devices that the view shows as free and as kept, by model.
-func (s session) countIdle() (free, kept map[string]int) {
-	list, err := s.at.People.Devices(s.t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
-	require.NoError(s.t, err)
-	free = map[string]int{}
-	kept = map[string]int{}
-	for _, d := range list.Rows {
-		if d.State == operator.DeviceFree {
-			free[d.Labels.Value("model")]++
-		}
-		if d.State == operator.DeviceKept {
-			kept[d.Labels.Value("model")]++
-		}
-	}
-	return free, kept
-}
 
 func TestSetAside_KeepsOneBoardForTheQueueOfAnInstrument(t *testing.T) {
 	t.Parallel()
@@ -82,150 +60,129 @@ func TestSetAside_PassesOverAJobWhoseInstrumentIsReserved(t *testing.T) {
 	require.Equal(t, map[string]string{"o1": "stuck", "p1": "stuck"}, s.holders())
 }
 
-func TestSetAside_KeepsNothingWhileAResetFails(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
+// startLabWithHook returns a lab in which the job "both" waits for the board b1 and the instrument o1. It also
+// returns the lease of o1, which is reset after each job.
+func startLabWithHook(w *world) (session, *lease.Lease) {
 	cfg := labOf("b1", "o1")
 	cfg.Policy.Rules = nil
 	s := w.register(w.start(cfg), "lab")
 	hooks := []store.ResetHook{{Match: "acme/device:o1", Heals: true}}
-	a, _, err := s.at.Nodes.Register(t.Context(), s.caller, inmemory.Registration{
+	a, _, err := s.at.Nodes.Register(w.t.Context(), s.caller, inmemory.Registration{
 		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: hooks,
 	})
-	require.NoError(t, err)
+	require.NoError(w.t, err)
 	s.id = a.Session.ID
 	held := s.acquireDevices("holder", 0, "o").Lease
 	s.acquireDevices("both", time.Hour, "b", "o")
 	w.passRecheck(s)
-	require.Equal(t, lease.Busy, s.acquireDevices("early", 0, "b").Code)
+	require.Equal(w.t, lease.Busy, s.acquireDevices("early", 0, "b").Code)
+	return s, held
+}
 
-	ref := inmemory.Ref{Request: s.request(), Scope: held.Scope.String(), Lease: held.ID, Epoch: held.Epoch}
-	_, _, err = s.at.Nodes.Cleaned(t.Context(), s.caller, ref, nodes.Ending{Why: lease.Released}, "no power")
-	require.NoError(t, err)
+// endWithReset ends a lease with the result of its reset hook. An empty failure is a success.
+func (s session) endWithReset(l *lease.Lease, failure string) {
+	ref := inmemory.Ref{Request: s.request(), Scope: l.Scope.String(), Lease: l.ID, Epoch: l.Epoch}
+	_, _, err := s.at.Nodes.Cleaned(s.t.Context(), s.caller, ref, nodes.Ending{Why: lease.Released}, failure)
+	require.NoError(s.t, err)
+}
+
+func (s session) readStates() map[string]operator.DeviceState {
+	list, err := s.at.People.Devices(s.t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
+	require.NoError(s.t, err)
+	states := map[string]operator.DeviceState{}
+	for _, d := range list.Rows {
+		states[d.Scope.Name()] = d.State
+	}
+	return states
+}
+
+func TestSetAside_KeepsNothingWhileAResetFails(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s, held := startLabWithHook(w)
+	s.endWithReset(held, "no power")
 	w.passRecheck(s)
 	require.Equal(t, lease.ScopeCleaning, s.set().Waiters[0].ParkedFor)
+	require.Equal(t, operator.DeviceFree, s.readStates()["b1"])
 	require.Equal(t, lease.Acquired, s.acquireDevices("late", 0, "b").Code)
 }
 
-// predictKept applies the rule to counts of idle devices. It fails if a waiter could start.
-func predictKept(t testing.TB, idle map[string]int, waiters []waitqueue.Waiter) map[string]int {
-	total := map[string]int{"a": 3, "b": 2, "o": 1}
-	left := maps.Clone(idle)
-	kept := map[string]int{}
-	hasLine := map[string]bool{}
-	slices.SortFunc(waiters, func(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key()) })
-	for _, w := range waiters {
-		needs := map[string]int{}
-		for _, ask := range w.Devices {
-			needs[ask.Labels.Value("model")]++
-		}
-		isFirst := true
-		lacksDevice := false
-		for model, n := range needs {
-			if n > left[model] {
-				lacksDevice = true
-				needsKept := n > total[model]-kept[model]
-				isFirst = isFirst && !hasLine[model] && !needsKept
-				hasLine[model] = true
-			}
-		}
-		require.True(t, lacksDevice, "job %s waits beside its devices", w.Holder.ID)
-		for model, n := range needs {
-			if n = min(n, left[model]); isFirst && n > 0 {
-				kept[model] += n
-				left[model] -= n
-			}
-		}
-	}
-	return kept
-}
-
-// randomLab has one session, which sends each command to a random replica.
-type randomLab struct {
-	*world
-	s        session
-	replicas []*inmemory.Replica
-	dice     *rand.Rand
-	jobs     int
-}
-
-func (l *randomLab) submitJob(models ...string) {
-	l.clock.Advance(time.Millisecond)
-	l.jobs++
-	l.s.at = l.replicas[l.dice.IntN(len(l.replicas))]
-	code := l.s.acquireDevices(fmt.Sprint(l.jobs), time.Hour, models...).Code
-	require.Contains(l.t, []lease.Code{lease.Acquired, lease.Queued}, code)
-}
-
-// endJob releases the devices of the job that has held them for longest, or of a random one.
-func (l *randomLab) endJob(isOldest bool) {
-	leases := l.s.set().Leases
-	if len(leases) == 0 {
-		return
-	}
-	chosen := leases[l.dice.IntN(len(leases))]
-	if isOldest {
-		chosen = slices.MinFunc(leases, func(a, b lease.Lease) int { return a.AcquiredAt.Compare(b.AcquiredAt) })
-	}
-	l.s.at = l.replicas[l.dice.IntN(len(l.replicas))]
-	for _, held := range leases {
-		if held.Holder == chosen.Holder {
-			l.clock.Advance(time.Millisecond)
-			l.s.release(&held)
-		}
-	}
-}
-
-// checkSetAside lets the rechecks pass, and compares the view and the grants with the rule.
-func (l *randomLab) checkSetAside() {
-	l.passRecheck(l.s)
-	l.passRecheck(l.s)
-	free, kept := l.s.countIdle()
-	idle := maps.Clone(free)
-	for model, n := range kept {
-		idle[model] += n
-	}
-	require.Equal(l.t, predictKept(l.t, idle, l.s.set().Waiters), kept)
-	for model := range kept {
-		if free[model] == 0 && len(l.replicas) == 1 { // an outdated free list can keep the wrong device
-			require.Equal(l.t, lease.Busy, l.s.acquireDevices("probe", 0, model).Code, "a kept device was granted")
-		}
-	}
-}
-
-func TestSetAside_FollowsTheRuleAndStarvesNoRandomJob(t *testing.T) {
+func TestSetAside_EndsWhenNoNodeBeginsTheReset(t *testing.T) {
 	t.Parallel()
-	names := []string{"a1", "a2", "a3", "b1", "b2", "o1"}
-	for seed := range uint64(16) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			t.Parallel()
-			l := &randomLab{world: newWorld(t), dice: rand.New(rand.NewPCG(seed, 0))}
-			for range 1 + seed%2 {
-				l.replicas = append(l.replicas, l.start(labOf(names...)))
-			}
-			l.s = l.register(l.replicas[0], "lab")
-			for range 50 {
-				if l.dice.IntN(5) < 2 {
-					l.endJob(false)
-				} else {
-					var models []string
-					for _, i := range l.dice.Perm(len(names))[:1+l.dice.IntN(3)] {
-						models = append(models, names[i][:1])
-					}
-					l.submitJob(models...)
-				}
-				l.checkSetAside()
-			}
+	w := newWorld(t)
+	s, held := startLabWithHook(w)
+	s.release(held)
+	s.acquireDevices("late", time.Hour, "b")
+	w.passSeconds(20, s)
+	require.Equal(t, operator.DeviceKept, s.readStates()["b1"], "a routine reset is no outage")
+	w.passSeconds(15, s)
+	require.Equal(t, map[string]string{"b1": "late"}, s.holders())
+}
 
-			// Small jobs keep coming, and would take every device that is not set aside.
-			end := l.clock.Now()
-			isOld := func(w waitqueue.Waiter) bool { return w.EnqueuedAt.Before(end) }
-			for step := 0; slices.ContainsFunc(l.s.set().Waiters, isOld); step++ {
-				require.Less(t, step, 50*len(names), "a job starves")
-				l.submitJob(names[l.dice.IntN(len(names))][:1])
-				l.endJob(true)
-				l.checkSetAside()
-			}
+func TestSetAside_KeepsTheDeviceThatReturnsFromAnOutage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s, held := startLabWithHook(w)
+	s.endWithReset(held, "no power")
+	w.passRecheck(s)
+	s.acquireDevices("board", 0, "b")
+	s.acquireDevices("late", time.Hour, "o")
+	w.passRecheck(s)
+
+	retry := s.deviceRequest("hook", 0, "o1")
+	retry.Purpose = lease.Clean
+	granted := s.acquireAsGiven(retry)
+	require.Equal(t, lease.Acquired, granted.Code, granted.Detail)
+	s.endWithReset(granted.Lease, "")
+	w.passRecheck(s)
+	require.Equal(t, operator.DeviceKept, s.readStates()["o1"])
+}
+
+func TestSetAside_KeepsNothingWhileAnOperatorHasClosedTheInstrument(t *testing.T) {
+	t.Parallel()
+	for name, closing := range map[string]inmemory.Promise{
+		"drain":  {Kind: reservation.Drain, Cause: reservation.Maintenance},
+		"freeze": {Kind: reservation.Freeze, For: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			s, _ := startLabWithHook(w)
+			s.acquireDevices("late", time.Hour, "b")
+			closing.CommandID = s.at.NewID()
+			closing.On = "acme/device:o1"
+			closing.Why = "repair"
+			_, _, err := s.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), closing)
+			require.NoError(t, err)
+			w.passRecheck(s)
+			require.Equal(t, "late", s.holders()["b1"])
 		})
 	}
+}
+
+// The second replica takes b1 for free, so it would keep that one.
+func TestSetAside_DoesNotRelyOnTheFreeList(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	cfg := labOf("b1", "b2", "o1")
+	first := w.start(cfg)
+	second := w.start(cfg)
+	s := w.register(first, "lab")
+	s.acquireDevices("holder", 0, "b", "o")
+	s.acquireDevices("both", time.Hour, "b", "o")
+	s.at = second
+	require.Equal(t, lease.Busy, s.acquireDevices("late", 0, "b").Code)
+}
+
+func TestSetAside_MakesALaterGrantLockOnlyTheKeptDevice(t *testing.T) {
+	t.Parallel()
+	var c lockCounter
+	w := newWorld(t)
+	s := w.register(w.start(c.attachTo(largeLabOf(2000, "o1"))), "lab")
+	s.acquireDevices("loan", 0, "o")
+	for _, job := range []string{"first", "second", "third"} {
+		s.acquireDevices(job, time.Hour, "z", "o")
+	}
+	w.passRecheck(s)
+	grant := func() { require.Equal(t, lease.Acquired, s.acquireDevices("smoke", 0, "z").Code) }
+	require.Equal(t, 2, c.countLocks(grant))
 }

@@ -9,13 +9,15 @@ func deviceRules() []mutant {
 		reloads = "./authority/inmemory -run=TestReplicasWithDifferentInventories"
 	)
 	return []mutant{
-		{"a request for a device overtakes none that was not loaded", decide + "devicequeue.go", "case isLocked && isInOrder:", "case isLocked && (isInOrder || true):", "./authority/internal/engine/decide -run=TestANewRequestTakesNoDevice"},
+		{"a request for a device overtakes none that was not loaded", decide + "devicequeue.go", "case isLocked && isInOrder &&", "case isLocked && (isInOrder || true) &&", "./authority/internal/engine/decide -run=TestANewRequestTakesNoDevice"},
 		{"a refusal does not rely on the free list", decide + "devicequeue.go", "if !s.canDecideExactly(queue, involved) {", "if false {", lab},
 		{"I9: a freed device is offered beyond the head of the queue", decide + "devicequeue.go", "if !isWhole {", "if false {", lab},
 		{"a request by label overtakes none by name", decide + "devicesetaside.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
 		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "line.Add(w, choice)", "", story("devices-in-order")},
 		{"no device is set aside for a job that is second in line", line, "if l.canStartNext(w, free, lacking) {", "if true {", "./authority/inmemory -run=TestSetAside"},
-		{"no device is set aside during an outage", decide + "devicequeue.go", "next = s.parkDuringOutage(f, w)", "", "./authority/inmemory -run=TestSetAside"},
+		{"no device is set aside during an outage", decide + "devicequeue.go", "s.parkDuringOutage(f, w)", "w.Unpark()", "./authority/inmemory -run=TestSetAside"},
+		{"an outdated free list gives no kept device away", decide + "devicequeue.go", " && len(unchecked) == 0:", ":", "./authority/inmemory -run=TestSetAside"},
+		{"a job keeps the device that returns from an outage", decide + "devicequeue.go", "return s.unparkAfterOutage(f, w)", "return w", "./authority/inmemory -run=TestSetAside"},
 		{"a nested job passes a job for several devices", line, "!isSetAside || w.Nested", "!isSetAside", story("devices-nested-passes")},
 		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},

@@ -120,6 +120,7 @@ type Engine interface {
 	Set(ctx context.Context, session string, known []string) (store.Set, error)
 	Confirm(ctx context.Context, c store.Confirmation) (bool, error)
 	NewDryRun(ctx context.Context, scopes ...scope.Scope) (*engine.DryRun, error)
+	ReadDeviceLine(ctx context.Context, inv *inventory.Inventory, queue scope.Scope) (*inventory.Line, error)
 	AddDeadlockCandidates(ctx context.Context, d *engine.DryRun) error
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error

@@ -34,8 +34,13 @@ func (c *Core) DeviceRules() inventory.Rules {
 // ReplaceDeviceOutages sets the outages that ExplainWait knows of.
 func (c *Core) ReplaceDeviceOutages(o inventory.Outages) { c.outages.Store(&o) }
 
-// ReplaceDeviceAvailability sets the uses of devices that ExplainWait knows of.
-func (c *Core) ReplaceDeviceAvailability(a inventory.Availability) { c.availability.Store(&a) }
+// ReplaceDeviceAvailability sets the uses of devices that ExplainShortage knows of.
+func (c *Core) ReplaceDeviceAvailability(a *inventory.Availability) { c.availability.Store(a) }
+
+// ExplainShortage appends to detail what is known of the devices that w lacks. It reads nothing.
+func (c *Core) ExplainShortage(w waitqueue.Waiter, detail string) string {
+	return c.availability.Load().ExplainShortage(c.DeviceRules(), w, detail)
+}
 
 // ExplainWait returns a request as users see it, with the outage of a device that it waits for. If it waits
 // for any device, its Detail says why. It reads nothing.
@@ -43,10 +48,9 @@ func (c *Core) ExplainWait(w waitqueue.Waiter) waitqueue.Waiter {
 	if outages := c.outages.Load(); outages != nil {
 		w = outages.ExplainWait(c.Inventory(), c.DeviceRules(), w)
 	}
-	availability := c.availability.Load()
 	waitsForDevices := w.AsksForDevices() && w.State == waitqueue.Waiting
-	if availability != nil && waitsForDevices && w.Parked == "" {
-		w.Detail = availability.DescribeWait(c.Inventory(), c.DeviceRules(), w)
+	if waitsForDevices && w.Parked == "" {
+		w.Detail = c.ExplainShortage(w, inventory.DescribeShortage(w))
 	}
 	return w
 }

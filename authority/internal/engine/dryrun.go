@@ -177,15 +177,7 @@ const (
 // NewDryRun copies the records of scopes, and of all others that their waiting requests need. It uses
 // plain reads, so it takes no lock and delays no grant. The copy may therefore mix several moments.
 func (e *Engine) NewDryRun(ctx context.Context, scopes ...scope.Scope) (*DryRun, error) {
-	d := &DryRun{
-		Scopes:       map[scope.Scope]lease.Record{},
-		Leases:       map[string]lease.Lease{},
-		Waiters:      map[string]waitqueue.Waiter{},
-		decider:      e.newDryRunDecider(),
-		sessions:     map[string]lease.Session{},
-		evidence:     map[string]lease.Evidence{},
-		reservations: map[string]reservation.Reservation{},
-	}
+	d := e.newEmptyDryRun()
 	for next := slices.Clone(scopes); len(next) > 0; next = next[1:] {
 		if _, copied := d.Scopes[next[0]]; copied {
 			continue
@@ -207,6 +199,18 @@ func (e *Engine) NewDryRun(ctx context.Context, scopes ...scope.Scope) (*DryRun,
 	}
 	d.facts = e.buildDryRunFacts()
 	return d, nil
+}
+
+func (e *Engine) newEmptyDryRun() *DryRun {
+	return &DryRun{
+		Scopes:       map[scope.Scope]lease.Record{},
+		Leases:       map[string]lease.Lease{},
+		Waiters:      map[string]waitqueue.Waiter{},
+		decider:      e.newDryRunDecider(),
+		sessions:     map[string]lease.Session{},
+		evidence:     map[string]lease.Evidence{},
+		reservations: map[string]reservation.Reservation{},
+	}
 }
 
 // newDryRunDecider has a free list of its own, because that of the writer is not safe for concurrent use.

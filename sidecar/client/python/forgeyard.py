@@ -166,7 +166,10 @@ def _build_refusal(scope: str, event: _Message) -> Error:
         return RefusedError(f"{scope} is {detail}. {advice}", reason, cause)
     if "holder" in event and reason in ("refused", "wait-timeout"):
         busy = event["holder"].get("scope", scope) if "more" in event else scope
-        return BusyError(f"{busy} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason, cause)
+        text = f"{busy} is held by {_describe_holder(event['holder'])}"
+        if "until" in event["holder"]:
+            text += f"; its lease is due to end at {event['holder']['until']}"
+        return BusyError(f"{text}. Raise wait. {advice}", reason, cause)
     error_type = BusyError if cause in _BUSY_CAUSES else RefusedError
     return error_type(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
 

@@ -12,6 +12,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -48,6 +49,9 @@ func (e *refusedError) Error() string {
 			text += "; its node is alive"
 		} else {
 			text += "; its node is silent, and the scope becomes free when the lease expires"
+		}
+		if h.GetUntil() != nil {
+			text += "; its lease is due to end at " + moment.Format(h.GetUntil().AsTime())
 		}
 		text += ". Wait for it (wait), or see `forgeyard explain " + ev.GetScope() + "`"
 	}

@@ -116,6 +116,9 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	if r.IfKept {
 		p.ifKept = new(w)
 	}
+	if w.AsksForDevices() {
+		p.forDevices = new(w)
+	}
 	return p
 }
 

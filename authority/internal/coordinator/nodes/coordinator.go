@@ -48,6 +48,7 @@ type Plan struct {
 	after       func(a lease.Answer, replayed bool, err error) // of the command; may be nil
 	namesPolicy bool                                           // its response names the policy
 	ifKept      *waitqueue.Waiter                              // the request, if it demands a keep
+	forDevices  *waitqueue.Waiter                              // the request, if it is for any device
 	answer      lease.Answer
 	err         error
 }
@@ -71,7 +72,7 @@ func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed
 	if p.isRefusedAsNotKept(a) {
 		a = c.explainMissingKeep(ctx, p.ifKept, a)
 	}
-	return c.addPolicy(p, a), replayed, err
+	return c.completeResponse(p, a), replayed, err
 }
 
 // Send does not block, and the requests are decided in the order of the calls. done must not block either.
@@ -88,8 +89,17 @@ func (c *Coordinator) Send(ctx context.Context, p Plan, done func(a lease.Answer
 			go func() { done(c.explainMissingKeep(ctx, p.ifKept, r.Result.Answer), r.Result.Replayed, r.Err) }()
 			return
 		}
-		done(c.addPolicy(p, r.Result.Answer), r.Result.Replayed, r.Err)
+		done(c.completeResponse(p, r.Result.Answer), r.Result.Replayed, r.Err)
 	})
+}
+
+// completeResponse adds what the transaction does not know. It reads nothing.
+func (c *Coordinator) completeResponse(p Plan, a lease.Answer) lease.Answer {
+	isShortage := a.Code == lease.Busy && a.Reason == lease.NoReason
+	if p.forDevices != nil && isShortage { // a request that waits learns the same from its polls
+		a.Detail = c.core.ExplainShortage(*p.forDevices, a.Detail)
+	}
+	return c.addPolicy(p, a)
 }
 
 // addPolicy tells a node what follows an unclean end of the leases that it may now use (DESIGN 4.9). Any other

@@ -79,22 +79,22 @@ func (s *DeviceScanner) Scan(ctx context.Context) error {
 	s.setCounts(counts)
 	s.setDownDevices(rows)
 	c.core.ReplaceDeviceOutages(outages)
-	c.core.ReplaceDeviceAvailability(collectAvailability(rows))
+	c.core.ReplaceDeviceAvailability(inventory.NewAvailability(inv, listUses(rows)))
 	return nil
 }
 
-func collectAvailability(rows []Device) inventory.Availability {
-	out := make(inventory.Availability, len(rows))
+func listUses(rows []Device) []inventory.Use {
+	out := make([]inventory.Use, 0, len(rows))
 	for _, row := range rows {
 		if row.isOutOfService {
 			continue
 		}
-		use := inventory.Use{IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
+		use := inventory.Use{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
 		if row.State == DeviceHeld && len(row.Leases) == 1 {
 			use.Holder = row.Leases[0].Holder
 			use.EndsAt = row.Leases[0].PlannedEnd()
 		}
-		out[row.Scope] = use
+		out = append(out, use)
 	}
 	return out
 }

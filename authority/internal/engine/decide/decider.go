@@ -74,7 +74,8 @@ type Outcome struct {
 	Again   [][]scope.Scope         // sets of scopes whose queues a follow-up transaction must lock and serve together
 	Devices []inventory.Observation // of those that were locked
 
-	EndedAliases []scope.Scope // see Devices.RecordEndedAliases
+	DeviceLine   *inventory.Line // of the last queue of devices that was served; nil: none
+	EndedAliases []scope.Scope   // see Devices.RecordEndedAliases
 }
 
 // AheadError says that a verified receipt is ahead of the store: the store has lost data. Witness
@@ -93,8 +94,6 @@ type MoreLocksError struct {
 	Whole  []scope.Scope // scopes whose whole queue must be loaded
 
 	demands []inventory.Demand // the last attempt locks every device that could meet these
-
-	needsResets bool // the unsettled leases must be loaded, because they show failed resets
 }
 
 func (e *MoreLocksError) Error() string {
@@ -127,9 +126,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 		index++
 	}
 	if len(st.missingLocks) > 0 {
-		lacks := &MoreLocksError{Scopes: st.missingLocks, Whole: st.missingQueues, demands: st.listPossibleDemands()}
-		lacks.needsResets = st.devices.needsResets
-		return store.Changes{}, Outcome{}, lacks
+		return store.Changes{}, Outcome{}, &MoreLocksError{Scopes: st.missingLocks, Whole: st.missingQueues, demands: st.listPossibleDemands()}
 	}
 	st.serveAllQueues(f)
 	if st.devices.surveyNeeded != nil {
@@ -148,6 +145,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	out.Lost = st.lostKeys
 	out.Passed = st.queues.passed
 	out.Devices = st.observeDevices(f)
+	out.DeviceLine = st.devices.lastLine
 	out.EndedAliases = st.listEndedAliases()
 	return changes, out, nil
 }

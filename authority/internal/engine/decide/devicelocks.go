@@ -46,7 +46,6 @@ func (d Devices) AddLocks(b *store.Batch, cmds []Command) {
 func (d Devices) Widen(b *store.Batch, lacks *MoreLocksError, isLastAttempt bool) {
 	b.Scopes = appendMissing(b.Scopes, lacks.Scopes...)
 	b.Whole = appendMissing(b.Whole, lacks.Whole...)
-	b.Evidence = b.Evidence || lacks.needsResets
 	if isLastAttempt {
 		b.Scopes = appendMissing(b.Scopes, d.Free.Inventory().ListCandidateScopes(lacks.demands)...)
 		for _, demand := range lacks.demands {
@@ -158,7 +157,6 @@ func (s *txState) lockForRecheck(f lease.Facts, scopes []scope.Scope) {
 		return
 	}
 	s.lockCandidates(queue, waiting)
-	s.devices.needsResets = slices.ContainsFunc(waiting, func(w waitqueue.Waiter) bool { return len(w.Devices) > 1 })
 	// If the next attempt lacks devices again, other replicas are adding waiters. They must not make it fail.
 	s.devices.demands = append(s.devices.demands, inventory.Demand{Queue: queue})
 }

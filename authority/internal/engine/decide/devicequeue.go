@@ -92,24 +92,29 @@ func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide 
 	offer := s.offerDevices(f, queue)
 	assigned := map[*inventory.Device]bool{} // to a waiter that will soon be granted
 	line := s.newDeviceLine(f)
+	s.devices.lastLine = line
+	var passed []passedWaiter
 	isSkipped := func(w waitqueue.Waiter) bool { return !mustDecide(w) && !offer.fitsAnySelector(w) }
 	for _, w := range s.orderDeviceWaiters(f, waiting, isSkipped) {
-		if isSkipped(w) {
-			if w.Parked == "" {
-				line.Add(w, make(inventory.Choice, len(w.Devices)))
-			}
-			continue
-		}
-		isUsable := func(d *inventory.Device) bool {
+		choice := s.chooseDevices(w, offer, func(d *inventory.Device) bool {
 			return !assigned[d] && line.MayTake(w, d) && s.mayTakeDevice(f, w, d)
-		}
-		choice := s.chooseDevices(w, offer, isUsable)
-		switch {
-		case choice.IsComplete() && s.tryGrantDevices(f, w, choice, isWhole):
-		case choice.IsComplete():
+		})
+		if choice.IsComplete() {
+			if s.tryGrantDevices(f, w, choice, s.listUncheckedDevices(passed, choice)) {
+				continue
+			}
 			addDevices(assigned, choice)
-		case s.keepWaitingForDevices(f, w):
+		} else {
+			if !isSkipped(w) {
+				w = s.keepWaitingForDevices(f, w)
+			}
+			if w.State != waitqueue.Waiting || w.Parked != "" {
+				continue
+			}
 			line.Add(w, choice)
+		}
+		if needsSeveralDevices(w) {
+			passed = append(passed, passedWaiter{waiter: w, free: choice})
 		}
 	}
 	if !isWhole {
@@ -149,7 +154,7 @@ func (s *txState) orderDeviceWaiters(f lease.Facts, waiting []waitqueue.Waiter, 
 		w = s.expireOrPark(f, w)
 		if w.State == waitqueue.Waiting {
 			out = append(out, w)
-			needsLine = needsLine || len(w.Devices) > 1
+			needsLine = needsLine || needsSeveralDevices(w)
 		}
 	}
 	for _, w := range waiting {
@@ -166,20 +171,27 @@ func (s *txState) isWholeQueueLoaded(queue scope.Scope) bool {
 	return len(s.loaded.Queues[id].Next)+len(s.loaded.Queues[id].Parked) >= s.loaded.Scopes[id].Queued
 }
 
-// tryGrantDevices grants the chosen devices, or requests a transaction that can.
-func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inventory.Choice, isWholeQueue bool) bool {
+// tryGrantDevices grants the chosen devices, or requests a transaction that can. The grant also needs the
+// locks of unchecked.
+func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inventory.Choice, unchecked []scope.Scope) bool {
 	queue := w.Asks[0].Scope
+	isWholeQueue := s.isWholeQueueLoaded(queue)
 	head := s.loaded.Queues[s.scopeID(queue)]
 	isInOrder := isWholeQueue || slices.Contains(head.Next, w.ID)
 	isLocked := !slices.ContainsFunc(choice, func(d *inventory.Device) bool { return !s.isLocked(d) })
 	needs := append([]scope.Scope{queue}, inventory.ScopesOf(choice)...)
+	if len(unchecked) > 0 {
+		// The next transaction keeps the present locks. Otherwise two transactions could ask for each other for ever.
+		needs = appendMissing(needs, inventory.ScopesOf(s.devices.byQueue[queue])...)
+		needs = appendMissing(needs, unchecked...)
+	}
 	session, _ := s.lookupSession(w.Session)
 	if !f.Alive(session) { // it keeps its place, because a heartbeat may still renew its session
 		s.scheduleRecheck(f, queue)
 		return false
 	}
 	switch {
-	case isLocked && isInOrder:
+	case isLocked && isInOrder && len(unchecked) == 0:
 		w.Devices = slices.Clone(w.Devices)
 		for i, d := range choice {
 			w.Devices[i].Scope = d.Scope
@@ -189,6 +201,11 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 	case !s.queues.newRequests[w.ID]:
 		s.addFollowUp(needs)
 		s.scheduleRecheck(f, queue) // the follow-up can be lost
+		if isLocked && isInOrder {
+			for _, d := range choice {
+				s.deferDevice(d)
+			}
+		}
 	default:
 		s.missingLocks = append(s.missingLocks, needs...)
 		if !isWholeQueue {
@@ -198,44 +215,46 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 	return false
 }
 
-// keepWaitingForDevices handles a waiter that lacks a device, and reports whether it can expect one. With
-// its candidates locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
-func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool {
+// keepWaitingForDevices handles a waiter that lacks a device, and returns its new state. With its candidates
+// locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
+func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
 	queue := w.Asks[0].Scope
 	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: inventory.DescribeShortage(w)}}
 	if !s.areCandidatesLocked(w) {
-		return w.Parked == ""
+		return s.unparkAfterOutage(f, w)
 	}
 	if err := s.decider.Devices.CheckSatisfiable(s.currentInventory(), w); err != nil {
 		s.refuseWaiter(f, w, lease.Answer{Code: lease.Rejected, Reason: lease.NeverFits, Detail: err.Error()})
-		return false
+		refused, _ := s.lookupWaiter(w.ID)
+		return refused
 	}
-	next := w.Unpark()
 	if closed := s.checkDevicesOpen(f, w); closed != nil {
 		s.queues.answers[w.ID] = []lease.Answer{*closed}
-		next = w.ParkClosed(queue, closed.Reason, closed.Detail)
-	} else {
-		next = s.parkDuringOutage(f, w)
+		return s.storeParking(w, w.ParkClosed(queue, closed.Reason, closed.Detail))
 	}
-	s.storeParking(w, next)
-	return next.Parked == ""
+	return s.storeParking(w, s.parkDuringOutage(f, w))
 }
 
 // offerToUnloadedWaiters requests a transaction with the whole queue, if this one has changed a device
-// that no loaded waiter has taken. Requests that name the device wait for that one, because they may be later.
+// that no loaded waiter has taken.
 func (s *txState) offerToUnloadedWaiters(f lease.Facts, queue scope.Scope, isLeft func(*inventory.Device) bool) {
 	for _, d := range s.devices.byQueue[queue] {
 		if s.hasScopeChanged(f, d.Scope) && isLeft(d) && s.mayHaveRoom(f, d) {
 			s.addFollowUp([]scope.Scope{queue, d.Scope})
-			s.queues.dueNow[s.scopeID(d.Scope)] = true // the follow-up can be lost
-			if s.firstWaiter(d.Scope) != nil {
-				s.queues.deferredDevices[d.Scope] = true
-			}
+			s.deferDevice(d)
 		}
 	}
 }
 
-// namesDeferredDevice reports whether w names a device that offerToUnloadedWaiters has left to the next transaction.
+// deferDevice leaves a free device to a follow-up. Requests that name it wait for that, because they may be later.
+func (s *txState) deferDevice(d *inventory.Device) {
+	s.queues.dueNow[s.scopeID(d.Scope)] = true // the follow-up can be lost
+	if s.firstWaiter(d.Scope) != nil {
+		s.queues.deferredDevices[d.Scope] = true
+	}
+}
+
+// namesDeferredDevice reports whether w names a device that deferDevice has left to the next transaction.
 func (s *txState) namesDeferredDevice(w waitqueue.Waiter) bool {
 	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return w.Takes(a) && s.queues.deferredDevices[a.Scope] })
 }
@@ -316,7 +335,7 @@ type lockedDevices struct {
 	lastOffer     *deviceOffer              // nil after a change
 	lockedDemands map[inventory.Demand]bool // the results of isDemandLocked
 	demands       []inventory.Demand        // of the commands so far
-	needsResets   bool                      // a recheck has found a waiter for several devices
+	lastLine      *inventory.Line           // of the last pass over a queue
 
 	passedOn     []scope.Scope      // devices whose next lease is being granted without a reset
 	surveyNeeded *SurveyNeededError // fails the transaction

@@ -48,9 +48,7 @@ func (s *txState) schedulePoolRecheck(f lease.Facts, queue scope.Scope) {
 		s.scheduleTimedRechecks(f, queue, d)
 	}
 	waiting := s.waitersFor([]scope.Scope{queue})
-	if s.mayHaveEndedSetAside(f, queue, waiting) {
-		s.scheduleRecheck(f, queue)
-	}
+	s.scheduleSetAsideRechecks(f, queue, waiting)
 	if s.canDecideExactly(queue, waiting) {
 		return
 	}
@@ -109,7 +107,7 @@ func (s *txState) leavesWaitersInDoubt(f lease.Facts, queue scope.Scope, waiting
 func (s *txState) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue.Waiter) bool {
 	_, wasStored := s.loaded.Waiters[w.ID]
 	switch {
-	case len(w.Devices) > 1: // devices may be set aside for it
+	case needsSeveralDevices(w): // devices may be set aside for it
 		return true
 	case w.State != waitqueue.Waiting:
 		return false

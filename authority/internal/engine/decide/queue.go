@@ -29,7 +29,7 @@ type queues struct {
 	devicesServed bool // nothing has changed since the queues of devices were served
 	awaitMerge    bool // the transaction is a part of a merge, and serves none
 
-	deferredDevices map[scope.Scope]bool // free ones that a request which was not loaded may get first
+	deferredDevices map[scope.Scope]bool // free ones that a request for any device may get first
 }
 
 func newQueues() queues {

@@ -18,14 +18,14 @@ func ReopenAfterTime(s scope.Scope, watched string, waited time.Duration) Action
 }
 
 // NeedsEvidence reports whether Run needs the records of store.Batch.Evidence, whatever the commands are. Only
-// the unsettled leases say whether a request may wait for a blocked scope.
+// the unsettled leases say whether a request may wait for a blocked scope, and whether a blocked device is in service.
 func (d Decider) NeedsEvidence(loaded store.Loaded) bool {
 	for _, rec := range loaded.Scopes {
 		if rec.State == lease.Blocked && d.Policies(rec.Scope).MayHaveTimedBlock(rec) {
 			return true
 		}
 	}
-	return false
+	return d.Devices.mayNeedOutages(loaded)
 }
 
 func (s *txState) findTimedBlock(f lease.Facts, sc scope.Scope) (lease.TimedBlock, bool) {

@@ -17,15 +17,33 @@ import (
 // maxNamedHosts bounds the hosts in the reason of a wait.
 const maxNamedHosts = 5
 
-// Availability has the use of each device that is in service. It may be some seconds old, so it is only for messages.
-type Availability map[scope.Scope]Use
-
-// Use says what keeps a device that is in service from a job. The zero value is a free device.
+// Use says what keeps a device that is in service from a job. With only Device set, it is free.
 type Use struct {
+	Device  *Device
 	IsBusy  bool
 	KeptFor string       // the id of the request for any device for which it is set aside
 	Holder  lease.Holder // of the lease that ends at EndsAt
 	EndsAt  time.Time    // the planned end of its lease; zero: none
+}
+
+// Availability has the use of each device that is in service. It may be some seconds old, so it is only for messages.
+type Availability struct {
+	inventory *Inventory
+	uses      map[*Device]Use
+	idle      map[scope.Scope][]*Device // by queue: the free and the kept ones
+}
+
+// NewAvailability takes the uses of those devices of inv that are in service.
+func NewAvailability(inv *Inventory, uses []Use) *Availability {
+	a := &Availability{inventory: inv, uses: make(map[*Device]Use, len(uses)), idle: map[scope.Scope][]*Device{}}
+	for _, use := range uses {
+		a.uses[use.Device] = use
+		if !use.IsBusy || use.KeptFor != "" {
+			queue := inv.QueueOf(use.Device)
+			a.idle[queue] = append(a.idle[queue], use.Device)
+		}
+	}
+	return a
 }
 
 // DescribeShortage says that w has found too few free devices.
@@ -37,15 +55,16 @@ func DescribeShortage(w waitqueue.Waiter) string {
 	return "no device with " + selectors + " is free"
 }
 
-// DescribeWait says why w waits: for each device that it lacks, when the loan ahead of it ends, and which
-// other hosts have a free one. It has no counts and no durations, because a job logs each change of the text.
-func (a Availability) DescribeWait(inv *Inventory, rules Rules, w waitqueue.Waiter) string {
-	offer := inv.OfferPool(w.Asks[0].Scope)
-	choice := Match(w.Devices, offer, func(d *Device) bool { return a.isFreeFor(w, d) && rules.MayUse(w, d) })
-	parts := []string{DescribeShortage(w)}
-	for _, wanted := range choice.listLacking(w.Devices) {
-		matching := slices.Collect(offer(wanted))
-		for _, part := range []string{a.describeNextEnd(rules, w, matching), a.describeOtherHosts(w, wanted, matching)} {
+// ExplainShortage appends to detail, for each device that w lacks, when the loan ahead of it ends and which other
+// hosts have a free one. It names only devices of the tenant of w. The text has no counts and no durations,
+// because a job logs each change of it. A nil Availability appends nothing.
+func (a *Availability) ExplainShortage(rules Rules, w waitqueue.Waiter, detail string) string {
+	if a == nil {
+		return detail
+	}
+	parts := []string{detail}
+	for _, wanted := range a.listLacking(rules, w) {
+		for _, part := range []string{a.describeNextEnd(rules, w, wanted), a.describeOtherHosts(w, wanted)} {
 			if part != "" && !slices.Contains(parts, part) {
 				parts = append(parts, part)
 			}
@@ -54,39 +73,49 @@ func (a Availability) DescribeWait(inv *Inventory, rules Rules, w waitqueue.Wait
 	return strings.Join(parts, "; ")
 }
 
-func (a Availability) isFreeFor(w waitqueue.Waiter, d *Device) bool {
-	use, isInService := a[d.Scope]
+// listLacking returns the selectors for which w lacks a device.
+func (a *Availability) listLacking(rules Rules, w waitqueue.Waiter) []device.Selector {
+	idle := NewOffer(a.idle[w.Asks[0].Scope])
+	choice := Match(w.Devices, idle, func(d *Device) bool { return rules.MayUse(w, d) && a.isFreeFor(w, d) })
+	if choice.IsComplete() { // some of them have been taken since the scan
+		clear(choice)
+	}
+	return choice.listLacking(w.Devices)
+}
+
+func (a *Availability) isFreeFor(w waitqueue.Waiter, d *Device) bool {
+	use, isInService := a.uses[d]
 	return isInService && (!use.IsBusy || use.KeptFor == w.ID)
 }
 
 // describeNextEnd names the lease that ends first. It returns "" if a busy device has no planned end, because
 // that one may be free much sooner.
-func (a Availability) describeNextEnd(rules Rules, w waitqueue.Waiter, devices []*Device) string {
-	var first *Device
-	for _, d := range devices {
-		use, isInService := a[d.Scope]
+func (a *Availability) describeNextEnd(rules Rules, w waitqueue.Waiter, wanted device.Selector) string {
+	var first Use
+	for d := range a.inventory.OfferPool(w.Asks[0].Scope)(wanted) {
+		use, isInService := a.uses[d]
 		if !isInService || a.isFreeFor(w, d) || !rules.MayUse(w, d) {
 			continue
 		}
 		if use.EndsAt.IsZero() {
 			return ""
 		}
-		if first == nil || use.EndsAt.Before(a[first.Scope].EndsAt) {
-			first = d
+		if first.Device == nil || use.EndsAt.Before(first.EndsAt) {
+			first = use
 		}
 	}
-	if first == nil {
+	if first.Device == nil {
 		return ""
 	}
-	use := a[first.Scope]
-	return fmt.Sprintf("%s is held by %s, whose lease is due to end at %s", first.Scope, use.Holder, moment.Format(use.EndsAt.UTC()))
+	return fmt.Sprintf("%s is held by %s, whose lease is due to end at %s", first.Device.Scope, first.Holder, moment.Format(first.EndsAt.UTC()))
 }
 
 // describeOtherHosts names the nodes of the free devices that the node of w cannot reach, or returns "".
-func (a Availability) describeOtherHosts(w waitqueue.Waiter, wanted device.Selector, devices []*Device) string {
+func (a *Availability) describeOtherHosts(w waitqueue.Waiter, wanted device.Selector) string {
 	var hosts []string
-	for _, d := range devices {
-		if a.isFreeFor(w, d) && !d.isReachable(w.Node) {
+	for _, d := range a.idle[w.Asks[0].Scope] {
+		isElsewhere := !d.isReachable(w.Node)
+		if isElsewhere && wanted.Matches(d.Labels) && a.isFreeFor(w, d) {
 			hosts = append(hosts, d.Nodes...)
 		}
 	}

@@ -12,13 +12,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-func TestDescribeWait_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
+func TestExplainShortage_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
 	t.Parallel()
 	board := map[string]string{"model": "imx8"}
 	devices, problems := inventory.Parse([]inventory.Entry{
 		{Scope: "acme/device:b1", Labels: board, Nodes: []string{"lab-1"}},
 		{Scope: "acme/device:b2", Labels: board, Nodes: []string{"lab-1"}},
 		{Scope: "acme/device:b3", Labels: board, Nodes: []string{"lab-2"}},
+		{Scope: "globex/device:b4", Labels: board, Nodes: []string{"globex-1"}},
 	})
 	require.Empty(t, problems)
 	inv := inventory.New(devices)
@@ -30,19 +31,22 @@ func TestDescribeWait_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
 		ID: "job", Node: "lab-1", Asks: []waitqueue.Ask{{Scope: inv.QueueOf(devices[0])}}, Devices: []waitqueue.DeviceAsk{{Labels: "model=imx8"}},
 	}
 	describe := func(uses ...inventory.Use) string {
-		a := inventory.Availability{}
-		for i, use := range uses {
-			a[devices[i].Scope] = use
+		for i := range uses {
+			uses[i].Device = devices[i]
 		}
-		return a.DescribeWait(inv, rules, w)
+		return inventory.NewAvailability(inv, uses).ExplainShortage(rules, w, inventory.DescribeShortage(w))
 	}
 	loanUntil := func(hour int) inventory.Use {
 		return inventory.Use{IsBusy: true, Holder: lease.Holder{Kind: lease.HolderRun, ID: "desk"}, EndsAt: time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC)}
 	}
 	job := inventory.Use{IsBusy: true}
 	const shortage = "no device with model=imx8 is free"
+	const elsewhere = "; devices with model=imx8 are free on other hosts, which node lab-1 cannot use: lab-2"
+	free := inventory.Use{}
 
-	require.Equal(t, shortage+"; devices with model=imx8 are free on other hosts, which node lab-1 cannot use: lab-2", describe(job, job, inventory.Use{}))
+	require.Equal(t, shortage+elsewhere, describe(job, job, free))
+	require.Equal(t, shortage+elsewhere, describe(job, free, free), "a job has taken b2 since the scan")
+	require.Equal(t, shortage, describe(job, job, job, free), "the free device is of another tenant")
 	require.Equal(t, shortage, describe(job, job), "the device of lab-2 is out of service")
 	require.Equal(t, shortage, describe(loanUntil(14), job, job), "the job may end before the loan")
 	require.Equal(t, shortage+"; acme/device:b2 is held by run:desk, whose lease is due to end at 2027-01-01 12:00:00 UTC",

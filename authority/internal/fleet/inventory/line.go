@@ -64,8 +64,11 @@ func (l *Line) MayTake(w waitqueue.Waiter, d *Device) bool {
 	return !isSetAside || w.Nested
 }
 
-// SetAsideFor returns the waiter for which d is set aside.
+// SetAsideFor returns the waiter for which d is set aside. A nil Line sets nothing aside.
 func (l *Line) SetAsideFor(d *Device) (waitqueue.Waiter, bool) {
+	if l == nil {
+		return waitqueue.Waiter{}, false
+	}
 	w, isSetAside := l.setAside[d]
 	return w, isSetAside
 }

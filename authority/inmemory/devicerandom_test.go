@@ -1,0 +1,251 @@
+package inmemory_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// The random lab has two hosts. Each has boards of the model a, which only it can reach. They share the models
+// b and o. The devices of a group are equal, so the test can apply the rule to counts.
+var randomDevices = []string{"a1", "a2", "a3", "a4", "b1", "b2", "o1"}
+
+var hostOfDevice = map[string]string{"a1": "east", "a2": "east", "a3": "east", "a4": "west"}
+
+// deviceGroup is the devices of one model on one host. The host is empty for shared devices.
+type deviceGroup struct{ model, host string }
+
+func groupOfDevice(name string) deviceGroup {
+	return deviceGroup{model: name[:1], host: hostOfDevice[name]}
+}
+
+func groupOfModel(model, host string) deviceGroup {
+	if model != "a" {
+		return deviceGroup{model: model}
+	}
+	return deviceGroup{model: model, host: host}
+}
+
+// randomLab sends each command to a random replica.
+type randomLab struct {
+	*world
+	hosts    []session
+	replicas []*inmemory.Replica
+	dice     *rand.Rand
+	jobs     int
+	outages  map[string]string // by device: the id of the drain or reservation that has taken it out of service
+}
+
+func newRandomLab(t *testing.T, seed uint64) *randomLab {
+	l := &randomLab{world: newWorld(t), dice: rand.New(rand.NewPCG(seed, 0)), outages: map[string]string{}}
+	cfg := labOf(randomDevices...)
+	for i, name := range randomDevices {
+		if hostOfDevice[name] != "" {
+			cfg.Devices[i].Nodes = []string{hostOfDevice[name]}
+		}
+	}
+	for range 1 + seed%3 {
+		l.replicas = append(l.replicas, l.start(cfg))
+	}
+	l.hosts = []session{l.register(l.replicas[0], "east"), l.register(l.replicas[0], "west")}
+	return l
+}
+
+// connect returns s at a random replica, a moment later.
+func (l *randomLab) connect(s session) session {
+	l.clock.Advance(time.Millisecond)
+	s.at = l.replicas[l.dice.IntN(len(l.replicas))]
+	return s
+}
+
+func (l *randomLab) pickHost() session { return l.connect(l.hosts[l.dice.IntN(len(l.hosts))]) }
+
+// submitJob asks for up to so many devices. The job fits its host, and waits through any outage.
+func (l *randomLab) submitJob(devices int) {
+	s := l.pickHost()
+	var models []string
+	for _, i := range l.dice.Perm(len(randomDevices)) {
+		group := groupOfDevice(randomDevices[i])
+		if len(models) < devices && group == groupOfModel(group.model, s.caller.Node) {
+			models = append(models, group.model)
+		}
+	}
+	l.jobs++
+	r := s.deviceRequest(fmt.Sprint(l.jobs), time.Hour, models...)
+	r.Patient = true
+	require.Contains(l.t, []lease.Code{lease.Acquired, lease.Queued}, s.acquireAsGiven(r).Code)
+}
+
+// endOldestJob releases the devices of the job that has run for longest on a host.
+func (l *randomLab) endOldestJob(s session) {
+	leases := s.set().Leases
+	if len(leases) == 0 {
+		return
+	}
+	oldest := slices.MinFunc(leases, func(a, b lease.Lease) int { return a.AcquiredAt.Compare(b.AcquiredAt) })
+	for _, held := range leases {
+		if held.Holder == oldest.Holder {
+			l.connect(s).release(&held)
+		}
+	}
+}
+
+// beginOutage drains or reserves a device. The reservation of a held device is refused.
+func (l *randomLab) beginOutage(name string) {
+	r := inmemory.Promise{Kind: reservation.Drain, Cause: reservation.Maintenance}
+	if l.dice.IntN(2) == 0 {
+		r = inmemory.Promise{Kind: reservation.Units, Units: 1, For: time.Hour}
+	}
+	at := l.pickHost().at
+	r.CommandID = at.NewID()
+	r.On = "acme/device:" + name
+	r.Why = "repair"
+	a, _, err := at.People.CreateReservation(l.t.Context(), inmemory.Admin("sre"), r)
+	require.NoError(l.t, err)
+	if a.Code != lease.Rejected {
+		l.outages[name] = a.Reservation.ID
+	}
+}
+
+func (l *randomLab) endOutages() {
+	for _, name := range slices.Sorted(maps.Keys(l.outages)) {
+		at := l.pickHost().at
+		_, _, err := at.People.ReleaseReservation(l.t.Context(), inmemory.Admin("sre"), at.NewID(), l.outages[name], "repaired")
+		require.NoError(l.t, err)
+	}
+	clear(l.outages)
+}
+
+func (l *randomLab) listWaiters() []waitqueue.Waiter {
+	waiters := slices.Concat(l.hosts[0].set().Waiters, l.hosts[1].set().Waiters)
+	slices.SortFunc(waiters, func(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key()) })
+	return waiters
+}
+
+// predictKept applies the rule to counts of devices. It fails if a waiter could start.
+func (l *randomLab) predictKept(idle, inService map[deviceGroup]int) map[deviceGroup]int {
+	kept := map[deviceGroup]int{}
+	hasLine := map[deviceGroup]bool{}
+	for _, w := range l.listWaiters() {
+		needs := map[deviceGroup]int{}
+		isInService := true
+		for _, ask := range w.Devices {
+			group := groupOfModel(ask.Labels.Value("model"), w.Node)
+			needs[group]++
+			isInService = isInService && needs[group] <= inService[group]
+		}
+		if !isInService {
+			continue
+		}
+		isFirst := true
+		lacksDevice := false
+		for group, n := range needs {
+			if n > idle[group]-kept[group] {
+				lacksDevice = true
+				needsKept := n > inService[group]-kept[group]
+				isFirst = isFirst && !hasLine[group] && !needsKept
+				hasLine[group] = true
+			}
+		}
+		require.True(l.t, lacksDevice, "job %s waits beside its devices", w.Holder.ID)
+		for group, n := range needs {
+			free := min(n, idle[group]-kept[group])
+			if isFirst && free > 0 {
+				kept[group] += free
+			}
+		}
+	}
+	return kept
+}
+
+// checkSetAside lets the rechecks pass, and compares the view and the grants with the rule.
+func (l *randomLab) checkSetAside() {
+	for range 3 {
+		l.passSeconds(1, l.connect(l.hosts[0]), l.connect(l.hosts[1]))
+	}
+	idle := map[deviceGroup]int{}
+	kept := map[deviceGroup]int{}
+	inService := map[deviceGroup]int{}
+	for name, state := range l.pickHost().readStates() {
+		group := groupOfDevice(name)
+		if l.outages[name] == "" {
+			inService[group]++
+		}
+		if state == operator.DeviceKept {
+			kept[group]++
+		}
+		if state == operator.DeviceKept || state == operator.DeviceFree {
+			idle[group]++
+		}
+	}
+	require.Equal(l.t, l.predictKept(idle, inService), kept)
+
+	for _, model := range []string{"a", "b", "o"} {
+		s := l.pickHost()
+		group := groupOfModel(model, s.caller.Node)
+		probe := s.acquireDevices("probe", 0, model)
+		require.Equal(l.t, idle[group] > kept[group], probe.Code == lease.Acquired, "a later job for %v: %s", group, probe.Detail)
+		if probe.Code == lease.Acquired {
+			l.connect(s).release(probe.Lease)
+		}
+	}
+}
+
+func (l *randomLab) takeRandomStep() {
+	switch n := l.dice.IntN(20); {
+	case n < 8:
+		l.endOldestJob(l.pickHost())
+	case n < 17:
+		l.submitJob(1 + l.dice.IntN(3))
+	case n < 19:
+		name := randomDevices[l.dice.IntN(len(randomDevices))]
+		if l.outages[name] == "" {
+			l.beginOutage(name)
+		}
+	default:
+		l.endOutages()
+	}
+}
+
+func TestSetAside_FollowsTheRuleAndStarvesNoRandomJob(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(18) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			l := newRandomLab(t, seed)
+			for range 50 {
+				l.takeRandomStep()
+				l.checkSetAside()
+			}
+			l.endOutages()
+			old := l.listWaiters()
+
+			// Small jobs keep coming, and would take every device that is not set aside.
+			isOld := func(w waitqueue.Waiter) bool {
+				return slices.ContainsFunc(old, func(o waitqueue.Waiter) bool { return o.ID == w.ID })
+			}
+			for step := 0; slices.ContainsFunc(l.listWaiters(), isOld); step++ {
+				require.Less(t, step, 200, "a job starves")
+				l.submitJob(1)
+				l.endOldestJob(l.hosts[step%2])
+				l.checkSetAside()
+			}
+			for _, w := range old {
+				place, err := l.replicas[0].Nodes.Waiting(t.Context(), inmemory.Caller{Node: w.Node}, w.Session, w.ID)
+				require.NoError(t, err)
+				require.Equal(t, waitqueue.Granted, place.Waiter.State, "job %s", w.Holder.ID)
+			}
+		})
+	}
+}
