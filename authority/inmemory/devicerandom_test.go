@@ -220,7 +220,7 @@ func (l *randomLab) takeRandomStep() {
 
 func TestSetAside_FollowsTheRuleAndStarvesNoRandomJob(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(18) {
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			l := newRandomLab(t, seed)

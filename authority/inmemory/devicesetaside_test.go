@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -60,30 +59,24 @@ func TestSetAside_PassesOverAJobWhoseInstrumentIsReserved(t *testing.T) {
 	require.Equal(t, map[string]string{"o1": "stuck", "p1": "stuck"}, s.holders())
 }
 
+var healingHook = store.ResetHook{Match: "acme/device:o1", Heals: true}
+
 // startLabWithHook returns a lab in which the job "both" waits for the board b1 and the instrument o1. It also
-// returns the lease of o1, which is reset after each job.
-func startLabWithHook(w *world) (session, *lease.Lease) {
+// returns the lease of o1, which has the reset hook.
+func startLabWithHook(w *world, hook store.ResetHook) (session, *lease.Lease) {
 	cfg := labOf("b1", "o1")
 	cfg.Policy.Rules = nil
 	s := w.register(w.start(cfg), "lab")
-	hooks := []store.ResetHook{{Match: "acme/device:o1", Heals: true}}
 	a, _, err := s.at.Nodes.Register(w.t.Context(), s.caller, inmemory.Registration{
-		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: hooks,
+		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: []store.ResetHook{hook},
 	})
 	require.NoError(w.t, err)
 	s.id = a.Session.ID
-	held := s.acquireDevices("holder", 0, "o").Lease
+	held := s.holdDevice("o1", toWork)
 	s.acquireDevices("both", time.Hour, "b", "o")
 	w.passRecheck(s)
 	require.Equal(w.t, lease.Busy, s.acquireDevices("early", 0, "b").Code)
 	return s, held
-}
-
-// endWithReset ends a lease with the result of its reset hook. An empty failure is a success.
-func (s session) endWithReset(l *lease.Lease, failure string) {
-	ref := inmemory.Ref{Request: s.request(), Scope: l.Scope.String(), Lease: l.ID, Epoch: l.Epoch}
-	_, _, err := s.at.Nodes.Cleaned(s.t.Context(), s.caller, ref, nodes.Ending{Why: lease.Released}, failure)
-	require.NoError(s.t, err)
 }
 
 func (s session) readStates() map[string]operator.DeviceState {
@@ -99,8 +92,8 @@ func (s session) readStates() map[string]operator.DeviceState {
 func TestSetAside_KeepsNothingWhileAResetFails(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	s, held := startLabWithHook(w)
-	s.endWithReset(held, "no power")
+	s, held := startLabWithHook(w, healingHook)
+	s.reportReset(held, "no power")
 	w.passRecheck(s)
 	require.Equal(t, lease.ScopeCleaning, s.set().Waiters[0].ParkedFor)
 	require.Equal(t, operator.DeviceFree, s.readStates()["b1"])
@@ -110,8 +103,8 @@ func TestSetAside_KeepsNothingWhileAResetFails(t *testing.T) {
 func TestSetAside_EndsWhenNoNodeBeginsTheReset(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	s, held := startLabWithHook(w)
-	s.release(held)
+	s, held := startLabWithHook(w, healingHook)
+	s.endLease(held, vanish)
 	s.acquireDevices("late", time.Hour, "b")
 	w.passSeconds(20, s)
 	require.Equal(t, operator.DeviceKept, s.readStates()["b1"], "a routine reset is no outage")
@@ -122,18 +115,14 @@ func TestSetAside_EndsWhenNoNodeBeginsTheReset(t *testing.T) {
 func TestSetAside_KeepsTheDeviceThatReturnsFromAnOutage(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	s, held := startLabWithHook(w)
-	s.endWithReset(held, "no power")
+	s, held := startLabWithHook(w, healingHook)
+	s.reportReset(held, "no power")
 	w.passRecheck(s)
 	s.acquireDevices("board", 0, "b")
 	s.acquireDevices("late", time.Hour, "o")
 	w.passRecheck(s)
 
-	retry := s.deviceRequest("hook", 0, "o1")
-	retry.Purpose = lease.Clean
-	granted := s.acquireAsGiven(retry)
-	require.Equal(t, lease.Acquired, granted.Code, granted.Detail)
-	s.endWithReset(granted.Lease, "")
+	s.reportReset(s.holdDevice("o1", toClean), "")
 	w.passRecheck(s)
 	require.Equal(t, operator.DeviceKept, s.readStates()["o1"])
 }
@@ -146,7 +135,7 @@ func TestSetAside_KeepsNothingWhileAnOperatorHasClosedTheInstrument(t *testing.T
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			s, _ := startLabWithHook(w)
+			s, _ := startLabWithHook(w, healingHook)
 			s.acquireDevices("late", time.Hour, "b")
 			closing.CommandID = s.at.NewID()
 			closing.On = "acme/device:o1"
@@ -157,6 +146,16 @@ func TestSetAside_KeepsNothingWhileAnOperatorHasClosedTheInstrument(t *testing.T
 			require.Equal(t, "late", s.holders()["b1"])
 		})
 	}
+}
+
+func TestSetAside_KeepsNothingWhileTheInstrumentIsQuarantined(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s, held := startLabWithHook(w, store.ResetHook{Match: "acme/device:o1"})
+	s.acquireDevices("late", time.Hour, "b")
+	s.reportReset(held, "no power")
+	w.passRecheck(s)
+	require.Equal(t, map[string]operator.DeviceState{"b1": operator.DeviceHeld, "o1": operator.DeviceQuarantined}, s.readStates())
 }
 
 // The second replica takes b1 for free, so it would keep that one.

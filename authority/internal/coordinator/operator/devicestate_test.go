@@ -112,6 +112,23 @@ func TestWaiting_NamesTheEndOfTheLoanAhead(t *testing.T) {
 	})
 }
 
+func TestAcquire_NamesTheOtherHostsInARefusal(t *testing.T) {
+	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
+		spare, err := scope.Parse("acme/device:spare")
+		require.NoError(t, err)
+		l.Core.ReplaceDevices(t.Context(), []*inventory.Device{l.readPhone().Device, {Scope: spare, Labels: "model=a", Nodes: []string{"other"}}})
+		l.Register("other", "")
+		l.host.Hold(phone, "job")
+		require.NoError(t, l.scanner.Scan(t.Context()))
+
+		request := l.host.Acquisition("acme/device:@any", "any", 0)
+		request.Any = []string{"model=a"}
+		refusal, _, err := l.Nodes.Acquire(t.Context(), l.host.Caller, request)
+		require.NoError(t, err)
+		require.Contains(t, refusal.Detail, "free on other hosts, which node host cannot use: other")
+	})
+}
+
 func TestWaiting_NamesTheFailedResetAndEveryViewCountsTheJob(t *testing.T) {
 	runInDeviceLab(t, func(t *testing.T, l deviceLab) {
 		l.failReset()
