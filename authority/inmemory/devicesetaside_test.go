@@ -120,7 +120,7 @@ func TestSetAside_KeepsTheDeviceThatReturnsFromAnOutage(t *testing.T) {
 	w.passRecheck(s)
 	s.acquireDevices("board", 0, "b")
 	s.acquireDevices("late", time.Hour, "o")
-	w.passRecheck(s)
+	w.passSeconds(20, s) // until the retry is due
 
 	s.reportReset(s.holdDevice("o1", toClean), "")
 	w.passRecheck(s)

@@ -14,7 +14,7 @@ func deviceRules() []mutant {
 		{"I9: a freed device is offered beyond the head of the queue", decide + "devicequeue.go", "if !isWhole {", "if false {", lab},
 		{"a request by label overtakes none by name", decide + "devicesetaside.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
 		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "line.Add(w, choice)", "", story("devices-in-order")},
-		{"no device is set aside for a job that is second in line", line, "if l.canStartNext(w, free, lacking) {", "if true {", "./authority/inmemory -run=TestSetAside"},
+		{"no device is set aside for a job that is second in line", line, "if l.canStartNext(w, free, lacking) {", "if true {", story("devices-behind-one-instrument")},
 		{"no device is set aside during an outage", decide + "devicequeue.go", "s.parkDuringOutage(f, w)", "w.Unpark()", "./authority/inmemory -run=TestSetAside"},
 		{"an outdated free list gives no kept device away", decide + "devicequeue.go", " && len(unchecked) == 0:", ":", "./authority/inmemory -run=TestSetAside"},
 		{"a job keeps the device that returns from an outage", decide + "devicequeue.go", "return s.unparkAfterOutage(f, w)", "return w", "./authority/inmemory -run=TestSetAside"},

@@ -544,7 +544,7 @@ type Summary struct {
 	Alive         bool                   `protobuf:"varint,8,opt,name=alive,proto3" json:"alive,omitempty"`                         // True while the session of the holder's node has not expired.
 	ExpiresIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until its session expires if it is not renewed. A grace keeps the lease longer.
 	Origin        *Origin                `protobuf:"bytes,10,opt,name=origin,proto3" json:"origin,omitempty"`                       // The page of the job and the person who started it, if the job has told them.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                         // The end of a pipeline's keep, or of a person's claim.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                         // When the lease is due to end, as a loan, a keep or an operator's claim does. Absent if no end is planned.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

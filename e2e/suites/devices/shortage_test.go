@@ -1,0 +1,70 @@
+package devices_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/sidecar/client"
+)
+
+// acquireOverHTTP returns the body of the response.
+func acquireOverHTTP(t *testing.T, node *cluster.Sidecar, request string) string {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", node.Socket)
+	}
+	c := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	response, err := c.Post("http://localhost/v1/acquire", "application/json", strings.NewReader(request))
+	require.NoError(t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	return string(body)
+}
+
+func TestShortage_EveryCallerLearnsOfTheLoanAndTheOtherHost(t *testing.T) {
+	t.Parallel()
+	const loanEnd = "lease is due to end at "
+	const otherHost = "free on other hosts, which node lab-1 cannot use: lab-2"
+	here := phoneEntry(1)
+	here["nodes"] = []string{"lab-1"}
+	there := phoneEntry(2)
+	there["nodes"] = []string{"lab-2"}
+	l := startLab(t, cluster.Serving{}, here, there)
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	l.startNode(cluster.SidecarConfig{Node: "lab-2"})
+	require.NotNil(t, borrower{lab: l, node: node, isRemote: true}.acquire("--any model=pixel8 --for 3h --lineage desk"))
+
+	c, err := client.Dial(node.Socket)
+	require.NoError(t, err)
+	defer c.Close()
+	l.waitUntil("a Go program gets both hints", func() bool {
+		_, err := c.AcquireAny(t.Context(), []string{"model=pixel8"})
+		require.Error(t, err)
+		return strings.Contains(err.Error(), loanEnd) && strings.Contains(err.Error(), otherHost)
+	})
+
+	const busy = 75
+	for way, text := range map[string]string{
+		"run":     l.runForgeyard(node, busy, "run", "--any", "model=pixel8", "--", "true"),
+		"acquire": l.runForgeyard(node, busy, "acquire", "--any", "model=pixel8", "--for", "1h", "--lineage", "other"),
+		"HTTP":    acquireOverHTTP(t, node, `{"any": ["model=pixel8"], "holder": {"kind": "run", "id": "web"}}`),
+	} {
+		require.Contains(t, text, loanEnd, way)
+		require.Contains(t, text, otherHost, way)
+	}
+	byName := acquireOverHTTP(t, node, `{"scope": "acme/device:rack-1", "holder": {"kind": "run", "id": "web"}}`)
+	require.Contains(t, byName, loanEnd)
+	require.Contains(t, byName, `"until"`)
+
+	waiting := l.startJob(node, "true", "--any", "model=pixel8")
+	for line := ""; !strings.Contains(line, otherHost); {
+		line = waiting.awaitQueued()
+	}
+}
