@@ -169,8 +169,21 @@ func (l *randomLab) predictKept(idle, inService map[deviceGroup]int) map[deviceG
 	return kept
 }
 
+// claimGrants keeps the leases of the jobs from expiring.
+func (l *randomLab) claimGrants() {
+	for _, s := range l.hosts {
+		for _, held := range s.set().Leases {
+			if held.State == lease.Granted {
+				_, _, err := s.at.Nodes.Claim(l.t.Context(), s.caller, s.refTo(&held))
+				require.NoError(l.t, err)
+			}
+		}
+	}
+}
+
 // checkSetAside lets the rechecks pass, and compares the view and the grants with the rule.
 func (l *randomLab) checkSetAside() {
+	l.claimGrants()
 	for range 3 {
 		l.passSeconds(1, l.connect(l.hosts[0]), l.connect(l.hosts[1]))
 	}

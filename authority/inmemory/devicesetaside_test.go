@@ -118,7 +118,7 @@ func TestSetAside_KeepsTheDeviceThatReturnsFromAnOutage(t *testing.T) {
 	s, held := startLabWithHook(w, healingHook)
 	s.reportReset(held, "no power")
 	w.passRecheck(s)
-	s.acquireDevices("board", 0, "b")
+	s.holdDevice("b1", toWork)
 	s.acquireDevices("late", time.Hour, "o")
 	w.passSeconds(20, s) // until the retry is due
 

@@ -53,21 +53,34 @@ func (d *DryRun) copyDevices(ctx context.Context, s fullstore.Store, queue scope
 	putAll(d.Scopes, records, func(r lease.Record) scope.Scope { return r.Scope })
 	putAll(d.Leases, leases, leaseID)
 	putAll(d.Waiters, waiters, waiterID)
-	orderByLastUse(d.decider.Devices.Free, pool, latest)
+	d.updateFreeList(pool, latest)
 	return errors.Join(d.copyReservations(ctx, s), d.copySessions(ctx, s, waiters, slices.Collect(maps.Values(d.Leases))))
 }
 
-// orderByLastUse puts the least recently used devices first, as the free list of the writer has them.
-func orderByLastUse(free *inventory.FreeList, pool []*inventory.Device, latest map[scope.Scope][]lease.Lease) {
-	usedAt := func(d *inventory.Device) time.Time {
-		if len(latest[d.Scope]) == 0 {
+// updateFreeList leaves only the idle devices in the free list, the least recently used first, as the writer has them.
+func (d *DryRun) updateFreeList(pool []*inventory.Device, latest map[scope.Scope][]lease.Lease) {
+	isInUse := map[scope.Scope]bool{}
+	for _, l := range d.Leases {
+		isInUse[l.Scope] = true
+	}
+	usedAt := func(member *inventory.Device) time.Time {
+		if len(latest[member.Scope]) == 0 {
 			return time.Time{}
 		}
-		return latest[d.Scope][0].EndedAt
+		return latest[member.Scope][0].EndedAt
 	}
-	byLastUse := func(a, b *inventory.Device) int { return usedAt(a).Compare(usedAt(b)) }
-	for _, d := range slices.SortedStableFunc(slices.Values(pool), byLastUse) {
-		free.Record(inventory.Observation{Device: d, Free: false})
-		free.Record(inventory.Observation{Device: d, Free: true})
+	var idle []*inventory.Device
+	for _, member := range pool {
+		if !isInUse[member.Scope] {
+			idle = append(idle, member)
+		}
+	}
+	slices.SortStableFunc(idle, func(a, b *inventory.Device) int { return usedAt(a).Compare(usedAt(b)) })
+	free := d.decider.Devices.Free
+	for _, member := range pool {
+		free.Record(inventory.Observation{Device: member, Free: false})
+	}
+	for _, member := range idle {
+		free.Record(inventory.Observation{Device: member, Free: true})
 	}
 }

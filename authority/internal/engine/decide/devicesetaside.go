@@ -220,6 +220,10 @@ func (s *txState) scheduleSetAsideRechecks(f lease.Facts, queue scope.Scope, wai
 	}
 	hasRivals := len(collecting) > 1 || !isWhole
 	for _, d := range s.devices.byQueue[queue] {
+		awaitsReset := len(s.remnantsOf(s.scopeID(d.Scope)).unsettled) > 0
+		if !awaitsReset && !s.hasScopeChanged(f, d.Scope) {
+			continue
+		}
 		isWanted := slices.ContainsFunc(collecting, d.FitsAnySelector)
 		if isWanted && s.hasNewClaimant(d, hasRivals) {
 			s.scheduleRecheck(f, queue)

@@ -29,7 +29,7 @@ type ExpectFunc func(w waitqueue.Waiter, d *Device) bool
 
 // claim is a selector for which a waiter lacks a device.
 type claim struct {
-	waiter *waitqueue.Waiter
+	waiter waitqueue.Waiter
 	wanted device.Selector
 }
 
@@ -89,7 +89,7 @@ func (l *Line) Add(w waitqueue.Waiter, free Choice) {
 		key := newClaimKey(w, wanted)
 		if !l.hasClaim[key] {
 			l.hasClaim[key] = true
-			l.claims = append(l.claims, claim{waiter: &w, wanted: wanted})
+			l.claims = append(l.claims, claim{waiter: w, wanted: wanted})
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (l *Line) isClaimed(d *Device) bool {
 		return true
 	}
 	for _, c := range l.claims {
-		if c.wanted.Matches(d.Labels) && l.rules.MayUse(*c.waiter, d) {
+		if c.wanted.Matches(d.Labels) && l.rules.MayUse(c.waiter, d) {
 			l.claimed[d] = true
 			return true
 		}

@@ -135,9 +135,6 @@ func formatHolderSummary(h *pb.Summary) string {
 		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
 	}
 	alive := show.Yes(h.GetAlive(), "alive: its node keeps renewing the lease", "its session has expired")
-	if h.GetUntil() != nil {
-		alive += "; due to end at " + show.When(h.GetUntil())
-	}
 	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", show.Holder(h.GetHolder()), h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
 }
 
