@@ -50,7 +50,7 @@ func TestShortage_EveryCallerLearnsOfTheLoanAndTheOtherHost(t *testing.T) {
 		return strings.Contains(err.Error(), loanEnd) && strings.Contains(err.Error(), otherHost)
 	})
 
-	const busy = 75
+	const busy = 113
 	for way, text := range map[string]string{
 		"run":     l.runForgeyard(node, busy, "run", "--any", "model=pixel8", "--", "true"),
 		"acquire": l.runForgeyard(node, busy, "acquire", "--any", "model=pixel8", "--for", "1h", "--lineage", "other"),
