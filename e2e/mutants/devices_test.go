@@ -16,7 +16,7 @@ func deviceRules() []mutant {
 		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "line.Add(w, choice)", "", story("devices-in-order")},
 		{"no device is set aside for a job that is second in line", line, "if l.canStartNext(w, free, lacking) {", "if true {", story("devices-behind-one-instrument")},
 		{"no device is set aside during an outage", decide + "devicequeue.go", "s.parkDuringOutage(f, w)", "w.Unpark()", "./authority/inmemory -run=TestSetAside"},
-		{"an outdated free list gives no kept device away", decide + "devicequeue.go", " && len(unchecked) == 0:", ":", "./authority/inmemory -run=TestSetAside"},
+		{"an outdated free list gives no kept device away", decide + "devicequeue.go", "s.listUncheckedDevices(passed, choice)", "s.listUncheckedDevices(passed[:0], choice)", "./authority/inmemory -run=TestSetAside"},
 		{"a job keeps the device that returns from an outage", decide + "devicequeue.go", "return s.unparkAfterOutage(f, w)", "return w", "./authority/inmemory -run=TestSetAside"},
 		{"a nested job passes a job for several devices", line, "!isSetAside || w.Nested", "!isSetAside", story("devices-nested-passes")},
 		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
