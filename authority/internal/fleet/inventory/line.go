@@ -29,7 +29,7 @@ type ExpectFunc func(w waitqueue.Waiter, d *Device) bool
 
 // claim is a selector for which a waiter lacks a device.
 type claim struct {
-	waiter *waitqueue.Waiter
+	waiter waitqueue.Waiter
 	wanted device.Selector
 }
 
@@ -64,8 +64,11 @@ func (l *Line) MayTake(w waitqueue.Waiter, d *Device) bool {
 	return !isSetAside || w.Nested
 }
 
-// SetAsideFor returns the waiter for which d is set aside.
+// SetAsideFor returns the waiter for which d is set aside. A nil Line sets nothing aside.
 func (l *Line) SetAsideFor(d *Device) (waitqueue.Waiter, bool) {
+	if l == nil {
+		return waitqueue.Waiter{}, false
+	}
 	w, isSetAside := l.setAside[d]
 	return w, isSetAside
 }
@@ -86,7 +89,7 @@ func (l *Line) Add(w waitqueue.Waiter, free Choice) {
 		key := newClaimKey(w, wanted)
 		if !l.hasClaim[key] {
 			l.hasClaim[key] = true
-			l.claims = append(l.claims, claim{waiter: &w, wanted: wanted})
+			l.claims = append(l.claims, claim{waiter: w, wanted: wanted})
 		}
 	}
 }
@@ -120,7 +123,7 @@ func (l *Line) isClaimed(d *Device) bool {
 		return true
 	}
 	for _, c := range l.claims {
-		if c.wanted.Matches(d.Labels) && l.rules.MayUse(*c.waiter, d) {
+		if c.wanted.Matches(d.Labels) && l.rules.MayUse(c.waiter, d) {
 			l.claimed[d] = true
 			return true
 		}
