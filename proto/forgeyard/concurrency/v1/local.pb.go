@@ -348,7 +348,7 @@ type HoldRequest struct {
 	Grace bool `protobuf:"varint,1042,opt,name=grace,proto3" json:"grace,omitempty"`
 	// A random id of the calling process, the same for all of its holds. The caller then calls KeepAlive once in
 	// each keep_alive_interval. If it stays silent for longer than a hard deadline, the hold is lost with the reason
-	// caller-gone, unless it has a device, work or a running declared effect. Send it again with hold_key. Not
+	// caller-gone, unless it has a device, work or a declared effect that may run. Send it again with hold_key. Not
 	// with detach. A sidecar before 0.6 ignores this field over gRPC, and rejects it in JSON.
 	Client        string `protobuf:"bytes,1043,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
