@@ -37,7 +37,17 @@ type clientID struct {
 type client struct {
 	id           clientID
 	requests     holdSet // their first holds
-	silentChecks int     // since its last message
+	silentChecks int     // since its last message, or since it last held nothing
+}
+
+func (c *client) holdsAny() bool {
+	isHeld := func(h *hold) bool { return h.stage.isHeld() }
+	for first := range c.requests {
+		if slices.ContainsFunc(first.request.holds, isHeld) {
+			return true
+		}
+	}
+	return false
 }
 
 func (n *clients) keepAliveInterval() time.Duration {
@@ -79,7 +89,7 @@ func (n *clients) recordKeepAlive(id clientID) {
 	}
 }
 
-// checkSilence runs once in each interval. It looks only at the holds of silent clients.
+// checkSilence runs once in each interval. Silence counts only while a client holds something.
 func (n *clients) checkSilence() {
 	if len(n.byID) == 0 {
 		return
@@ -90,6 +100,10 @@ func (n *clients) checkSilence() {
 	}
 	silent := holdSet{}
 	for _, c := range n.byID {
+		if !c.holdsAny() { // a caller that waits in one call learns of the interval only with its grant
+			n.recordKeepAlive(c.id)
+			continue
+		}
 		c.silentChecks++
 		if c.silentChecks < maxSilentChecks {
 			continue

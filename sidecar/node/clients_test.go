@@ -57,6 +57,23 @@ func TestSilentClient_KeepsItsHoldDuringADeclaredEffect(t *testing.T) {
 	require.Equal(t, ownership.Lost, b.currentTerm(key).State)
 }
 
+// A caller of /v1/acquire learns of the interval only with its grant.
+func TestSilentClient_IsNotBlamedForItsWait(t *testing.T) {
+	b := setup(t)
+	b.acquireHold() // keeps the session confirmed
+	key := b.startWith(func(r *node.Request) {
+		r.Scope = environmentScope("staging")
+		r.Binding.Client = "one"
+	})
+	b.runConfirmed(time.Minute)
+	b.grantAndConfirm()
+
+	b.runConfirmed(10 * time.Second)
+	require.Equal(t, ownership.Owned, b.currentTerm(key).State)
+	b.runConfirmed(10 * time.Second)
+	require.Equal(t, ownership.Lost, b.currentTerm(key).State)
+}
+
 func TestSilentClient_IsNotBlamedForAStalledSidecar(t *testing.T) {
 	b := setup(t)
 	key := b.acquireAsClient("one")
