@@ -1,9 +1,11 @@
 package decide
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -105,16 +107,20 @@ func (s *txState) checkMissedCancel(f lease.Facts, w waitqueue.Waiter, r Submiss
 	s.ensureQueueHeads(f, w)
 	for _, a := range w.Asks {
 		first, exists := s.lookupWaiter(s.queues.heads[s.scopeID(a.Scope)].first.ID)
-		if !exists || first.Mode != lease.ModeCancelPrevious {
+		if !exists || first.Mode != lease.ModeCancelPrevious || !w.Takes(a) {
 			continue
 		}
-		mayGoFirst := w.Priority > first.Priority || isOlderThanOrdinal(first, w.Ordinal)
+		askedLater := firstAskedAt(w).After(firstAskedAt(first)) // the other can have lost its queue position
+		mayGoFirst := askedLater || w.Priority > first.Priority || isOlderThanOrdinal(first, w.Ordinal)
 		if isEarlierKey(w.Key(), first.Key()) && !mayGoFirst {
 			return new(replacedByNewerRefusal(w, first))
 		}
 	}
 	return nil
 }
+
+// firstAskedAt returns when the job of w first asked, also if this request is a retry.
+func firstAskedAt(w waitqueue.Waiter) time.Time { return cmp.Or(w.AskedAt, w.EnqueuedAt) }
 
 // isOlderThanOrdinal reports whether w is older than work with this ordinal. A rollback goes back on purpose.
 func isOlderThanOrdinal(w waitqueue.Waiter, ordinal uint64) bool {

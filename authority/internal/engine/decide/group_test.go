@@ -100,6 +100,42 @@ func TestCancelPrevious_ReplacesAnOlderRequestThatArrivesLate(t *testing.T) {
 	}
 }
 
+func TestCancelPrevious_SparesALateRequestThatItWouldNotHaveReplaced(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		cancelling decide.Submission
+		units      int
+		want       lease.Code
+	}{
+		"it asked later":   {cancelling: decide.Submission{Waited: time.Hour, MissedTurn: true}, units: 1, want: lease.Queued},
+		"it takes no unit": {units: 0, want: lease.Acquired},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld()
+			group := w.addScopeOfKind(scope.WorkflowGroup, "group", 1)
+			w.openSessions("a", "b")
+			_, running := w.submitWaiting("a", withCancelPrevious, group)
+			w.claimLease(*running.Lease)
+			submit := func(id string, mode lease.Mode, units int, r decide.Submission) lease.Answer {
+				w.now = w.now.Add(time.Second)
+				r.Waiter = waitqueue.Waiter{
+					ID: id, Session: "b", Node: "node-b", Purpose: lease.Work, Mode: mode, Supersedable: true,
+					Holder: lease.Holder{Kind: lease.HolderRun, ID: id},
+					Asks:   []waitqueue.Ask{{Scope: group, Units: units, Lease: "L-" + id}},
+				}
+				r.Nonce = "nonce-b"
+				r.Wait = time.Hour
+				r.MaxPriority = waitqueue.MaxPriority
+				return w.runActions(decide.Submit(r))[0]
+			}
+			require.Equal(t, lease.Queued, submit("cancelling", lease.ModeCancelPrevious, 1, tc.cancelling).Code)
+			late := submit("late", lease.ModeQueue, tc.units, decide.Submission{Waited: time.Minute})
+			require.Equal(t, tc.want, late.Code, late.Detail)
+		})
+	}
+}
+
 // Field case FC-32: A newer deployment evicted a rollback from the queue (CUDly 1812).
 // Here: Work that is not supersedable is never replaced. The refusal names it, and all others stay as they were.
 func TestFC32_WhatMustNotBeSupersededIsNamedAndAllStayAsTheyWere(t *testing.T) {
