@@ -96,7 +96,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.scope }} on {{ or $labels.nodes "any node" }} cannot work: its reset keeps failing, or its host is down.'
+          summary: '{{ $labels.scope }} on {{ or $labels.nodes "any node" }} cannot work: its reset keeps failing, it is quarantined, or its host is down.'
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-device-is-down
 
   - name: forgeyard-queues

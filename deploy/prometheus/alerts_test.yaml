@@ -124,7 +124,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: forgeyard-authority, scope: "acme/device:b1", nodes: lab-1, severity: warning}
             exp_annotations:
-              summary: "acme/device:b1 on lab-1 cannot work: its reset keeps failing, or its host is down."
+              summary: "acme/device:b1 on lab-1 cannot work: its reset keeps failing, it is quarantined, or its host is down."
               runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-device-is-down
       - {alertname: ForgeyardDeviceDown, eval_time: 44m, exp_alerts: []}
     promql_expr_test:

@@ -79,11 +79,17 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 	return e
 }
 
+// maxTimerDelay is how late a process that runs can notice a deadline.
+const maxTimerDelay = time.Second
+
 // describeExpiry returns why a hold has ended whose deadline has passed. A lease that was renewed in
 // time has reached a limit of its own.
 func (e Event) describeExpiry(now boottime.Instant) string {
 	if now.Before(e.UncertainAt) {
 		return "it has reached its end time: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
+	}
+	if now.Sub(e.finalDeadline()) > maxTimerDelay {
+		return "its deadline passed while this process was stopped, as in a debugger, or overloaded"
 	}
 	if e.GraceUntil != 0 {
 		return "the grace passed without a confirmation"

@@ -2,6 +2,7 @@ package client
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -14,6 +15,7 @@ func TestFC27_TheEndOfTheOwnTimeIsNoSilence(t *testing.T) {
 	require.Equal(t, "it has reached its end time: reserved for release 42", e.describeExpiry(5))
 	e.UncertainAt = 3
 	require.Equal(t, "the hard deadline passed without a confirmation", e.describeExpiry(5))
+	require.Contains(t, e.describeExpiry(e.Deadline.Add(time.Minute)), "while this process was stopped")
 }
 
 func TestQueuePositionFromProto_KeepsTheBlockID(t *testing.T) {

@@ -240,7 +240,7 @@ func TestFC25_DeadlineHoldsWithoutTheSidecar(t *testing.T) {
 	require.NoError(t, h.Context().Err(), "uncertain is not lost")
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
-	require.Equal(t, "the hard deadline passed without a confirmation", lost.Detail)
+	require.Contains(t, lost.Detail, "deadline passed") // the rest differs if the machine has stalled
 }
 
 func TestHoldGoesOnWithTheNextSidecar(t *testing.T) {

@@ -31,7 +31,7 @@ func acquireOverHTTP(t *testing.T, node *cluster.Sidecar, request string) string
 func TestShortage_EveryCallerLearnsOfTheLoanAndTheOtherHost(t *testing.T) {
 	t.Parallel()
 	const loanEnd = "lease is due to end at "
-	const otherHost = "free on other hosts, which node lab-1 cannot use: lab-2"
+	const otherHost = "free on other hosts (lab-2)"
 	here := phoneEntry(1)
 	here["nodes"] = []string{"lab-1"}
 	there := phoneEntry(2)

@@ -115,7 +115,7 @@ func TestGrace_EndsWithoutAConfirmation(t *testing.T) {
 		o := prepareOutage(t, "free", time.Second)
 		holder, _ := o.holdWithGrace(board)
 		require.NoError(t, o.node.Pause())
-		require.Regexp(t, `^LostError expired: .*session.grace ended without a confirmation`, holder.runCommand("sleep"))
+		require.Regexp(t, `^LostError expired: .*(session.grace ended without a confirmation|this process was stopped)`, holder.runCommand("sleep"))
 	})
 }
 

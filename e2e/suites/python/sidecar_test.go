@@ -63,7 +63,7 @@ func TestASidecarThatDoesNotKnowTheHoldEndsIt(t *testing.T) {
 
 func TestAFrozenOrDeadSidecarEndsTheHoldByTheClientsClock(t *testing.T) {
 	t.Parallel()
-	const expired = `^LostError expired: .* \(the hard deadline passed without a confirmation\)$`
+	const expired = `^LostError expired: .* deadline passed ` // the rest differs if the machine has stalled
 	for name, end := range map[string]func(*cluster.Sidecar) error{"frozen": (*cluster.Sidecar).Pause, "dead": (*cluster.Sidecar).Kill} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -86,7 +86,7 @@ func TestAFrozenOrDeadSidecarEndsTheHoldByTheClientsClock(t *testing.T) {
 			if result := paused.waitForLine("check"); !strings.HasPrefix(result, "LostError") {
 				promise.Kept(t, fmt.Errorf("node-b holds the scope, and the check of its former holder says: %s", result))
 			}
-			require.Regexp(t, expired, paused.finish())
+			require.Regexp(t, expired+"while this process was stopped", paused.finish())
 			require.Regexp(t, expired, idle.waitForLine("on_stop"))
 			require.Regexp(t, expired, idle.finish())
 			require.Regexp(t, `^UnreachableError .* was not released, and expires`, releasing.finish())

@@ -49,6 +49,7 @@ _UNIT_SOCKET = "/run/forgeyard-sidecar/local.sock"
 # All times are seconds.
 _RETRY_PAUSE = 0.1
 _CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wait is longer than this
+_MAX_TIMER_DELAY = 1.0  # how late a process that runs can notice a deadline
 _RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
 _STOP_TIMEOUT = 600.0  # the longest that a sidecar takes to stop
 _MARK_AHEAD, _MARK_SLACK = 8.0, 2.0  # of the time that a stopped sidecar leaves on its socket
@@ -720,6 +721,8 @@ class _Acquisition:
             detail = "the hard deadline passed without a confirmation"
             if self._grace:
                 detail = "session.grace ended without a confirmation"
+            if now - self._deadline > _MAX_TIMER_DELAY:
+                detail = "its deadline passed while this process was stopped, as in a debugger, or overloaded"
             if now < self._uncertain_at:  # renewed in time, so the lease has reached a limit of its own
                 limit = self._event.get("ends_why", "held for as long as the policy allows")
                 detail = "it has reached its end time: " + limit

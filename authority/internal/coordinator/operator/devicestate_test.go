@@ -126,7 +126,7 @@ func TestAcquire_NamesTheOtherHostsInARefusal(t *testing.T) {
 		request.Any = []string{"model=a"}
 		refusal, _, err := l.Nodes.Acquire(t.Context(), l.host.Caller, request)
 		require.NoError(t, err)
-		require.Contains(t, refusal.Detail, "free on other hosts, which node host cannot use: other")
+		require.Contains(t, refusal.Detail, "free on other hosts (other)")
 	})
 }
 

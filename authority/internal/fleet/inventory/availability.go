@@ -124,5 +124,5 @@ func (a *Availability) describeOtherHosts(w waitqueue.Waiter, wanted device.Sele
 	}
 	slices.Sort(hosts)
 	names := textlist.JoinFirst(slices.Compact(hosts), maxNamedHosts, ", ")
-	return fmt.Sprintf("devices with %s are free on other hosts, which node %s cannot use: %s", wanted, w.Node, names)
+	return fmt.Sprintf("devices with %s are free on other hosts (%s), and only a job that starts there gets them", wanted, names)
 }

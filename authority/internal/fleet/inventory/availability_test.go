@@ -41,7 +41,7 @@ func TestExplainShortage_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
 	}
 	job := inventory.Use{IsBusy: true}
 	const shortage = "no device with model=imx8 is free"
-	const elsewhere = "; devices with model=imx8 are free on other hosts, which node lab-1 cannot use: lab-2"
+	const elsewhere = "; devices with model=imx8 are free on other hosts (lab-2), and only a job that starts there gets them"
 	free := inventory.Use{}
 
 	require.Equal(t, shortage+elsewhere, describe(job, job, free))
