@@ -11,9 +11,7 @@ import (
 func Addresses(ctx context.Context, network, host string) ([]netip.Addr, error) {
 	addresses, err := askResolver(ctx, net.DefaultResolver, network, host)
 	if IsNotFound(err) {
-		// The resolver also says so if one query has timed out, and that for another family or search domain
-		// has found nothing.
-		return StrictAddresses(ctx, network, host)
+		return confirmNotFound(ctx, network, host, err)
 	}
 	return addresses, err
 }
@@ -21,8 +19,36 @@ func Addresses(ctx context.Context, network, host string) ([]netip.Addr, error) 
 // StrictAddresses is like Addresses, but fails as soon as one query fails. So it never returns only some of
 // the addresses, or those of the wrong search domain.
 func StrictAddresses(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	strict := &net.Resolver{StrictErrors: true, PreferGo: net.DefaultResolver.PreferGo, Dial: net.DefaultResolver.Dial}
-	return askResolver(ctx, strict, network, host)
+	addresses, err := askResolver(ctx, newStrictResolver(), network, host)
+	if IsNotFound(err) && network == "ip" {
+		return confirmNotFound(ctx, network, host, err)
+	}
+	return addresses, err
+}
+
+// confirmNotFound asks again, for one family at a time. A resolver also reports notFound if one query has failed,
+// and that for another family or search domain has found nothing. A strict one does so if the failure came first.
+func confirmNotFound(ctx context.Context, network, host string, notFound error) ([]netip.Addr, error) {
+	families := []string{network}
+	if network == "ip" {
+		families = []string{"ip4", "ip6"}
+	}
+	var all []netip.Addr
+	for _, family := range families {
+		addresses, err := askResolver(ctx, newStrictResolver(), family, host)
+		if err != nil && !IsNotFound(err) {
+			return nil, err
+		}
+		all = append(all, addresses...)
+	}
+	if len(all) == 0 {
+		return nil, notFound
+	}
+	return all, nil
+}
+
+func newStrictResolver() *net.Resolver {
+	return &net.Resolver{StrictErrors: true, PreferGo: net.DefaultResolver.PreferGo, Dial: net.DefaultResolver.Dial}
 }
 
 func askResolver(ctx context.Context, r *net.Resolver, network, host string) ([]netip.Addr, error) {
