@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -146,6 +147,19 @@ func (p *Process) Stop() error {
 		return p.StopAtOnce()
 	}
 	return p.stopWith(syscall.SIGTERM)
+}
+
+// Terminate sends SIGTERM, and waits for the end of the process. Unlike Stop, it lets it finish its work.
+func (p *Process) Terminate(ctx context.Context) error {
+	if err := p.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	select {
+	case <-p.gone:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%s has not ended: %w", p.Name, context.Cause(ctx))
+	}
 }
 
 // StopAtOnce is Stop with a second signal. That is another one, because the kernel may merge two of a kind.

@@ -91,7 +91,9 @@ func (c *Controller) killMachine(replica int) error {
 // stop fails unless SIGTERM ends the replica cleanly.
 func (c *Controller) stop(replica int) error {
 	p := c.replicas[replica]
-	if err := p.Stop(); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := p.Terminate(ctx); err != nil {
 		return err
 	}
 	return p.Err()

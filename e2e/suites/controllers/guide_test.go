@@ -146,7 +146,7 @@ func TestGuideController_NextPassSettlesAnUnknownWrite(t *testing.T) {
 		t.Cleanup(func() { replica.Kill() })
 		hasHealed := poll.Until(waitTimeout, pollInterval, func() bool { return plans.countHealed() >= process*shards.Count })
 		require.True(t, hasHealed, replica.Tail())
-		require.NoError(t, replica.Stop())
+		require.NoError(t, replica.Terminate(t.Context()))
 		require.NoError(t, replica.Err(), replica.Tail())
 	}
 }

@@ -87,8 +87,10 @@ func TestChromiumDrivesEveryPage(t *testing.T) {
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	lab := deviceInventory()
-	lab["devices"] = append(lab["devices"].([]any), map[string]any{"scope": phone, "labels": map[string]any{"model": "pixel8"}})
+	lab := map[string]any{"devices": []any{ // without nodes, because a host that is down needs an operator
+		map[string]any{"scope": phone, "labels": map[string]any{"model": "pixel8"}},
+		map[string]any{"scope": "acme/device:rack-2", "labels": map[string]any{"model": "pixel7", "note": "<b>cracked</b>"}},
+	}}
 	n := &incidentStack{stack: startStack(t, cluster.Serving{PostgresURL: db.URL("postgres"), More: lab})}
 	n.signInAs("oncall-1")
 	b := newBrowser(t, program, n.stack)

@@ -90,16 +90,6 @@ func requireRunsFor(t *testing.T, p *cluster.Process, d time.Duration) {
 	}
 }
 
-func terminate(t *testing.T, p *cluster.Process) {
-	t.Helper()
-	require.NoError(t, p.Signal(syscall.SIGTERM))
-	select {
-	case <-p.Gone():
-	case <-timeoutContext(t, time.Minute).Done():
-		require.FailNow(t, "the process does not end", p.Tail())
-	}
-}
-
 func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
@@ -120,7 +110,7 @@ func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	requireRunsFor(t, holder, 5*time.Second)
 	require.NoError(t, holder.Resume())
 
-	terminate(t, node.Process)
+	require.NoError(t, node.Terminate(timeoutContext(t, time.Minute)), node.Tail())
 	require.NoError(t, node.Restart(t.Context()))
 	awaitAllOwned(t, node, holder)
 
@@ -131,6 +121,6 @@ func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 
 	// Only the keep-alives to the new sidecar let the holds last this long.
 	requireRunsFor(t, holder, times.TTL+times.Interval)
-	terminate(t, holder)
+	require.NoError(t, holder.Terminate(timeoutContext(t, time.Minute)), holder.Tail())
 	require.NoError(t, holder.Err(), holder.Tail())
 }
