@@ -37,6 +37,9 @@ func (a DeviceAsk) Wanted() device.Selector { return cmp.Or(a.Selector, device.S
 // queue of its tenant's devices, and takes no unit.
 func (w Waiter) AsksForDevices() bool { return len(w.Devices) > 0 }
 
+// AsksForSeveralDevices reports whether devices can be set aside for w.
+func (w Waiter) AsksForSeveralDevices() bool { return len(w.Devices) > 1 }
+
 // IsPeerOf reports whether l is a device of a job that runs beside w, and so ends without w. The parallel
 // jobs of a pipeline have one lineage. A nested job has a part of that lineage, or is Enclosed.
 func (w Waiter) IsPeerOf(l lease.Lease) bool {

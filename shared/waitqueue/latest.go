@@ -91,6 +91,8 @@ func (w Waiter) IsOlderThan(other Waiter) bool {
 	}
 	isOwnAttempt := w.Node == other.Node && w.Holder == other.Holder && w.Lineage == other.Lineage
 	isSentAgain := !w.AskedAt.IsZero()
-	otherAskedAt := cmp.Or(other.AskedAt, other.EnqueuedAt)
-	return !isOwnAttempt && isSentAgain && w.AskedAt.Before(otherAskedAt)
+	return !isOwnAttempt && isSentAgain && w.AskedAt.Before(other.FirstAskedAt())
 }
+
+// FirstAskedAt returns when the job of w first asked, also if this request is a retry.
+func (w Waiter) FirstAskedAt() time.Time { return cmp.Or(w.AskedAt, w.EnqueuedAt) }

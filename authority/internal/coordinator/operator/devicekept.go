@@ -50,8 +50,7 @@ func (c *Coordinator) showKeptDevices(ctx context.Context, inv *inventory.Invent
 // readDeviceLine returns nil unless a request waits for several devices. What is set aside depends on devices
 // that the caller has not selected, so it then reads all of the tenant.
 func (c *Coordinator) readDeviceLine(ctx context.Context, inv *inventory.Inventory, queue scope.Scope, waiters []waitqueue.Waiter) (*inventory.Line, error) {
-	needsSeveral := func(w waitqueue.Waiter) bool { return len(w.Devices) > 1 }
-	if !slices.ContainsFunc(waiters, needsSeveral) {
+	if !slices.ContainsFunc(waiters, waitqueue.Waiter.AsksForSeveralDevices) {
 		return nil, nil
 	}
 	return c.cfg.Engine.ReadDeviceLine(ctx, inv, queue)

@@ -113,7 +113,7 @@ func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide 
 			}
 			line.Add(w, choice)
 		}
-		if needsSeveralDevices(w) {
+		if w.AsksForSeveralDevices() {
 			passed = append(passed, passedWaiter{waiter: w, free: choice})
 		}
 	}
@@ -154,7 +154,7 @@ func (s *txState) orderDeviceWaiters(f lease.Facts, waiting []waitqueue.Waiter, 
 		w = s.expireOrPark(f, w)
 		if w.State == waitqueue.Waiting {
 			out = append(out, w)
-			needsLine = needsLine || needsSeveralDevices(w)
+			needsLine = needsLine || w.AsksForSeveralDevices()
 		}
 	}
 	for _, w := range waiting {

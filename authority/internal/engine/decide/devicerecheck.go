@@ -107,7 +107,7 @@ func (s *txState) leavesWaitersInDoubt(f lease.Facts, queue scope.Scope, waiting
 func (s *txState) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue.Waiter) bool {
 	_, wasStored := s.loaded.Waiters[w.ID]
 	switch {
-	case needsSeveralDevices(w): // devices may be set aside for it
+	case w.AsksForSeveralDevices(): // devices may be set aside for it
 		return true
 	case w.State != waitqueue.Waiting:
 		return false

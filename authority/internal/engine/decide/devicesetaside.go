@@ -19,8 +19,6 @@ import (
 // because a transaction cannot see whether the nodes with its hook are alive.
 const maxResetDelay = 30 * time.Second
 
-func needsSeveralDevices(w waitqueue.Waiter) bool { return len(w.Devices) > 1 }
-
 // newDeviceLine expects the best of a device that is not locked. So a transaction may set too much aside, until
 // the next recheck, but it never denies the first waiter its devices.
 func (s *txState) newDeviceLine(f lease.Facts) *inventory.Line {
@@ -144,7 +142,7 @@ func findResetDeadline(unsettled []lease.Lease) time.Time {
 func (d Devices) mayNeedOutages(loaded store.Loaded) bool {
 	hasWaiter := false
 	for _, w := range loaded.Waiters {
-		hasWaiter = hasWaiter || needsSeveralDevices(w)
+		hasWaiter = hasWaiter || w.AsksForSeveralDevices()
 	}
 	if !hasWaiter {
 		return false
@@ -161,7 +159,7 @@ func (d Devices) mayNeedOutages(loaded store.Loaded) bool {
 // The stored waiter tells the transactions that lock none of these devices that it cannot start next. All
 // of its candidates must be locked. It returns w unparked if there is no outage.
 func (s *txState) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
-	if !needsSeveralDevices(w) || s.queues.newRequests[w.ID] { // a new request that is parked would be refused
+	if !w.AsksForSeveralDevices() || s.queues.newRequests[w.ID] { // a new request that is parked would be refused
 		return w.Unpark()
 	}
 	queue := w.Asks[0].Scope
@@ -206,11 +204,11 @@ func (s *txState) unparkAfterOutage(f lease.Facts, w waitqueue.Waiter) waitqueue
 func (s *txState) scheduleSetAsideRechecks(f lease.Facts, queue scope.Scope, waiting []waitqueue.Waiter) {
 	var collecting []waitqueue.Waiter
 	for _, w := range waiting {
-		if needsSeveralDevices(w) && w.Parked == "" {
+		if w.AsksForSeveralDevices() && w.Parked == "" {
 			collecting = append(collecting, w)
 		}
 		_, wasStored := s.loaded.Waiters[w.ID]
-		if needsSeveralDevices(w) && !wasStored { // this transaction may lack the leases that show an outage
+		if w.AsksForSeveralDevices() && !wasStored { // this transaction may lack the leases that show an outage
 			s.scheduleRecheck(f, queue)
 		}
 	}

@@ -353,7 +353,7 @@ const minUnqueuedWait = time.Second
 
 // measureWait returns how long the job of w has waited since it first asked. It is 0 for an immediate grant.
 func (s *txState) measureWait(f lease.Facts, w waitqueue.Waiter) time.Duration {
-	askedAt := cmp.Or(w.AskedAt, w.EnqueuedAt, f.Now)
+	askedAt := cmp.Or(w.FirstAskedAt(), f.Now)
 	waited := f.Now.Sub(askedAt).Round(time.Millisecond)
 	if s.queues.newRequests[w.ID] && waited < minUnqueuedWait {
 		return 0

@@ -1,11 +1,9 @@
 package decide
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -110,7 +108,7 @@ func (s *txState) checkMissedCancel(f lease.Facts, w waitqueue.Waiter, r Submiss
 		if !exists || first.Mode != lease.ModeCancelPrevious || !w.Takes(a) {
 			continue
 		}
-		askedLater := firstAskedAt(w).After(firstAskedAt(first)) // the other can have lost its queue position
+		askedLater := w.FirstAskedAt().After(first.FirstAskedAt()) // the other can have lost its queue position
 		mayGoFirst := askedLater || w.Priority > first.Priority || isOlderThanOrdinal(first, w.Ordinal)
 		if isEarlierKey(w.Key(), first.Key()) && !mayGoFirst {
 			return new(replacedByNewerRefusal(w, first))
@@ -118,9 +116,6 @@ func (s *txState) checkMissedCancel(f lease.Facts, w waitqueue.Waiter, r Submiss
 	}
 	return nil
 }
-
-// firstAskedAt returns when the job of w first asked, also if this request is a retry.
-func firstAskedAt(w waitqueue.Waiter) time.Time { return cmp.Or(w.AskedAt, w.EnqueuedAt) }
 
 // isOlderThanOrdinal reports whether w is older than work with this ordinal. A rollback goes back on purpose.
 func isOlderThanOrdinal(w waitqueue.Waiter, ordinal uint64) bool {

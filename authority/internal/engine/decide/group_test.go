@@ -53,6 +53,16 @@ func TestFC37_ASupersededHolderStopsBeforeTheNextIsGranted(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, w.waiters[last].State)
 }
 
+// newWorldWithRunningJob has the sessions a and b. A job of a holds the group, in the mode cancel-previous.
+func newWorldWithRunningJob() (*world, scope.Scope) {
+	w := newWorld()
+	group := w.addScopeOfKind(scope.WorkflowGroup, "group", 1)
+	w.openSessions("a", "b")
+	_, running := w.submitWaiting("a", withCancelPrevious, group)
+	w.claimLease(*running.Lease)
+	return w, group
+}
+
 func TestCancelPrevious_ReplacesAnOlderRequestThatArrivesLate(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -69,11 +79,7 @@ func TestCancelPrevious_ReplacesAnOlderRequestThatArrivesLate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld()
-			group := w.addScope("group", 1)
-			w.openSessions("a", "b")
-			_, running := w.submitWaiting("a", withCancelPrevious, group)
-			w.claimLease(*running.Lease)
+			w, group := newWorldWithRunningJob()
 			newer, _ := w.submitWaiting("a", func(v *waitqueue.Waiter) {
 				withCancelPrevious(v)
 				v.Ordinal = 7
@@ -112,11 +118,7 @@ func TestCancelPrevious_SparesALateRequestThatItWouldNotHaveReplaced(t *testing.
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld()
-			group := w.addScopeOfKind(scope.WorkflowGroup, "group", 1)
-			w.openSessions("a", "b")
-			_, running := w.submitWaiting("a", withCancelPrevious, group)
-			w.claimLease(*running.Lease)
+			w, group := newWorldWithRunningJob()
 			submit := func(id string, mode lease.Mode, units int, r decide.Submission) lease.Answer {
 				w.now = w.now.Add(time.Second)
 				r.Waiter = waitqueue.Waiter{

@@ -49,7 +49,7 @@ func NewAvailability(inv *Inventory, uses []Use) *Availability {
 // DescribeShortage says that w has found too few free devices.
 func DescribeShortage(w waitqueue.Waiter) string {
 	selectors := strings.Join(slices.Compact(w.Selectors()), " or with ")
-	if len(w.Devices) > 1 {
+	if w.AsksForSeveralDevices() {
 		return "too few devices with " + selectors + " are free"
 	}
 	return "no device with " + selectors + " is free"
