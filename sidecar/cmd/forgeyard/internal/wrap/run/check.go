@@ -245,7 +245,7 @@ func (q checkRequest) acquireFirstBlocked(ctx context.Context) checkGrant {
 	job := append(slices.Clip(q.asked.options), client.Parent(q.job.parent))
 	for _, s := range q.asked.scopes {
 		g := checkGrant{run: q.newCheckRun(s)}
-		options := slices.Concat(g.run.request.options, []client.Option{client.NoKeepAlive()})
+		options := slices.Clip(g.run.request.options)
 		g.hold, g.err = q.sidecar.Acquire(ctx, s, append(options, client.CheckFor(q.asked.scopes[0], job...))...)
 		g.legacy = isUpgradeNeeded(g.err)
 		if g.legacy {
@@ -286,12 +286,7 @@ func (q checkRequest) newCheckRun(s scope.Scope) *scopeRun {
 		client.ToReconcile(), client.Wait(q.asked.wait), client.As(q.asked.holder.Kind, q.asked.holder.ID), client.Lineage(lineage),
 		client.Mode(lease.ModeQueue), client.OnEvent(wrap.KeepLatestEvent(q.events)),
 	}
-	if !r.flags.noGrace {
-		options = append(options, client.Grace())
-	}
-	if r.flags.confine {
-		options = append(options, client.Confined())
-	}
+	options = append(options, r.flags.commandOptions()...)
 	return &scopeRun{
 		app: r.app, outerSocket: r.outerSocket, clock: r.clock, secrets: r.secrets, args: []string{"/bin/sh", "-c", r.flags.check},
 		grace:   wrap.GraceWait{Say: r.app.Say, Delayed: "the check"},

@@ -88,19 +88,26 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 		return a, err
 	}
 	a.options = append(a.options, keep...)
-	if !f.noGrace {
-		a.options = append(a.options, client.Grace())
-	}
+	a.options = append(a.options, f.commandOptions()...)
 	if f.patient {
 		a.options = append(a.options, client.Patient())
-	}
-	if f.confine {
-		a.options = append(a.options, client.Confined())
 	}
 	if f.heir {
 		a.options = append(a.options, client.Heir())
 	}
 	return a, nil
+}
+
+// commandOptions returns the options that describe how a command runs. They are the same for a job and its check.
+func (f *runFlags) commandOptions() []client.Option {
+	options := []client.Option{client.NoKeepAlive()} // the command can outlast a stop of this process
+	if !f.noGrace {
+		options = append(options, client.Grace())
+	}
+	if f.confine {
+		options = append(options, client.Confined())
+	}
+	return options
 }
 
 // parseScopes reads the scopes with the flags of each.
@@ -240,7 +247,6 @@ func (a scopeRequest) routeScopes() []string {
 
 // send acquires what the request asks for.
 func (a scopeRequest) send(ctx context.Context, c *client.Client, options ...client.Option) (*client.Hold, error) {
-	options = append([]client.Option{client.NoKeepAlive()}, options...) // its command can outlast a stop of this process
 	if len(a.selectors) > 0 {
 		return c.AcquireAny(ctx, a.selectors, options...)
 	}
