@@ -39,6 +39,12 @@ func (inv *inventory) beginQuery(c clock.Clock, maxAge time.Duration) (now boott
 	return now, !isFresh
 }
 
+func (g *Guard) queryInventory(ctx context.Context, timeout time.Duration) (map[string][]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return g.cfg.ListDevicePaths(ctx)
+}
+
 // refreshInventory asks the authority, unless the last query is younger than maxAge. After a failure the
 // former list stays.
 func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
@@ -53,9 +59,7 @@ func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
 		timeout = updateTimeout
 	}
 	inv.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	paths, err := g.cfg.ListDevicePaths(ctx)
+	paths, err := g.queryInventory(ctx, timeout)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
 	inv.checkedAt = max(inv.checkedAt, now)

@@ -36,9 +36,7 @@ func (g *Guard) refreshIdleInventory(ctx context.Context) {
 	if !isDue {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
-	defer cancel()
-	paths, err := g.cfg.ListDevicePaths(ctx)
+	paths, err := g.queryInventory(ctx, responseTimeout)
 	if err != nil {
 		return
 	}
