@@ -153,3 +153,9 @@ func TestGrace_CountsOnlyForAHoldThatHasAsked(t *testing.T) {
 	t.Cleanup(func() { mock.Close() })
 	require.Regexp(t, `^LostError expired: .*the hard deadline passed`, s.startHolder(socket, arguments{"scope": board}).waitForLine("on_stop"))
 }
+
+func TestExpiry_NamesItsCause(t *testing.T) {
+	t.Parallel()
+	pytest := startStack(t, "clean").startPython("", "-m", "pytest", "-W", "error", "test_expiry.py")
+	require.Contains(t, pytest.wait(), "= 3 passed in ")
+}

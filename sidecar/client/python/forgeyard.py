@@ -429,6 +429,11 @@ _keep_alives: dict[str, _KeepAlive] = {}  # by the path of the socket
 os.register_at_fork(after_in_child=_keep_alives.clear)  # a fork is another client
 
 
+def _find_keep_alive(path: str) -> _KeepAlive:
+    """Make it at the first call. If two threads do that, both get the same one."""
+    return _keep_alives.get(path) or _keep_alives.setdefault(path, _KeepAlive(path))
+
+
 class Hold:
     """The ownership of one scope, as hold returns it. Any thread may use it.
 
@@ -488,7 +493,7 @@ class _Acquisition:
         self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
         self._pid, self._started_at = os.getpid(), _read_clock()
         self._claimed = ""  # the last leases that were claimed
-        self._keep_alive = _keep_alives.setdefault(sidecar.path, _KeepAlive(sidecar.path))
+        self._keep_alive = _find_keep_alive(sidecar.path)
         self.cancelled_at: list[str] = []
         self._result: _Message = {}  # the fields of the release that say how the block has ended
         self.reports_result = True
