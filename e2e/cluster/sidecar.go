@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // SidecarReady is what a sidecar announces.
@@ -30,6 +32,15 @@ type Session struct {
 	KillGrace      time.Duration `yaml:"kill_grace"`
 	Margin         time.Duration `yaml:"margin"`
 	Grace          time.Duration `yaml:"grace,omitempty"` // earlier releases reject the key
+}
+
+// InstalledSession has the times that `forgeyard-sidecar init` gives a new node.
+func InstalledSession() Session {
+	times := lease.DefaultBudget()
+	return Session{
+		TTL: times.TTL, Interval: times.Interval, UncertainAfter: times.UncertainAfter,
+		KillGrace: times.KillGrace, Margin: times.Margin, Grace: 2 * time.Minute,
+	}
 }
 
 // LongSession is the longest that an authority accepts by default, so that a busy machine ends no hold.

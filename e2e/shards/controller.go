@@ -57,7 +57,7 @@ func (c *Controller) Close() {
 			p.Kill()
 		}
 	}
-	c.provider.close()
+	c.provider.stopServer()
 }
 
 func (c *Controller) startAll(ctx context.Context) error {

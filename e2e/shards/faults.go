@@ -28,11 +28,11 @@ type fault struct {
 // RunFaults kills a replica, freezes one, and kills a machine. Each time it picks the replica with the most
 // shards. Then it restarts all replicas in turn.
 func (c *Controller) RunFaults(ctx context.Context) (r Result, err error) {
-	r.Killed, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.kill, end: c.startReplica})
+	r.Killed, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.killReplica, end: c.startReplica})
 	if err != nil {
 		return r, fmt.Errorf("kill a replica: %w", err)
 	}
-	r.Frozen, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.freeze, end: c.wake})
+	r.Frozen, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.freezeReplica, end: c.wakeReplica})
 	if err != nil {
 		return r, fmt.Errorf("freeze a replica: %w", err)
 	}
@@ -41,7 +41,7 @@ func (c *Controller) RunFaults(ctx context.Context) (r Result, err error) {
 		return r, fmt.Errorf("kill a machine: %w", err)
 	}
 	for replica := range Replicas {
-		took, err := c.measureTakeover(ctx, replica, fault{begin: c.stop, end: c.startReplica})
+		took, err := c.measureTakeover(ctx, replica, fault{begin: c.stopReplica, end: c.startReplica})
 		if err != nil {
 			return r, fmt.Errorf("restart replica %d: %w", replica, err)
 		}
@@ -74,22 +74,22 @@ func (c *Controller) measureTakeover(ctx context.Context, replica int, f fault) 
 	return took, c.awaitSteadyState(ctx)
 }
 
-func (c *Controller) kill(replica int) error { return c.replicas[replica].Kill() }
+func (c *Controller) killReplica(replica int) error { return c.replicas[replica].Kill() }
 
-func (c *Controller) freeze(replica int) error { return c.replicas[replica].Pause() }
+func (c *Controller) freezeReplica(replica int) error { return c.replicas[replica].Pause() }
 
-// wake first waits for a pass, so that the replica's own clock can tell it that its locks have expired.
-func (c *Controller) wake(ctx context.Context, replica int) error {
+// wakeReplica first waits for a pass, so that the replica's own clock can tell it that its locks have expired.
+func (c *Controller) wakeReplica(ctx context.Context, replica int) error {
 	return errors.Join(c.awaitPass(ctx), c.replicas[replica].Resume())
 }
 
 // killMachine kills the replica last, so that nothing on its machine can report its end.
 func (c *Controller) killMachine(replica int) error {
-	return errors.Join(c.system.KillMachine(replica), c.kill(replica))
+	return errors.Join(c.system.KillMachine(replica), c.killReplica(replica))
 }
 
-// stop fails unless SIGTERM ends the replica cleanly.
-func (c *Controller) stop(replica int) error {
+// stopReplica fails unless SIGTERM ends the replica cleanly.
+func (c *Controller) stopReplica(replica int) error {
 	p := c.replicas[replica]
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -96,10 +95,7 @@ func (f *Forgeyard) ensureSidecar(ctx context.Context, replica int, providerURL 
 	s, err := cluster.StartSidecar(ctx, f.Options, f.Authority, cluster.SidecarConfig{
 		Node:      fmt.Sprint("node-", replica),
 		Providers: []cluster.Provider{{Name: "plans", URL: providerURL, Profile: "http"}},
-		Session: cluster.Session{
-			TTL: 15 * time.Second, Interval: 3 * time.Second, UncertainAfter: 9 * time.Second,
-			KillGrace: 3 * time.Second, Margin: time.Second, Grace: 2 * time.Minute,
-		},
+		Session:   cluster.InstalledSession(),
 	})
 	if err != nil {
 		return err

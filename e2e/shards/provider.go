@@ -37,7 +37,7 @@ func startProvider() *provider {
 	return p
 }
 
-func (p *provider) close() {
+func (p *provider) stopServer() {
 	for _, s := range p.servers {
 		s.Close()
 	}

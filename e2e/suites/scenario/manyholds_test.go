@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -93,11 +92,7 @@ func requireRunsFor(t *testing.T, p *cluster.Process, d time.Duration) {
 func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	times := lease.DefaultBudget()
-	session := cluster.Session{
-		TTL: times.TTL, Interval: times.Interval, UncertainAfter: times.UncertainAfter, KillGrace: times.KillGrace, Margin: times.Margin,
-		Grace: 2 * time.Minute,
-	}
+	session := cluster.InstalledSession()
 	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
 	holder, err := cluster.Start(cluster.Command{
 		Name: "holder", Path: os.Args[0], Env: []string{asHolderOfMany + "=" + node.Socket}, Dir: b.opts.Dir,
