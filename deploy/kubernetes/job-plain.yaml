@@ -7,6 +7,10 @@ metadata:
 spec:
   backoffLimit: 0
   template:
+    metadata:
+      annotations:
+        # --confine needs mounts. From Kubernetes 1.30 on, set appArmorProfile as job.yaml does.
+        container.apparmor.security.beta.kubernetes.io/job: unconfined
     spec:
       restartPolicy: Never
       serviceAccountName: deployer

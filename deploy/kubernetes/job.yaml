@@ -48,8 +48,9 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-            # --confine needs a user namespace. Under Pod Security baseline or restricted, use a Localhost profile.
+            # --confine needs a user namespace and mounts. Under Pod Security baseline or restricted, use Localhost profiles.
             seccompProfile: {type: Unconfined}
+            appArmorProfile: {type: Unconfined}
           volumeMounts:
             - {name: socket, mountPath: /run/forgeyard}
       volumes:

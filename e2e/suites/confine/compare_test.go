@@ -92,6 +92,14 @@ func (m *machine) compare(in setting, rows []row) {
 	m.t.Logf("%d rows as %s:\n%s", len(rows), in.name, strings.Join(table, "\n"))
 }
 
+// cutLinkToGuide removes the line with which each confined job begins in CI.
+func cutLinkToGuide(t *testing.T, log string) string {
+	first, rest, _ := strings.Cut(log, "\n")
+	require.Regexp(t, `^forgeyard: --confine: .* namespaces? hides? .* https://\S+/docs/guides/scripts.md#what-differs-under---confine$`, first)
+	require.Contains(t, poll.ReadText(guide), "\n## What differs under `--confine`\n")
+	return rest
+}
+
 func (m *machine) compareRow(t *testing.T, in setting, r row) (line string) {
 	wrapper := in.wrapper
 	if r.groups {
@@ -103,9 +111,15 @@ func (m *machine) compareRow(t *testing.T, in setting, r row) (line string) {
 	if in.confine == nil {
 		in.confine = m.confineCommand()
 	}
-	confined, log := m.runScript(t, slices.Concat(wrapper, in.confine), r.script)
-
 	differs := strings.Contains(r.differsIn, in.name)
+	if differs {
+		wrapper = append(slices.Clip(wrapper), "env", "CI=true")
+	}
+	confined, log := m.runScript(t, slices.Concat(wrapper, in.confine), r.script)
+	if differs {
+		log = cutLinkToGuide(t, log)
+	}
+
 	if r.says != "" && (differs || r.differsIn == "") {
 		require.Regexp(t, r.says, log)
 	} else {

@@ -202,9 +202,7 @@ func TestForeground_OrdinaryUsesLeaveTheScopeFree(t *testing.T) {
 	))
 	require.True(t, e.isRunning("app"))
 
-	withGroup := rows[0]
-	withGroup.says = "^forgeyard: --confine hides the groups web[^\n]*\n$"
-	e.compare(asUser(), []row{withGroup, {name: "a user who may not open it", script: tryEngine, want: "Permission denied"}})
+	e.compare(asUser(), []row{rows[0], {name: "a user who may not open it", script: tryEngine, want: "Permission denied"}})
 }
 
 func TestForeground_AnEngineThatIsNoProviderGetsOneLine(t *testing.T) {

@@ -32,6 +32,6 @@ func TestIdentity(t *testing.T) {
 	job, _ := m.runScript(t, slices.Concat(recipe.wrapper, recipe.confine), "ssh -G -S /srv/jobs/shared web1 | grep controlpath")
 	require.Contains(t, job.output, "/forgeyard-ssh-", "ssh shares no connection with other jobs")
 
-	podman.differsIn, podman.says = "user", "sudo and rootless podman fail"
+	podman.differsIn = "user"
 	m.compare(asUser(), []row{podman})
 }

@@ -1,12 +1,15 @@
 package confine_test
 
 import (
+	"fmt"
 	"net"
+	"os"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 )
 
@@ -39,9 +42,17 @@ func enterMachineForRows(t *testing.T, programs ...string) *machine {
 	m := enterMachine(t, programs, "plans=http://plans.shop.test:8080", "stopped=http://plans.shop.test:8099", "console=tcp://both.shop.test:7001")
 	if m != nil {
 		m.startFTP()
+		m.run("install", "-g", "web", "-m", "2755", "/usr/bin/id", "/usr/local/bin/setgid-id")
+		m.startServiceOfUser()
 		m.servers.serveHTTP(m.servers.listen(machineNetwork, "127.0.0.1:3100"))
 	}
 	return m
+}
+
+// startServiceOfUser starts a process of ci outside any job.
+func (m *machine) startServiceOfUser() {
+	service := m.start(cluster.Command{Name: "service", Path: "env", Args: append(asUser().wrapper, "--pdeathsig=KILL", "sleep", "infinity")})
+	require.NoError(m.t, os.WriteFile("/srv/service.pid", fmt.Append(nil, service.PID()), 0o644))
 }
 
 func (m *machine) startFTP() {
@@ -150,9 +161,10 @@ func listLocalRows() []row {
 func listIdentityRows() []row {
 	return []row{
 		{name: "own user", script: `id -un; touch a; stat -c '%U:%G' a`, want: `(root|ci)\n(root:root|ci:ci)`},
-		{name: "supplementary groups", script: `touch a; chgrp web a; tar c a | tar tv | cut -d' ' -f2`, want: "/web", groups: true,
-			differsIn: "user", says: "hides the groups web: .* forgeyard run .* setpriv"},
-		{name: "sudo", script: `sudo id -un 2>/dev/null || true`, want: "root", differsIn: "user", says: "sudo and rootless podman fail .* forgeyard run .* setpriv"},
+		{name: "supplementary groups", script: `touch a; chgrp web a; tar c a | tar tv | cut -d' ' -f2`, want: "/web", groups: true, differsIn: "user"},
+		{name: "sudo", script: `sudo id -un 2>/dev/null || true`, want: "root", differsIn: "user"},
+		{name: "setgid programs", script: `/usr/local/bin/setgid-id -gn`, want: "^web", differsIn: "user"},
+		{name: "other processes' files in `/proc`", script: `readlink /proc/$(cat /srv/service.pid)/cwd || echo hidden`, want: "^/\n|hidden", differsIn: "user"},
 		{name: "owners of other users' files", script: `stat -c %U /usr/bin/curl`, want: "root", differsIn: "user"},
 	}
 }

@@ -35,7 +35,8 @@ type ConnectRequest struct {
 	// Lookup is a name that the run cannot resolve. The one response has Addresses, IsProxied or neither.
 	Lookup string `json:"lookup,omitempty"`
 
-	// ListsSockets asks where the unix:// providers are, of all scopes. The one response has SocketPatterns.
+	// ListsSockets asks where the unix:// providers are, of all scopes. The one response has SocketPatterns and
+	// HasConnectProvider.
 	ListsSockets bool `json:"lists_sockets,omitempty"`
 	// WatchesPorts asks for a response with Ports now, and for one more whenever they may have changed. The run
 	// acknowledges each with an empty RunMessage. Set ListsSockets too, so that an older sidecar responds once.
@@ -96,6 +97,8 @@ type ConnectResponse struct {
 
 	SocketPatterns []string `json:"socket_patterns,omitempty"` // for filepath.Glob
 	Container      string   `json:"container,omitempty"`       // its id
+	// HasConnectProvider says that a lease of the job may use a connect:// provider. Peer 0.5: it never says so.
+	HasConnectProvider bool `json:"has_connect_provider,omitempty"`
 
 	Ports *PortList `json:"ports,omitempty"`
 }

@@ -26,12 +26,19 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 	}()
 	switch {
 	case r.ListsSockets:
-		job.send(jobnet.ConnectResponse{SocketPatterns: f.findTablesOfRun(r).sockets.patterns})
+		job.send(f.describeProviders(uid, r))
 	case len(r.SocketPaths) > 0:
 		f.serveJobSocket(job, uid, r)
 	default:
 		f.serveJobAddress(ctx, job, uid, r)
 	}
+}
+
+// describeProviders returns what a run must know before it sets up the namespace of its job.
+func (f *Forwarder) describeProviders(uid uint32, r jobnet.ConnectRequest) jobnet.ConnectResponse {
+	tables := f.findTablesOfRun(r)
+	holds, _ := f.findJobHolds(uid, r.HoldKeys) // a job whose hold has ended is about to be killed
+	return jobnet.ConnectResponse{SocketPatterns: tables.sockets.patterns, HasConnectProvider: tables.hasConnectProvider(holds)}
 }
 
 // findTablesOfRun returns those of new holds if the request names none.

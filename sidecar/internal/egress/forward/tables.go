@@ -46,6 +46,12 @@ func listNamed(providers, ofHTTP []Provider) []Provider {
 	return named
 }
 
+// hasConnectProvider reports whether one of the holds may use a provider that is configured with connect://. An
+// intercepted HTTP provider has such a URL too, but only inside the sidecar.
+func (t *Tables) hasConnectProvider(holds []ownership.Term) bool {
+	return slices.ContainsFunc(t.forConnect.all, func(p Provider) bool { return p.Take == nil && findHold(holds, p) != nil })
+}
+
 // FirstTables returns the tables of Config.Providers. Fixed addresses always use them.
 func (f *Forwarder) FirstTables() *Tables { return f.first }
 

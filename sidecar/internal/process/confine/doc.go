@@ -52,6 +52,8 @@
 //   - A job opens the ports of the devices that it holds, and no others
 //     (e2e/suites/devices: TestPorts_ConfinedJobReachesOnlyItsOwnBoards).
 //   - The command keeps its user and gains no capability (TestConfineKeepsTheProcessAsItIs).
+//   - The command does not start if a socket of a provider or the port of another device stays uncovered. Nor does it
+//     without the gateway, if it may use a connect:// provider (e2e/suites/confine: TestSetUp_AJobIsFencedOrDoesNotStart).
 //   - Check names why a machine allows no namespace, and what to do
 //     (TestEachRefusalNamesItsCause, TestConfineRefusesBeforeItWaits).
 //

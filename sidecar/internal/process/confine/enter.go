@@ -33,16 +33,15 @@ const (
 	nameServerRequest     setupRequest = "name-server"     // a UDP socket for queries
 	resolvedRequest       setupRequest = "resolved"        // the listener that stands for systemd-resolved
 	daemonRequest         setupRequest = "daemon"          // the listener that stands for the socket whose path follows
-	programsRequest       setupRequest = "programs"        // of watchPrograms; without a descriptor that has failed
 )
 
 // These come with a text.
 const (
-	noGatewayRequest setupRequest = "no-gateway" // why providers are not reachable under their names
-	mountsRequest    setupRequest = "mounts"     // the job has a mount namespace; its text is empty
-	noticeRequest    setupRequest = "notice"     // for the job's log
-	failedRequest    setupRequest = "failed"     // why the command will not start
-	readyRequest     setupRequest = "ready"      // the last one; its text is empty
+	mountsRequest  setupRequest = "mounts"  // the job has a mount namespace; its text is empty
+	noticeRequest  setupRequest = "notice"  // for the job's log: a step has failed that is not required
+	refusedRequest setupRequest = "refused" // of a RefusedError
+	failedRequest  setupRequest = "failed"  // any other reason why the command will not start
+	readyRequest   setupRequest = "ready"   // the last one; its text is empty
 )
 
 // ErrReported says that the process outside knows why the command does not start, or is gone.
@@ -78,12 +77,11 @@ func Enter(ctx context.Context, arg, path string, inner, env []string) error {
 	if err == nil {
 		err = execSupervisor(path, inner, env, gateway)
 	}
-	_ = run.Send(string(failedRequest)+" "+err.Error(), nil) // the other end may be closed
+	run.reportFailure(err)
 	return ErrReported
 }
 
-// setUpNamespace returns nil for a job without a gateway. It fails only if the job cannot be confined, or
-// cannot reach the sidecar. The log tells of all else.
+// setUpNamespace returns nil for a job that does without a gateway.
 func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) {
 	if err := enableLoopback(); err != nil { // AppArmor allows the namespace, and denies its capabilities
 		return nil, explainRefusal(fmt.Errorf("enable loopback: %w", err), machine{needsUserNamespace: true, read: readSetting})
@@ -99,22 +97,19 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 	if err := run.pass(controlRequest, l); err != nil {
 		return nil, err
 	}
-	// After a failure of the run, the last request fails too.
-	g, err := setUpGateway(run, p)
-	if err != nil {
-		_ = run.tell(noGatewayRequest, err.Error())
+	var g *gateway
+	gatewayStep := step{isRequired: p.HasConnectProvider, run: func() (err error) {
+		g, err = setUpGateway(run, p)
+		return explainNoGateway(err)
+	}}
+	if err := runSteps(run, gatewayStep); err != nil {
+		return nil, err
 	}
 	for _, at := range p.Sidecar {
 		_ = run.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
-	mounts := newMounter()
-	for _, err := range append(mounts.mountForDaemons(run, p), mounts.mountForPorts(run, p), mounts.mountForSSH(), mounts.mountForResolvers(run)) {
-		if err != nil {
-			_ = run.tell(noticeRequest, err.Error())
-		}
-	}
-	if p.WatchesPrograms {
-		mounts.offerProgramWatch(run)
+	if err := runSteps(run, listMountSteps(run, p)...); err != nil {
+		return nil, err
 	}
 	return g, run.tell(readyRequest, "")
 }

@@ -126,7 +126,7 @@ func attachFilter(link int, program []bpf.Instruction) error {
 	}
 	ingress := netlink.MakeHandle(0xffff, 0)
 	if err := netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link, Handle: ingress, Parent: netlink.HANDLE_INGRESS}}); err != nil {
-		return fmt.Errorf("add a queue for a packet filter (the kernel needs the module sch_ingress): %w", err)
+		return fmt.Errorf("add a queue for a packet filter: %w", noteModule("sch_ingress", err))
 	}
 	code, _ := binary.Append(nil, binary.NativeEndian, filter) // its fields have fixed sizes
 	// netlink.BpfFilter takes only eBPF, which an ordinary user may not load.
@@ -139,7 +139,7 @@ func attachFilter(link int, program []bpf.Instruction) error {
 	request.AddData(nl.NewRtAttr(nl.TCA_KIND, nl.ZeroTerminated("bpf")))
 	request.AddData(options)
 	if _, err := request.Execute(unix.NETLINK_ROUTE, 0); err != nil {
-		return fmt.Errorf("add a packet filter (the kernel needs the module cls_bpf): %w", err)
+		return fmt.Errorf("add a packet filter: %w", noteModule("cls_bpf", err))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -41,10 +42,8 @@ func setUpGateway(run runConn, p plan) (*gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, server := range p.NameServers {
-		if p.Interface.isLocal(server) {
-			_ = offerNameServer(run, server) // its family may be disabled, and then it is not used
-		}
+	if err := offerLocalNameServers(run, p); err != nil {
+		return nil, err
 	}
 	if err := offerRawSockets(run); err != nil {
 		return nil, err
@@ -64,6 +63,28 @@ func setUpGateway(run runConn, p plan) (*gateway, error) {
 		return nil, err
 	}
 	return g, run.pass(packetsRequest, packets)
+}
+
+// explainNoGateway returns nil for nil.
+func explainNoGateway(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the job gets no network, and reaches providers only through the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %w", err)
+}
+
+// offerLocalNameServers stands in for those on this machine. The gateway does that for all others.
+func offerLocalNameServers(run runConn, p plan) error {
+	for i, server := range p.NameServers {
+		isRepeated := slices.Contains(p.NameServers[:i], server)
+		if isRepeated || !p.Interface.isLocal(server) {
+			continue
+		}
+		if err := ignoreIfIPv6(server, offerNameServer(run, server)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // create makes the namespace and the veth pair.
@@ -96,13 +117,16 @@ func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) 
 	if g.namespace, err = openOwnNamespace(); err != nil {
 		return err
 	}
+	if err := unix.Setns(g.namespace, unix.CLONE_NEWNET); err != nil { // as the supervisor will, when it is too late to do without
+		return fmt.Errorf("enter the second network namespace: %w", err)
+	}
 	// Without ARP, the kernel sends each packet to the hardware address of its own interface.
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.HardwareAddr = gatewayInterface, mac
 	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = machine.Name, mac, netlink.NsFd(job)
 	if err := netlink.LinkAdd(pair); err != nil {
-		return fmt.Errorf("add a veth pair (the kernel needs the module veth): %w", err)
+		return fmt.Errorf("add a veth pair: %w", noteModule("veth", err))
 	}
 	if err := attachFilter(pair.Index, gatewayFilter()); err != nil {
 		return err

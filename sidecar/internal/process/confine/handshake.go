@@ -31,10 +31,14 @@ type handshaker struct {
 
 // offerRawSockets runs in the namespace of the job.
 func offerRawSockets(run runConn) error {
-	if socket, err := openRawSocket(unix.AF_INET6); err == nil { // IPv6 may be disabled
-		_ = run.pass(rawIPv6Request, socket) // the next request fails too
+	socket, err := openRawSocket(unix.AF_INET6)
+	if err == nil {
+		err = run.pass(rawIPv6Request, socket)
 	}
-	socket, err := openRawSocket(unix.AF_INET)
+	if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) { // the kernel may lack IPv6
+		return err
+	}
+	socket, err = openRawSocket(unix.AF_INET)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+var errNoTemporaryFolder = errors.New("no temporary folder")
+
 // mounter covers files for the job.
 type mounter struct {
 	enterNamespace func() error // nil outside Enter
@@ -42,7 +44,7 @@ func enterMountNamespace() error {
 // allowLaterMounts gives the job a mount namespace, in which the run can cover files while the job runs.
 func (m mounter) allowLaterMounts(run runConn) error {
 	if err := m.enterNamespace(); err != nil {
-		return err
+		return fmt.Errorf("a provider's socket or a device's port that appears during this job will not be fenced: no mount namespace: %w", err)
 	}
 	return run.tell(mountsRequest, "")
 }
@@ -88,7 +90,7 @@ func (m mounter) coverWithNew(path string, create func(name string) error) error
 		dir, err = os.MkdirTemp("", prefix)
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errNoTemporaryFolder, err)
 	}
 	defer os.RemoveAll(dir)                      // the mount keeps the file
 	if err := os.Chmod(dir, 0o700); err != nil { // whatever the umask is

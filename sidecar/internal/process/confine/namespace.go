@@ -31,6 +31,19 @@ func addNamespaces(attr *syscall.SysProcAttr) {
 	}
 }
 
+// differencesURL leads to the table of all that differs for a confined job.
+const differencesURL = "https://github.com/forgeyard/concurrency/blob/main/docs/guides/scripts.md#what-differs-under---confine"
+
+// DescribeNamespaces says in one line what they hide from a job of this process. It names no programs, because
+// no list of those that fail would be complete.
+func DescribeNamespaces() string {
+	hidden := "network namespace hides this machine's ports and udev events"
+	if os.Geteuid() != 0 { // Linux maps only its own ids, without a privileged helper (user_namespaces(7))
+		hidden = "network and user namespaces hide this machine's ports, udev events, and other users and groups"
+	}
+	return "--confine: the job's " + hidden + ". See " + differencesURL
+}
+
 func needsUserNamespace() bool {
 	return os.Geteuid() != 0 || !hasCapabilities(listNeededCapabilities()...)
 }

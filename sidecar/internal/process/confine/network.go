@@ -59,8 +59,11 @@ type Network struct {
 	sockets    *socketRelay
 	ports      *portCovers
 
-	hasMountNamespace bool        // of the job; it is set before the job starts
-	hasUsedEngine     atomic.Bool // one that is no provider
+	hasMountNamespace bool // of the job; it is set before the job starts
+	// hasGap says that the job may have bypassed the sidecar: a cover is missing, or it has used a container engine
+	// that is no provider.
+	hasGap  atomic.Bool
+	refusal atomic.Pointer[RefusedError] // is set before the first process ends
 
 	ctx              context.Context // ends with the job
 	endJob, endRelay context.CancelFunc
@@ -89,14 +92,6 @@ func New(cfg Config) (*Network, error) {
 	n.plan.Sysctls = readSysctls()
 	for _, server := range n.resolver.linkLocalServers {
 		cfg.Say("--confine cannot reach the name server %s, which is link-local. Put another address first in /etc/resolv.conf", server)
-	}
-	if !losesIdentity() {
-		return n, nil
-	}
-	if groups := listFurtherGroups(); len(groups) > 0 {
-		cfg.Say("%s", describeLostIdentity(groups))
-	} else {
-		n.plan.WatchesPrograms = true
 	}
 	return n, nil
 }
@@ -182,11 +177,28 @@ func (n *Network) Serve() {
 			n.ports.watchPorts()
 			err = n.awaitReady() // it ends with the execve, or with the reason why that has failed
 		}
+		refusal, _ := errors.AsType[*RefusedError](err)
+		n.refusal.Store(refusal)
 		n.setup.Close()
-		if err != nil && !errors.Is(err, errSetupEnded) {
+		if err != nil && refusal == nil && !errors.Is(err, errSetupEnded) {
 			n.cfg.Say("--confine: %v; the command was not started", err)
 		}
 	})
+}
+
+// CheckStarted returns a RefusedError if the set-up has kept the command from starting. Call it when the process
+// has ended.
+func (n *Network) CheckStarted() error {
+	if refusal := n.refusal.Load(); refusal != nil {
+		return refusal
+	}
+	return nil
+}
+
+// reportGap tells the job's log what the job has to do without.
+func (n *Network) reportGap(text string) {
+	n.hasGap.Store(true)
+	n.cfg.Say("--confine: %s", text)
 }
 
 // Drain blocks until the providers have what the job has sent before it ended, so that a release does not
@@ -202,8 +214,8 @@ func (n *Network) Drain(holdEnded <-chan struct{}) {
 	}
 }
 
-// IsAllFenced reports whether all connections that the run has seen went through the sidecar.
-func (n *Network) IsAllFenced() bool { return !n.hasUsedEngine.Load() }
+// IsAllFenced reports whether the job had no way out that the run knows of, except through the sidecar.
+func (n *Network) IsAllFenced() bool { return !n.hasGap.Load() }
 
 // awaitEach waits for connections that the run passes to the sidecar, and reports whether all channels were closed.
 func (n *Network) awaitEach(pending []<-chan struct{}, giveUp <-chan struct{}) bool {

@@ -30,13 +30,15 @@ type plan struct {
 	Interface   jobInterface
 	NameServers []netip.Addr
 	Sysctls     map[string]string
-	Sockets     []string // of daemons, to be covered
-	// WatchesSockets asks for a mount namespace, in which the run can cover further sockets later.
-	WatchesSockets bool
-	Ports          []string // of other devices, to be covered
-	WatchesPorts   bool     // as WatchesSockets
-	// WatchesPrograms asks for a notice when the job starts a program that needs other user ids.
-	WatchesPrograms bool
+	// HasConnectProvider says that the job may use a connect:// provider. Its script then expects the real network.
+	HasConnectProvider bool
+
+	// These files get a cover.
+	ProviderSockets []string
+	EngineSockets   []string // of container engines that are no providers
+	Ports           []string // of other devices
+	// CoversLater asks for a mount namespace, in which the run can cover further files while the job runs.
+	CoversLater bool
 }
 
 // IsArgument reports whether a process was started with this argument in order to call Enter.

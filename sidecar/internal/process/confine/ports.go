@@ -56,7 +56,7 @@ func (c *portCovers) planCovers() error {
 			n.plan.Ports = append(n.plan.Ports, path)
 		}
 	}
-	n.plan.WatchesPorts = true
+	n.plan.CoversLater = true
 	return nil
 }
 
@@ -107,18 +107,13 @@ func (c *portCovers) forgetCover(path string) {
 }
 
 // mountForPorts runs in the namespace.
-func (m mounter) mountForPorts(run runConn, p plan) error {
-	if !p.WatchesPorts {
-		return nil
+func (m mounter) mountForPorts(paths []string) error {
+	for _, path := range paths {
+		if err := m.coverPort(path); err != nil {
+			return err
+		}
 	}
-	if err := m.allowLaterMounts(run); err != nil {
-		return fmt.Errorf("the job can open the ports of other devices, because it gets no mount namespace: %w", err)
-	}
-	var errs []error
-	for _, path := range p.Ports {
-		errs = append(errs, m.coverPort(path))
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
 // coverPort uses the file of a socket, which not even root can open. /dev/null would accept the job's writes,
@@ -128,7 +123,7 @@ func (m mounter) coverPort(path string) error {
 	if _, statErr := os.Stat(path); err == nil || errors.Is(statErr, fs.ErrNotExist) {
 		return nil
 	}
-	return fmt.Errorf("the job can open %s, the port of another device, because it cannot get a mount there: %w", path, err)
+	return fmt.Errorf("the job could open %s, the port of another device, because it gets no mount there: %w", path, err)
 }
 
 // watchPorts follows the lists of the sidecar, and the ports that are plugged in, until the job ends.

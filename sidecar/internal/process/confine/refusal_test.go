@@ -3,6 +3,8 @@
 package confine
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,4 +38,27 @@ func TestEachRefusalNamesItsCause(t *testing.T) {
 	}
 	limitedRoot := machine{needsUserNamespace: true, cannotMapRoot: true, read: func(string) string { return "" }}
 	require.ErrorContains(t, explainRefusal(unix.EPERM, limitedRoot), "`--cap-add SETFCAP`")
+}
+
+func TestAdviseOnStep_NamesTheSettingThatCures(t *testing.T) {
+	t.Parallel()
+	type files = map[string]string
+	const label, status = "/proc/self/attr/apparmor/current", "/proc/self/status"
+	for name, c := range map[string]struct {
+		err   error
+		files files
+		want  string
+	}{
+		"no veth":             {err: noteModule("veth", unix.EOPNOTSUPP), want: "lacks the module veth.*modprobe veth"},
+		"no cls_bpf":          {err: noteModule("cls_bpf", unix.ENOENT), want: "lacks the module cls_bpf"},
+		"a denied filter":     {err: noteModule("cls_bpf", unix.EPERM), want: "security module"},
+		"Docker's profile":    {err: unix.EACCES, files: files{label: "docker-default (enforce)"}, want: "`--security-opt apparmor=unconfined`.*appArmorProfile: {type: Unconfined}`$"},
+		"an older kernel":     {err: unix.EACCES, files: files{"/proc/self/attr/current": "docker-default (enforce)"}, want: "apparmor=unconfined"},
+		"our profile":         {err: unix.EPERM, files: files{label: "forgeyard (unconfined)", status: "\nSeccomp:\t2\n"}, want: "^The likely cause: a seccomp filter"},
+		"a read-only /tmp":    {err: errors.Join(errNoTemporaryFolder, unix.EACCES), want: "`--tmpfs /tmp`"},
+		"an unexpected error": {err: unix.ENOMEM, want: "another machine"},
+	} {
+		m := machine{read: func(path string) string { return c.files[path] }}
+		require.Regexp(t, c.want, m.adviseOnStep(fmt.Errorf("step: %w", c.err)), name)
+	}
 }

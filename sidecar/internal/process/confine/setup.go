@@ -29,6 +29,8 @@ func (n *Network) awaitReady() error {
 		switch request := setupRequest(word); request {
 		case failedRequest:
 			return errors.New(text)
+		case refusedRequest:
+			return &RefusedError{text: text}
 		case readyRequest:
 			return n.relay.checkListeners()
 		default:
@@ -48,12 +50,8 @@ func respond(c control.Conn, err error) {
 // handleSetupRequest takes over the file, which may be nil.
 func (n *Network) handleSetupRequest(request setupRequest, text string, file *os.File) error {
 	switch request {
-	case noGatewayRequest:
-		n.cfg.Say("--confine blocks all connections and lookups on this machine, but for the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %s", text)
 	case noticeRequest:
-		n.cfg.Say("--confine: %s", text)
-	case programsRequest:
-		n.watchPrograms(file)
+		n.reportGap(text)
 	case rawIPv4Request:
 		n.handshaker.rawIPv4 = file
 	case rawIPv6Request:
@@ -86,19 +84,6 @@ func (n *Network) readUntilJobEnds(file *os.File, read func(*os.File)) {
 	n.running.Go(func() {
 		defer file.Close()
 		read(file)
-	})
-}
-
-// watchPrograms says at once what the job may lose, if it cannot learn whether the job needs that.
-func (n *Network) watchPrograms(events *os.File) {
-	if events == nil {
-		n.cfg.Say("%s", describeLostIdentity(nil))
-		return
-	}
-	n.readUntilJobEnds(events, func(events *os.File) {
-		if awaitOpen(events) {
-			n.cfg.Say("%s", describeLostIdentity(nil))
-		}
 	})
 }
 
@@ -171,7 +156,7 @@ func (n *Network) serveOffers(conn net.Conn) {
 		case text == control.FencedRequest && n.IsAllFenced():
 			respond(c, nil)
 		case text == control.FencedRequest:
-			respond(c, errors.New("the job has used a container engine that is no provider"))
+			respond(c, errors.New("the job may have bypassed the sidecar"))
 		default:
 			respond(c, n.handleOffer(text, file))
 		}

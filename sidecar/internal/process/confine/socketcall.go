@@ -60,7 +60,7 @@ func (c *socketCall) serve() {
 	case len(c.listed) > 0:
 		c.passToSidecar()
 	default:
-		c.hasUsedEngine.Store(true)
+		c.hasGap.Store(true)
 		c.stopWaits()
 		err = c.relayUnfenced()
 	}

@@ -59,24 +59,30 @@ func newSocketRelay(n *Network) *socketRelay {
 // planCovers asks the sidecar for its providers, and adds the sockets that exist to the plan.
 func (r *socketRelay) planCovers() error {
 	n := r.network
-	patterns, err := r.askForPatterns()
+	providers, err := r.askForProviders()
 	r.isSidecarOlder = errors.Is(err, jobnet.ErrOlderSidecar)
 	if err != nil && !r.isSidecarOlder {
-		return fmt.Errorf("ask the sidecar for its unix:// providers: %w", err)
+		return fmt.Errorf("ask the sidecar for its providers: %w", err)
 	}
-	r.paths = newSocketPaths(patterns, n.cfg.Socket, n.cfg.Env)
-	n.plan.Sockets = r.addNewSockets()
-	n.plan.WatchesSockets = len(patterns) > 0
+	r.paths = newSocketPaths(providers.SocketPatterns, n.cfg.Socket, n.cfg.Env)
+	for _, path := range r.addNewSockets() {
+		if len(r.covers[path].listed) > 0 {
+			n.plan.ProviderSockets = append(n.plan.ProviderSockets, path)
+		} else {
+			n.plan.EngineSockets = append(n.plan.EngineSockets, path)
+		}
+	}
+	n.plan.CoversLater = len(providers.SocketPatterns) > 0
+	n.plan.HasConnectProvider = providers.HasConnectProvider
 	return nil
 }
 
-func (r *socketRelay) askForPatterns() (patterns []string, err error) {
-	err = r.network.retryDuringRestart(func(ctx context.Context) error {
-		response, err := r.network.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
-		patterns = response.SocketPatterns
+func (r *socketRelay) askForProviders() (response jobnet.ConnectResponse, err error) {
+	err = r.network.retryDuringRestart(func(ctx context.Context) (err error) {
+		response, err = r.network.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
 		return err
 	})
-	return patterns, err
+	return response, err
 }
 
 // retryDuringRestart repeats a question to the sidecar until it responds, for at most listTimeout.
@@ -132,20 +138,19 @@ func isSameFile(a, b *os.File) bool {
 	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
-// mountForDaemons runs in the namespace. Its errors may be nil.
-func (m mounter) mountForDaemons(run runConn, p plan) (errs []error) {
-	for _, path := range p.Sockets {
+// mountForDaemons runs in the namespace.
+func (m mounter) mountForDaemons(run runConn, paths []string) error {
+	for _, path := range paths {
 		l, err := m.mountListener(path, func(name string) error { return copyRights(path, name) })
 		if err == nil {
 			err = run.Request(string(daemonRequest)+" "+path, l)
 			l.Close()
 		}
-		errs = append(errs, explainUncovered(path, err))
+		if err := explainUncovered(path, err); err != nil {
+			return err
+		}
 	}
-	if !p.WatchesSockets {
-		return errs
-	}
-	return append(errs, explainUnwatched(m.allowLaterMounts(run)))
+	return nil
 }
 
 // explainUncovered returns nil if the socket is covered, or gone.
@@ -153,14 +158,7 @@ func explainUncovered(path string, err error) error {
 	if err == nil || errors.Is(err, fs.ErrNotExist) && !isSocket(path) {
 		return nil
 	}
-	return fmt.Errorf("connections to %s bypass the sidecar, because the job cannot get a mount there: %w", path, err)
-}
-
-func explainUnwatched(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("a unix:// provider whose daemon starts or restarts during this job will not be fenced: %w", err)
+	return fmt.Errorf("connections to %s would bypass the sidecar, because the job gets no mount there: %w", path, err)
 }
 
 // addListener takes over the file, which may be nil.
@@ -182,7 +180,7 @@ func (r *socketRelay) addListener(path string, listener *os.File) error {
 // deleted (mount_namespaces(7)), as by a daemon that restarts.
 func (r *socketRelay) watchSockets() {
 	n := r.network
-	if !n.plan.WatchesSockets || !n.hasMountNamespace {
+	if len(r.paths.patterns) == 0 || !n.hasMountNamespace {
 		return
 	}
 	err := n.watchFolders(r.paths.listFolders, func() {
@@ -191,7 +189,7 @@ func (r *socketRelay) watchSockets() {
 		}
 	})
 	if err != nil {
-		n.cfg.Say("--confine: %v", explainUnwatched(err))
+		n.reportGap("a unix:// provider whose daemon starts or restarts during this job will not be fenced: " + err.Error())
 	}
 }
 
@@ -208,6 +206,7 @@ func (r *socketRelay) coverLater(path string) {
 		err = r.addListener(path, listener)
 	}
 	if why := explainUncovered(path, err); why != nil && !errors.Is(err, errSupervisorEnded) {
+		n.hasGap.Store(true)
 		n.explainer.sayOnce("uncovered sockets", path, "--confine: "+why.Error())
 	}
 }

@@ -83,11 +83,13 @@ func escapeForGitHub(text string) string {
 	return strings.ReplaceAll(plaintext.Visible(text), "%", "%25")
 }
 
-// ReportMissingFence says in one line that a job had no fence on these scopes. It prints only to a terminal
-// or in a CI job, because cron would mail the line after each run.
+// HasReader reports whether the log is a terminal or that of a CI job. A line that comes with every run is only
+// for these, because cron would mail it.
+func HasReader(a *cli.App) bool { return cli.IsTerminal(a.Err) || cijob.IsJob(a.Process) }
+
+// ReportMissingFence tells a reader in one line that a job had no fence on these scopes.
 func ReportMissingFence(a *cli.App, scopes []string) {
-	hasReader := cli.IsTerminal(a.Err) || cijob.IsJob(a.Process)
-	if len(scopes) > 0 && hasReader {
+	if len(scopes) > 0 && HasReader(a) {
 		a.Say("%s had a lock but no fence, because no write of this job went through the sidecar. "+
 			"Other writes are not stopped after a lost lease. To fence a command, start it with `forgeyard run --confine`", strings.Join(scopes, " and "))
 	}

@@ -51,6 +51,9 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	if err == nil {
 		err = r.watchCommand(group, hold, signals, at)
 	}
+	if refusal := r.checkStarted(); refusal != nil {
+		err = &checkError{scope: hold.Scope(), why: "--confine: " + refusal.Error()}
+	}
 	closeFiles()
 	if err == nil && isKilledExitCode(group.Code()) && !r.recordUnknownOutcome(ctx, at.Client, parts, group.Code()) {
 		r.killed = true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
@@ -35,9 +36,28 @@ func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
 	case takePendingSignal(signals):
 		return r.finishRefused(errInterrupted)
 	case err != nil:
-		return r.finishWithStatus(cli.ExitRefused, "cannot-confine", fmt.Sprintf("--confine: %v", err))
+		return r.finishNotConfined(err)
 	}
 	return nil
+}
+
+func (r *scopeRun) finishNotConfined(err error) error {
+	return r.finishWithStatus(cli.ExitRefused, "cannot-confine", fmt.Sprintf("--confine: %v", err))
+}
+
+// reportNamespaces leads the reader of a failed job to the differences that --confine makes.
+func (r *scopeRun) reportNamespaces() {
+	if r.needsNamespace() && joblog.HasReader(r.app) {
+		r.app.Say("%s", confine.DescribeNamespaces())
+	}
+}
+
+// checkStarted returns a confine.RefusedError if the process has ended before it became the command.
+func (r *scopeRun) checkStarted() error {
+	if r.network == nil {
+		return nil
+	}
+	return r.network.CheckStarted()
 }
 
 // startSupervised starts the command, with ssh masters of its own that end with it.
@@ -95,7 +115,7 @@ func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) []strin
 	return wrapped
 }
 
-// isAllFenced reports whether the command was confined, and has used no container engine that is no provider.
+// isAllFenced reports whether the command was confined, and had no known way out except through the sidecar.
 func (r *scopeRun) isAllFenced(ctx context.Context) bool {
 	if r.network != nil {
 		return r.network.IsAllFenced()

@@ -154,13 +154,15 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	r.requestReleaseFile(hold)
 	r.reportScopes(parts)
 	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
+	r.reportNamespaces()
 	group, err := r.startCommand(hold, parts, at, signals)
 	if err != nil {
-		r.result.Status = lease.JobFailed
-		r.releaseHold(ctx, hold, signals)
-		return r.finishNotStarted(err)
+		return r.releaseUnstarted(ctx, hold, signals, err)
 	}
 	err = r.watchCommand(group, hold, signals, at)
+	if refusal := r.checkStarted(); refusal != nil {
+		return r.releaseUnstarted(ctx, hold, signals, refusal)
+	}
 	r.status.CommandExitCode = new(group.Code())
 	r.reportFencedRequests(parts, fencedBefore, r.countFencedRequests(hold.Context(), at.Client))
 	unconfirmed, _ := errors.AsType[*wrap.UnconfirmedError](err)
@@ -200,6 +202,13 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		return r.finishWithOrdinal(ctx, hold)
 	}
 	return r.finishWithCommandCode(cmp.Or(group.Code(), code)) // a command of which a part was killed has not succeeded
+}
+
+// releaseUnstarted ends a run whose command has not started, for the reason err.
+func (r *scopeRun) releaseUnstarted(ctx context.Context, hold *client.Hold, signals <-chan os.Signal, err error) error {
+	r.result.Status = lease.JobFailed
+	r.releaseHold(ctx, hold, signals)
+	return r.finishNotStarted(err)
 }
 
 // watchCommand blocks until no process of the command is left. It returns the verdict of the watcher.

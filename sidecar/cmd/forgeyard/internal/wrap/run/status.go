@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -145,9 +146,12 @@ func (r *scopeRun) finishWaitTimeout(err error, scope string) error {
 func (r *scopeRun) finishNotStarted(err error) error {
 	var lost *client.LostError
 	var superseded *client.SupersededError
+	var refused *confine.RefusedError
 	switch {
 	case errors.Is(err, errInterrupted):
 		return r.finishRefused(err)
+	case errors.As(err, &refused):
+		return r.finishNotConfined(err)
 	case errors.As(err, &lost):
 		return r.finishLost(err)
 	case errors.As(err, &superseded):

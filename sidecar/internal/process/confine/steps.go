@@ -1,0 +1,63 @@
+//go:build linux
+
+package confine
+
+import (
+	"errors"
+	"fmt"
+)
+
+// step is a part of the set-up that a machine can deny.
+type step struct {
+	run func() error // its error says what the job would lose
+	// isRequired keeps the command from starting after a failure. Otherwise the job's log tells of it.
+	isRequired bool
+}
+
+// RefusedError says that the command was not started, because it would not be fenced as promised, or would
+// take live servers for dead. It names the cause and its cure.
+type RefusedError struct{ text string }
+
+func (e *RefusedError) Error() string { return e.text }
+
+// runSteps runs in the namespace. It returns a RefusedError after the first required step that fails.
+func runSteps(run runConn, steps ...step) error {
+	for _, s := range steps {
+		err := s.run()
+		if err == nil {
+			continue
+		}
+		text := fmt.Sprintf("%v. %s", err, readMachine().adviseOnStep(err))
+		if s.isRequired {
+			return &RefusedError{text: "the command was not started: " + text}
+		}
+		_ = run.tell(noticeRequest, text) // after a failure of the run, the last request fails too
+	}
+	return nil
+}
+
+// listMountSteps returns the steps that cover files. A job that is promised its hosts under their real names
+// also needs the covers without which ssh or a lookup would bypass the gateway, or fail.
+func listMountSteps(run runConn, p plan) []step {
+	m := newMounter()
+	steps := []step{
+		{isRequired: true, run: func() error { return m.mountForDaemons(run, p.ProviderSockets) }},
+		{isRequired: true, run: func() error { return m.mountForPorts(p.Ports) }},
+		{isRequired: p.HasConnectProvider, run: m.mountForSSH},
+		{isRequired: p.HasConnectProvider, run: func() error { return m.mountForResolvers(run) }},
+		{run: func() error { return m.mountForDaemons(run, p.EngineSockets) }},
+	}
+	if p.CoversLater {
+		steps = append(steps, step{run: func() error { return m.allowLaterMounts(run) }})
+	}
+	return steps
+}
+
+// reportFailure blocks until the run has noted why the command does not start.
+func (c runConn) reportFailure(err error) {
+	request := failedRequest
+	if _, isRefused := errors.AsType[*RefusedError](err); isRefused {
+		request = refusedRequest
+	}
+	_ = c.tell(request, err.Error()) // the run responds by closing the connection
+}
