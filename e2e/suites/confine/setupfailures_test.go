@@ -20,6 +20,7 @@ const (
 	exitNotStarted = 127
 
 	providerSocket = "/run/failing/daemon.sock"
+	masterSocket   = "/run/failing/master"
 )
 
 // deniedCall is a system call that fails if the bits of mask in one argument have this value.
@@ -89,7 +90,7 @@ func listFailedSteps() []failedStep {
 		{name: "filter of that socket", call: denyValue(unix.SYS_SETSOCKOPT, 2, unix.SO_ATTACH_FILTER), exitCode: exitRefused, says: "configure packet socket" + cure},
 		{name: "mount namespace", call: denyFlag(unix.SYS_UNSHARE, unix.CLONE_NEWNS), socket: providerSocket, exitCode: exitRefused, says: providerSocket + cure},
 		{name: "cover of a provider's socket", call: mount, socket: providerSocket, exitCode: exitRefused, says: providerSocket + cure},
-		{name: "cover of an ssh master", call: mount, socket: "/run/failing/master", exitCode: exitRefused, says: "ssh control socket" + cure},
+		{name: "cover of an ssh master", call: mount, socket: masterSocket, exitCode: exitRefused, says: "ssh control socket" + cure},
 		{name: "cover of nscd", call: mount, socket: "/run/nscd/socket", exitCode: exitRefused, says: "resolver daemon" + cure},
 		{name: "cover of an engine that is no provider", call: mount, socket: engineSocket, says: engineSocket + " would bypass" + cure},
 		{name: "mounts, with nothing to cover", call: mount, says: "appears during this job will not be fenced" + cure},
@@ -97,15 +98,24 @@ func listFailedSteps() []failedStep {
 	}
 }
 
-// listenLikeSSH binds under the temporary name by which the run knows a master. Other sockets do not mind.
-func listenLikeSSH(t *testing.T, path string) {
+// serveSocket closes each connection at once.
+func serveSocket(t *testing.T, path string) {
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	l, err := net.Listen("unix", path+".0123456789abcdef")
+	bound := path
+	if path == masterSocket { // the run knows a master by the temporary name that ssh binds
+		bound += ".0123456789abcdef"
+	}
+	l, err := net.Listen("unix", bound)
 	require.NoError(t, err)
-	require.NoError(t, os.Rename(l.Addr().String(), path))
+	require.NoError(t, os.Rename(bound, path))
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			c.Close()
+		}
+	}()
 	t.Cleanup(func() {
-		l.Close()
 		require.NoError(t, os.Remove(path))
+		l.Close()
 	})
 }
 
@@ -123,7 +133,7 @@ func TestSetUp_AJobIsFencedOrDoesNotStart(t *testing.T) {
 			confine := m.confineCommand("-v")
 			t.Run(in.name+"/"+step.name, func(t *testing.T) {
 				if step.socket != "" {
-					listenLikeSSH(t, step.socket)
+					serveSocket(t, step.socket)
 				}
 				step.call.apply(t)
 				confined, log := m.runScript(t, slices.Concat(in.wrapper, confine), script)
