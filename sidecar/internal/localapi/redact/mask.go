@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 )
 
 // JobLogVariable switches all commands for the runner of a CI job off with the value "plain".
@@ -71,5 +73,6 @@ func (p Process) addToBuildkiteRedactor(key string) error {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, agent, "redactor", "add")
 	cmd.Env, cmd.Stdin, cmd.WaitDelay = p.Environ, strings.NewReader(key), time.Second
-	return cmd.Run()
+	apparmor.CallUnconfined(func() { err = cmd.Run() })
+	return err
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 )
 
 // exitNotFound is the exit code of a shell for a command that it cannot start.
@@ -24,6 +26,7 @@ func ExecIfWrapper(args []string) {
 		return
 	}
 	keepTerminationIgnored()
+	apparmor.LeaveProfile() // the link may lead to forgeyard, which gets the profile by its path
 	err := execClient(args, filepath.SplitList(os.Getenv("PATH")))
 	fmt.Fprintf(os.Stderr, "forgeyard: start %s: %v\n", filepath.Base(args[0]), err)
 	os.Exit(exitNotFound)

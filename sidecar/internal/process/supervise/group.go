@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
@@ -110,6 +111,9 @@ func Start(s Spec) (*Group, error) {
 func (g *Group) startAndReap(path string, s Spec, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+	if !s.Inner { // an inner supervisor may need the profile for its namespaces
+		apparmor.LeaveProfile()
+	}
 	if s.PrepareThread != nil {
 		if err := s.PrepareThread(); err != nil {
 			started <- err
@@ -262,9 +266,7 @@ func (g *Group) Interrupts() <-chan os.Signal { return g.interrupts }
 
 // Signal sends sig to every descendant.
 func (g *Group) Signal(sig syscall.Signal) {
-	for _, pid := range g.RemainingPIDs() {
-		_ = unix.Kill(pid, sig) // it may have ended in between
-	}
+	sendSignal(sig, g.RemainingPIDs()...)
 }
 
 // Forward sends a signal that this process got to the command's group alone,
@@ -273,7 +275,7 @@ func (g *Group) Forward(sig syscall.Signal) {
 	g.mu.Lock()
 	g.terminal.forwarded = g.terminal.forwarded || sig == syscall.SIGINT
 	g.mu.Unlock()
-	_ = unix.Kill(-g.group, sig) // it may have ended
+	sendSignal(sig, -g.group)
 	if sig != syscall.SIGWINCH {
 		g.resumeIfAwaitingTerminal()
 	}
@@ -296,7 +298,7 @@ func (g *Group) Freeze() {
 		for _, pid := range g.RemainingPIDs() {
 			if !stopped[pid] {
 				stopped[pid], again = true, true
-				_ = unix.Kill(pid, syscall.SIGSTOP) // it may have ended in between
+				sendSignal(syscall.SIGSTOP, pid)
 			}
 		}
 	}
@@ -342,9 +344,7 @@ func (g *Group) Kill() (names string) {
 	if g.isFrozenBySignals() { // children first: the kernel continues a stopped process group whose parent dies
 		slices.Reverse(left)
 	}
-	for _, pid := range left {
-		_ = unix.Kill(pid, syscall.SIGKILL) // it may have ended in between
-	}
+	sendSignal(syscall.SIGKILL, left...)
 	t := time.NewTimer(0)
 	defer t.Stop()
 	pauses := clock.NewBackoff(firstKillPause, longestKillPause, 0)

@@ -52,7 +52,7 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 		return 0, err
 	}
 	for during := len(signals); during > 0 && os.Getppid() == outer; during-- {
-		_ = unix.Kill(g.pid, (<-signals).(syscall.Signal)) // it may have ended
+		sendSignal((<-signals).(syscall.Signal), g.pid)
 	}
 	for {
 		select {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 )
 
 // Signals lists the signals to forward to a command: those that a user or a runner sends. It omits
@@ -37,4 +39,13 @@ func DieOfInterrupt() {
 	runtime.LockOSThread() // the signal must arrive before this thread can exit with a code
 	defer runtime.UnlockOSThread()
 	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), syscall.SIGINT) // this thread exists
+}
+
+// sendSignal signals programs that may have an AppArmor profile of their own. A pid means what it does in kill(2).
+func sendSignal(sig syscall.Signal, pids ...int) {
+	apparmor.CallUnconfined(func() {
+		for _, pid := range pids {
+			_ = syscall.Kill(pid, sig) // it may have ended
+		}
+	})
 }

@@ -89,7 +89,7 @@ func (g *Group) handleTerminalSignals() {
 					g.Forward(syscall.SIGWINCH)
 				} else if group, err := unix.Getpgid(os.Getppid()); err == nil && group != unix.Getpgrp() {
 					// The shell would wait for a job of which only the rest of the pipeline is stopped.
-					_ = unix.Kill(0, syscall.SIGCONT) // this process is in the group
+					sendSignal(syscall.SIGCONT, 0)
 				}
 			}
 		}
@@ -200,9 +200,9 @@ func (g *Group) resumeLocked() {
 	g.terminal.wanted = false
 	switch {
 	case !g.frozen:
-		_ = unix.Kill(-g.group, syscall.SIGCONT) // it may have ended
+		sendSignal(syscall.SIGCONT, -g.group)
 	case g.inner:
-		_ = unix.Kill(g.pid, syscall.SIGCONT)
+		sendSignal(syscall.SIGCONT, g.pid)
 	}
 }
 
@@ -231,7 +231,7 @@ func (g *Group) takeTerminalLocked() {
 		return
 	}
 	_ = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, unix.Getpgrp()) // the terminal may be gone
-	_ = unix.Kill(0, syscall.SIGCONT)                                 // for a pager that has read it meanwhile
+	sendSignal(syscall.SIGCONT, 0)                                    // for a pager that has read it meanwhile
 	if g.status.Signal() == syscall.SIGINT && !t.forwarded {
 		interruptRestOfGroup()
 	}
@@ -242,7 +242,7 @@ func interruptRestOfGroup() {
 	pids, _ := observe.ListPIDs() // without /proc, no process is known
 	for _, pid := range pids {
 		if group, err := unix.Getpgid(pid); err == nil && group == unix.Getpgrp() && pid != os.Getpid() {
-			_ = unix.Kill(pid, syscall.SIGINT) // it may have ended in between
+			sendSignal(syscall.SIGINT, pid)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func (g *Group) TerminateUntold() (reachedNew bool) {
 
 func (g *Group) terminateProcess(pid int) {
 	g.told[pid] = observe.Program(pid)
-	_ = unix.Kill(pid, unix.SIGTERM) // it may have ended in between
+	sendSignal(unix.SIGTERM, pid)
 }
 
 // forgetEndedPrograms forgets the processes that have ended, or run another program by now.

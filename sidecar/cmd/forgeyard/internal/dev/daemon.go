@@ -11,6 +11,8 @@ import (
 	"runtime"
 	"sync"
 	"syscall"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 )
 
 // daemon is a child that runs the dev command of its program.
@@ -67,6 +69,7 @@ func (d *daemon) startProcess() error {
 	go func() {
 		runtime.LockOSThread() // the kernel sends Pdeathsig when this thread ends
 		defer close(d.exited)
+		apparmor.LeaveProfile()
 		err := d.cmd.Start()
 		started <- err
 		if err == nil {

@@ -1,0 +1,57 @@
+package apparmor
+
+import (
+	"os"
+	"runtime"
+	"strings"
+)
+
+// shippedLabel is how the kernel shows the name and the mode of our profile.
+const shippedLabel = "forgeyard (unconfined)"
+
+// The first file exists from Linux 5.8 on. The second one belongs to whichever security module is active.
+const (
+	labelFile       = "/proc/thread-self/attr/apparmor/current"
+	sharedLabelFile = "/proc/thread-self/attr/current"
+)
+
+// LeaveProfile makes the calling thread unconfined if it has our label. The goroutine then keeps that thread for
+// good, so that no other goroutine runs without the label. If the kernel refuses, the thread keeps the label.
+func LeaveProfile() {
+	runtime.LockOSThread()
+	file, hasProfile := hasShippedProfile(os.ReadFile)
+	if !hasProfile {
+		runtime.UnlockOSThread()
+		return
+	}
+	_ = os.WriteFile(file, []byte("changeprofile unconfined"), 0) // most programs work under either label
+}
+
+// CallUnconfined calls f on a thread that does not have our label, and waits for it.
+func CallUnconfined(f func()) {
+	runtime.LockOSThread() // the file is that of the thread which opens it
+	_, hasProfile := hasShippedProfile(os.ReadFile)
+	runtime.UnlockOSThread()
+	if !hasProfile {
+		f()
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		LeaveProfile()
+		f()
+	}()
+	<-done
+}
+
+// hasShippedProfile also returns the file that has the label of this thread.
+func hasShippedProfile(read func(file string) ([]byte, error)) (file string, _ bool) {
+	file = labelFile
+	label, err := read(file)
+	if os.IsNotExist(err) {
+		file = sharedLabelFile
+		label, _ = read(file) // it fails without a security module
+	}
+	return file, strings.TrimSpace(string(label)) == shippedLabel
+}
