@@ -45,6 +45,8 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	write("operator.yaml", fmt.Sprintf("{address: %q, ca: %s/etc/ca.pem, token_file: %s/etc/admin.token}\n", operatorAPI, dir, dir))
 	out, err = runProgram(t, nil, "forgeyard-authority", "migrate", "-c", dir+"/authority.yaml")
 	require.NoError(t, err, out)
+	out, err = runProgram(t, nil, "forgeyard-authority", "check-config", "-c", dir+"/authority.yaml")
+	require.NoError(t, err, out)
 	authority := startProgram(t, bin, dir, "forgeyard-authority", "serve", "-c", dir+"/authority.yaml")
 	retryUntilSuccess(t, func() error { return checkReady(ops) }, authority.Tail)
 
@@ -56,6 +58,8 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 		"/etc/forgeyard": dir + "/etc", "/var/lib/forgeyard-sidecar": dir + "/sidecar", "/run/forgeyard-sidecar": dir + "/run",
 		"authority-1.internal:7400, authority-2.internal:7400": nodes, "authority-1.internal:7401": operatorAPI, "127.0.0.1:7410": "127.0.0.1:0",
 	}))
+	out, err = runProgram(t, nil, "forgeyard-sidecar", "check-config", "-c", dir+"/sidecar.yaml")
+	require.NoError(t, err, out)
 	sidecar := startProgram(t, bin, dir, "forgeyard-sidecar", "run", "-c", dir+"/sidecar.yaml")
 	socket := []string{"FORGEYARD_SOCKET=" + dir + "/run/local.sock"}
 	retryUntilSuccess(t, func() error {
