@@ -217,6 +217,7 @@ browser: build $(DRIVER)/$(NPM_DONE) ## Drive every page of the dashboard in Chr
 e2e: build bin/demo $(DRIVER)/$(NPM_DONE) ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
 	@deploy/deps install e2e
 	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/confine%,$(PKG)),deploy/deps install confine)
+	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/kernel%,$(PKG)),deploy/deps install kernel)
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=$(if $(LONG),3,6) -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
 		.ci/test $(E2E)
 

@@ -67,6 +67,7 @@ func TestSample_HasEverySuite(t *testing.T) {
 	t.Parallel()
 	leftOut := map[string]string{
 		"clients":  "it needs a long installation",
+		"kernel":   "it needs QEMU and a kernel, and over a minute of CPU time",
 		"packages": "it builds and installs packages",
 		"scale":    "it has only benchmarks",
 		"slowness": "its cells wait longer than the grace",

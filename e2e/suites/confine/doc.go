@@ -34,5 +34,5 @@
 //
 // # Not guaranteed
 //
-// AppArmor, SELinux, and any kernel but that of the machine.
+// AppArmor, SELinux, and any kernel but that of the machine. e2e/suites/kernel has AppArmor and Debian's kernel.
 package confine

@@ -1,0 +1,6 @@
+include <tunables/global>
+
+profile guarded /opt/guarded/busybox {
+  include <abstractions/base>
+  file,
+}
