@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # What the guest does, as root. kernel_test.go has the expected result of each step.
+# shellcheck source=machine.sh
 . /test/machine.sh
 
 label=/proc/self/attr/current

@@ -293,13 +293,14 @@ func (g *Group) Freeze() {
 	if g.inner {
 		stopped[g.pid] = true // not it: it has to notice when this process dies
 	}
-	for again := true; again; {
-		again = false
-		for _, pid := range g.RemainingPIDs() {
-			if !stopped[pid] {
-				stopped[pid], again = true, true
-				sendSignal(syscall.SIGSTOP, pid)
-			}
+	for {
+		running := slices.DeleteFunc(g.RemainingPIDs(), func(pid int) bool { return stopped[pid] })
+		if len(running) == 0 {
+			return
+		}
+		sendSignal(syscall.SIGSTOP, running...)
+		for _, pid := range running {
+			stopped[pid] = true
 		}
 	}
 }
