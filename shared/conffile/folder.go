@@ -28,7 +28,11 @@ func CheckFolder(dir string) error {
 	if !info.IsDir() {
 		return fmt.Errorf("%s is not a folder", dir)
 	}
-	if err := unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK|unix.X_OK, unix.AT_EACCESS); err != nil {
+	err = unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK|unix.X_OK, unix.AT_EACCESS)
+	if err != nil && os.Getuid() == os.Geteuid() { // without faccessat2(2), that call sees no ACL
+		err = unix.Access(dir, unix.W_OK|unix.X_OK)
+	}
+	if err != nil {
 		return fmt.Errorf("%s is not writable for user id %d: %w", dir, os.Geteuid(), err)
 	}
 	return nil

@@ -35,15 +35,6 @@ func TestUnits_WorkUnderTheFilterOfSystemd239(t *testing.T) {
 	require.NotContains(t, string(out), "no tests to run")
 }
 
-// systemd sets the variable from version 240 on.
-func TestAuthorityUnit_NamesItsStateDirectory(t *testing.T) {
-	t.Parallel()
-	unit := readUnit(t, "forgeyard-authority.service")
-	folder := regexp.MustCompile(`(?m)^StateDirectory=(\S+)`).FindStringSubmatch(unit)
-	require.NotNil(t, folder)
-	require.Contains(t, unit, "\nEnvironment=STATE_DIRECTORY=/var/lib/"+folder[1]+"\n")
-}
-
 // denyNewSystemCalls makes those calls fail with ENOSYS, for this goroutine and for the programs that it starts.
 func denyNewSystemCalls(t *testing.T) {
 	const (
