@@ -40,6 +40,11 @@ type reading struct {
 
 func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
 
+func (r reading) deny(why error) reading {
+	r.refused = &gate.Refusal{Code: gate.CodeRouteDenied, Detail: why.Error()}
+	return r
+}
+
 // chooseProvider returns the reading for the spellings of one host. Every way to connect over the network asks it.
 func (t *providerTable) chooseProvider(holds []ownership.Term, spellings []string, port int) reading {
 	return chooseAmong(t.listMatches(holds, spellings, port), holds, spellings[0], port)
@@ -76,10 +81,41 @@ func (t jobTarget) readName(name jobnet.Name) reading {
 	if r.dest.job.way != fromJobNetwork {
 		return r
 	}
-	if err := t.checkFromJobNetwork(r.dest, name); err != nil {
-		r.refused = &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
+	if err := t.checkFromJobNetwork(r.dest); err != nil {
+		return r.deny(err)
+	}
+	if t.isOnMachine && name.IsForeign && !r.dest.provider.allowsAddress(t.to.Addr()) {
+		return t.limitToAddress(r, name)
 	}
 	return r
+}
+
+// limitToAddress is for a name whose owner has pointed it at this machine. The job gets by that name what it gets
+// by the address, and no more. So a pattern for a domain does not open the machine, and connect://* does.
+func (t jobTarget) limitToAddress(r reading, name jobnet.Name) reading {
+	address := t.readName(jobnet.Name{})
+	if !address.isAllowed() || address.dest.job.way != fromJobNetwork {
+		advice := r.dest.adviseListing() + ", or add the name to /etc/hosts"
+		return r.deny(r.dest.rejectAddress(t.to.Addr(), "which is this machine. "+advice))
+	}
+	if !name.IsLookedUp {
+		return r // it is one of the names of the address, which are all read
+	}
+	return findStrictest(append([]reading{r}, t.withNamesOfAddress().readAll()...))
+}
+
+// withNamesOfAddress returns the target of a job that has dialled the address without asking a name server.
+func (t jobTarget) withNamesOfAddress() jobTarget {
+	t.names = slices.DeleteFunc(slices.Clone(t.names), func(name jobnet.Name) bool { return name.IsLookedUp && name.IsForeign })
+	if len(t.names) == 0 {
+		t.names = []jobnet.Name{{}}
+	}
+	var hosts []string
+	hosts, t.unresolved = t.tables.addresses.listHosts(t.to)
+	for _, host := range hosts {
+		t.names = append(t.names, jobnet.Name{Spellings: []string{host}, IsForeign: true})
+	}
+	return t
 }
 
 // chooseWay lets a job reach what is near it with a socket of its own network. So it gains nothing that it
@@ -103,16 +139,13 @@ func (t jobTarget) chooseWay(w destination) way {
 	return byCheckedAddress
 }
 
-func (t jobTarget) checkFromJobNetwork(w destination, name jobnet.Name) error {
+func (t jobTarget) checkFromJobNetwork(w destination) error {
 	ip := t.to.Addr()
 	if err := w.checkReachable(ip); err != nil {
 		return err
 	}
 	if t.isOwnPort && w.provider.isPattern() {
 		return w.rejectAddress(ip, "where Forgeyard itself listens. "+w.adviseListing())
-	}
-	if t.isOnMachine && name.IsForeign && !w.provider.allowsAddress(ip) {
-		return w.rejectAddress(ip, "which is this machine. "+w.adviseListing()+", or add the name to /etc/hosts")
 	}
 	return nil
 }

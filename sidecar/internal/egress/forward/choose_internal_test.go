@@ -14,7 +14,7 @@ import (
 
 // newTarget is a connection of staging. Without names the job has dialled the address itself.
 func newTarget(t *testing.T, providers []Provider, to string, lookedUp ...string) jobTarget {
-	target := jobTarget{tables: &Tables{named: newProviderTable(providers)}, holds: []ownership.Term{staging(t)}, to: netip.MustParseAddrPort(to)}
+	target := jobTarget{tables: &Tables{named: newProviderTable(providers), addresses: &addressBook{}}, holds: []ownership.Term{staging(t)}, to: netip.MustParseAddrPort(to)}
 	target.isOnMachine = target.to.Addr().IsLoopback()
 	for _, host := range lookedUp {
 		target.names = append(target.names, jobnet.Name{Spellings: []string{host}, IsLookedUp: true, IsForeign: host != "localhost"})
@@ -75,8 +75,6 @@ func TestRead_GivesAJobItsOwnMachine(t *testing.T) {
 	require.Equal(t, "all", describeReading(local))
 	require.Equal(t, fromJobNetwork, local.dest.job.way, "so a job in a container gets its own loopback")
 
-	require.Equal(t, "refused", describeReading(read(newTarget(t, []Provider{all}, "127.0.0.1:3000", "rebound.example"))), "a foreign name")
-
 	ownPort := newTarget(t, []Provider{all}, "127.0.0.1:7401")
 	ownPort.isOwnPort = true
 	require.Equal(t, "refused", describeReading(read(ownPort)), "a port of Forgeyard")
@@ -94,4 +92,30 @@ func TestRead_GivesAJobItsOwnMachine(t *testing.T) {
 	readOnly := read(newTarget(t, []Provider{{URL: "connect://*", ReadOnly: true}}, "127.0.0.1:3000"))
 	require.Equal(t, byAddress, readOnly.dest.job.way)
 	require.Error(t, readOnly.dest.checkDialedAddress("127.0.0.1:3000"), "a read_only pattern")
+}
+
+func TestRead_GivesAForeignNameOfTheMachineWhatItsAddressGets(t *testing.T) {
+	t.Parallel()
+	all := Provider{Name: "all", URL: "connect://*"}
+	domain := Provider{Name: "domain", URL: "connect://*.example:3000"}
+	for _, c := range []struct {
+		name      string
+		providers []Provider
+		isOwnPort bool
+		want      string
+	}{
+		{name: "any host", providers: []Provider{all}, want: "all"},
+		{name: "a domain", providers: []Provider{domain}, want: "refused"},
+		{name: "a domain and any host", providers: []Provider{domain, all}, want: "domain"},
+		{name: "a domain and any host for reading", providers: []Provider{domain, {URL: "connect://*", ReadOnly: true}}, want: "refused"},
+		{name: "a port of Forgeyard", providers: []Provider{all}, isOwnPort: true, want: "refused"},
+		{name: "other networks", providers: []Provider{{URL: "connect://*", Networks: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}}, want: "refused"},
+		{name: "the address is of another scope", providers: []Provider{all, {URL: "tcp://127.0.0.1:3000", Scopes: onlyProd(t)}}, want: "refused"},
+		{name: "localhost is of another scope", providers: []Provider{all, {URL: "tcp://localhost:3000", Scopes: onlyProd(t)}}, want: "refused"},
+	} {
+		target := newTarget(t, c.providers, "127.0.0.1:3000", "www.example")
+		target.names = append(target.names, jobnet.Name{Spellings: []string{"localhost"}}) // from the hosts file
+		target.isOwnPort = c.isOwnPort
+		require.Equal(t, c.want, describeReading(target.chooseByGreeting("www.example", nil)), c.name)
+	}
 }

@@ -127,15 +127,7 @@ func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r 
 	if t.isLookedUp() {
 		return t, nil
 	}
-	if len(t.names) == 0 {
-		t.names = []jobnet.Name{{}}
-	}
-	hosts, unresolved := t.tables.addresses.listHosts(r.To)
-	t.unresolved = unresolved
-	for _, host := range hosts {
-		t.names = append(t.names, jobnet.Name{Spellings: []string{host}, IsForeign: true})
-	}
-	return t, nil
+	return t.withNamesOfAddress(), nil
 }
 
 func checkConnectRequest(r jobnet.ConnectRequest) error {
