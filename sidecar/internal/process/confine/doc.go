@@ -25,6 +25,8 @@
 //
 // The local ports of other devices are covered too, by a file that cannot be opened (DESIGN 4.11).
 //
+// The job gets the machine's settings for sockets, the events of udev, and copies of root's ssh configuration.
+//
 // Tests whose names begin with TestConfine start the whole command forgeyard, and are in its package.
 //
 // # Guarantees

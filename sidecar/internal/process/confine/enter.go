@@ -25,6 +25,8 @@ type setupRequest string
 // These come with a descriptor.
 const (
 	controlRequest        setupRequest = "control"         // the listener of package control
+	udevRequest           setupRequest = "udev"            // of offerUdevSocket
+	sshConfigRequest      setupRequest = "ssh-config"      // the listener at sshmux.CopyAddress
 	packetsRequest        setupRequest = "packets"         // of openCapture
 	rawIPv4Request        setupRequest = "raw-ipv4"        // of openRawSocket
 	rawIPv6Request        setupRequest = "raw-ipv6"        // the same
@@ -92,6 +94,7 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		return nil, run.tell(readyRequest, "")
 	}
 	writeSysctls(p.Sysctls)
+	offerUdevSocket(run)
 	l, err := control.Listen()
 	if err != nil {
 		return nil, err
@@ -108,7 +111,7 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		_ = run.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
 	mounts := newMounter()
-	for _, err := range append(mounts.mountForDaemons(run, p), mounts.mountForPorts(run, p), mounts.mountForSSH(), mounts.mountForResolvers(run)) {
+	for _, err := range append(mounts.mountForDaemons(run, p), mounts.mountForPorts(run, p), mounts.mountForSSH(), mounts.mountForSSHConfig(run, p), mounts.mountForResolvers(run)) {
 		if err != nil {
 			_ = run.tell(noticeRequest, err.Error())
 		}

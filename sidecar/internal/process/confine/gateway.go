@@ -101,6 +101,7 @@ func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) 
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.HardwareAddr = gatewayInterface, mac
 	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = machine.Name, mac, netlink.NsFd(job)
+	pair.MTU = machine.MTU
 	if err := netlink.LinkAdd(pair); err != nil {
 		return fmt.Errorf("add a veth pair (the kernel needs the module veth): %w", err)
 	}

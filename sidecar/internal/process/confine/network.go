@@ -86,7 +86,8 @@ func New(cfg Config) (*Network, error) {
 	}
 	n.plan.Sidecar = slices.Concat(cfg.Addresses, cfg.Inherited)
 	n.plan.Interface, n.plan.NameServers = describeMachine(), n.resolver.servers
-	n.plan.Sysctls = readSysctls()
+	n.plan.Sysctls = readSysctls(n.plan.Interface)
+	n.plan.SSHConfigs = listSSHConfigsToCopy()
 	for _, server := range n.resolver.linkLocalServers {
 		cfg.Say("--confine cannot reach the name server %s, which is link-local. Put another address first in /etc/resolv.conf", server)
 	}

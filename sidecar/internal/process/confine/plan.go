@@ -3,11 +3,9 @@
 package confine
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -21,6 +19,12 @@ const argumentPrefix = "confine="
 // those of other machines.
 const maxJobAddresses = 64
 
+// The bounds of the job's MTU. IPv6 needs the first, and a veth pair allows the second.
+const (
+	minMTU = 1280
+	maxMTU = 65535
+)
+
 // plan is what the run tells the first process in the namespace.
 type plan struct {
 	FD      int  // of its connection to the run
@@ -29,7 +33,8 @@ type plan struct {
 	Sidecar     []netip.AddrPort // the addresses of holds
 	Interface   jobInterface
 	NameServers []netip.Addr
-	Sysctls     map[string]string
+	Sysctls     []sysctl
+	SSHConfigs  []string // of root, to be covered by copies
 	Sockets     []string // of daemons, to be covered
 	// WatchesSockets asks for a mount namespace, in which the run can cover further sockets later.
 	WatchesSockets bool
@@ -58,6 +63,7 @@ func parsePlan(arg string) (p plan, _ error) {
 // route, and has the addresses of all others too. So a script finds the addresses that it finds unconfined.
 type jobInterface struct {
 	Name      string
+	MTU       int // 0 for the default
 	Addresses []netip.Prefix
 	Routes    []defaultRoute // one for each family that has an address
 }
@@ -76,11 +82,14 @@ func (i jobInterface) isLocal(address netip.Addr) bool {
 func describeMachine() jobInterface {
 	machine := jobInterface{Name: "forgeyard"}
 	all := addMissingFamilies(listMachineAddresses())
-	for _, outside := range []string{"2000::", "198.18.0.0"} { // the name of the last one counts
-		route, name := findDefaultRoute(netip.MustParseAddr(outside), all)
+	for _, outside := range []string{"2000::", "198.18.0.0"} { // the interface of the last one counts
+		route, link := findDefaultRoute(netip.MustParseAddr(outside), all)
 		if route.Source.IsValid() {
 			machine.Routes = append(machine.Routes, route)
-			machine.Name = cmp.Or(name, machine.Name)
+		}
+		if link != nil {
+			machine.Name = link.Attrs().Name
+			machine.MTU = min(max(link.Attrs().MTU, minMTU), maxMTU)
 		}
 	}
 	for _, p := range all {
@@ -123,9 +132,9 @@ func addMissingFamilies(own, onLoopback []netip.Prefix) []netip.Prefix {
 	return own
 }
 
-// findDefaultRoute returns the route to an address outside, and the name of its interface. Without such a
+// findDefaultRoute returns the route to an address outside, and its interface, which may be nil. Without such a
 // route the source is the first address of that family, if there is one.
-func findDefaultRoute(outside netip.Addr, addresses []netip.Prefix) (route defaultRoute, name string) {
+func findDefaultRoute(outside netip.Addr, addresses []netip.Prefix) (route defaultRoute, link netlink.Link) {
 	var found netlink.Route
 	if routes, _ := netlink.RouteGet(outside.AsSlice()); len(routes) > 0 { // there may be none
 		found = routes[0]
@@ -136,41 +145,17 @@ func findDefaultRoute(outside netip.Addr, addresses []netip.Prefix) (route defau
 		i = slices.IndexFunc(addresses, func(p netip.Prefix) bool { return p.Addr().Is4() == outside.Is4() })
 	}
 	if i < 0 {
-		return route, ""
+		return route, nil
 	}
 	gateway, _ := netip.AddrFromSlice(found.Gw)
-	if link, err := netlink.LinkByIndex(found.LinkIndex); err == nil && found.LinkIndex > loopbackIndex {
-		name = link.Attrs().Name
+	if found.LinkIndex > loopbackIndex {
+		link, _ = netlink.LinkByIndex(found.LinkIndex) // it may be gone
 	}
-	return defaultRoute{Source: addresses[i].Addr(), Gateway: gateway.Unmap()}, name
+	return defaultRoute{Source: addresses[i].Addr(), Gateway: gateway.Unmap()}, link
 }
 
 // isNeighbour reports whether this process reaches an address without a router.
 func isNeighbour(address netip.Addr) bool {
 	routes, err := netlink.RouteGet(address.AsSlice())
 	return err == nil && len(routes) > 0 && routes[0].Gw == nil && routes[0].Via == nil
-}
-
-const sysctlFolder = "/proc/sys/net/"
-
-// readSysctls returns the settings of the machine by which a script can fail or succeed. A new network
-// namespace has the kernel's defaults instead.
-func readSysctls() map[string]string {
-	values := map[string]string{
-		"mptcp/enabled": "0", // its connect would not notice the simultaneous open of admit
-	}
-	for _, name := range []string{
-		"core/somaxconn", "ipv4/ip_local_port_range", "ipv4/ip_local_reserved_ports", "ipv4/ip_nonlocal_bind",
-		"ipv4/ip_unprivileged_port_start", "ipv4/tcp_syn_retries", "ipv6/bindv6only", "ipv6/ip_nonlocal_bind",
-	} {
-		values[name] = readSetting(sysctlFolder + name)
-	}
-	return values
-}
-
-// writeSysctls runs in the namespace of the job.
-func writeSysctls(values map[string]string) {
-	for name, value := range values {
-		_ = os.WriteFile(sysctlFolder+name, []byte(value), 0) // the kernel may lack it, and a container may not write it
-	}
 }

@@ -68,6 +68,10 @@ func (n *Network) handleSetupRequest(request setupRequest, text string, file *os
 		return n.serveNames(file)
 	case resolvedRequest:
 		return n.serveListener(file, n.resolver.serveResolved)
+	case udevRequest:
+		return n.relayUdevEvents(file)
+	case sshConfigRequest:
+		return n.serveListener(file, n.serveSSHConfigCopy)
 	case daemonRequest:
 		return n.sockets.addListener(text, file)
 	case mountsRequest:

@@ -4,7 +4,8 @@
 // command would write without its lease, and would be cut off when that job ends. So each run has a Folder
 // for control sockets. A confined run also puts links named ssh, scp and sftp into it, and puts it first on
 // PATH. They lead to a program of ours, which asks ssh for the control path that it would use, replaces that
-// path by one in the folder, and becomes the real client.
+// path by one in the folder, and becomes the real client. Before that it asks the run for a copy of each
+// configuration file whose owner the job's user namespace hides.
 //
 // # Guarantees
 //

@@ -49,6 +49,7 @@ func execClient(args, path []string) error {
 	switch {
 	case !Folder(folder).hasChecked(ssh) && !isOpenSSH(ssh):
 	case name == "ssh": // it starts its own first argument for a jump host
+		requestConfigCopies(args[1:])
 		args = append([]string{link}, Folder(folder).replaceControlPath(ssh, args[1:])...)
 	case filepath.Dir(client) == filepath.Dir(ssh): // it would start ssh by its full path
 		args = slices.Insert(args, 1, "-S", link)

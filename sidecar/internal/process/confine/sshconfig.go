@@ -1,0 +1,82 @@
+//go:build linux
+
+package confine
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
+)
+
+// ssh rejects a configuration file that belongs neither to root nor to the user. In the user namespace of an
+// ordinary user, root's files seem to belong to nobody. So each is covered by a copy that belongs to the user:
+// those of the default configuration at the start, and others when the wrapper of package sshmux asks for it.
+// The run decides, because only it sees the real owner.
+
+// listSSHConfigsToCopy runs outside the namespace.
+func listSSHConfigsToCopy() []string {
+	if os.Geteuid() == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(sshmux.ListCheckedConfigs(nil), func(path string) bool { return !needsCopyForSSH(path) })
+}
+
+// needsCopyForSSH reports whether a file is root's, and ssh would judge a copy as it judges the file outside. The
+// copy keeps the mode, but gets the user's group, which Debian's ssh may allow to write.
+func needsCopyForSSH(path string) bool {
+	var stat unix.Stat_t
+	if unix.Stat(path, &stat) != nil || unix.Access(path, unix.R_OK) != nil {
+		return false
+	}
+	isRegular := stat.Mode&unix.S_IFMT == unix.S_IFREG
+	otherGroupMayWrite := stat.Mode&unix.S_IWGRP != 0 && int(stat.Gid) != os.Getegid()
+	return stat.Uid == 0 && isRegular && !otherGroupMayWrite
+}
+
+// mountForSSHConfig runs in the namespace. It fails only if ssh would reject its default configuration.
+func (m mounter) mountForSSHConfig(run runConn, p plan) error {
+	if os.Geteuid() == 0 {
+		return nil
+	}
+	for _, path := range p.SSHConfigs {
+		if err := m.copySSHConfig(path); err != nil {
+			return err
+		}
+	}
+	canMountLater := m.allowLaterMounts(run) == nil
+	if !canMountLater {
+		return nil // most jobs need no further copy, and ssh names a file that it rejects
+	}
+	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: sshmux.CopyAddress})
+	if err != nil {
+		return fmt.Errorf("listen for the wrapper of ssh: %w", err)
+	}
+	return run.pass(sshConfigRequest, l)
+}
+
+func (m mounter) copySSHConfig(path string) error {
+	if err := m.mountOwnCopy(path); err != nil {
+		return fmt.Errorf("copy %s, which ssh will reject as having a bad owner: %w", path, err)
+	}
+	return nil
+}
+
+// serveSSHConfigCopy serves one request at sshmux.CopyAddress.
+func (n *Network) serveSSHConfigCopy(conn net.Conn) {
+	path, file, err := control.Conn{UnixConn: conn.(*net.UnixConn)}.Receive()
+	file.Close()
+	if err != nil || !needsCopyForSSH(path) {
+		return
+	}
+	supervisor := mounter{coverFile: n.handshaker.inJob.coverFile}
+	err = supervisor.copySSHConfig(path)
+	if err != nil && n.ctx.Err() == nil {
+		n.explainer.sayOnce("ssh configurations", path, "--confine: "+err.Error())
+	}
+}
