@@ -29,7 +29,7 @@ func TestRows_OnATunedMachine(t *testing.T) {
 
 func listSettingRows() []row {
 	return []row{
-		{name: "settings of TCP", script: `cd /proc/sys/net/ipv4; grep . tcp_{keepalive_*,tw_reuse,fin_timeout,?mem,ecn} ip_local_*`, want: "tcp_keepalive_time:600"},
+		{name: "settings of TCP", script: `cd /proc/sys/net/ipv4; grep . tcp_{keepalive_*,tw_reuse,fin_timeout,?mem} ip_local_*`, want: "tcp_keepalive_time:600"},
 		{name: "first unprivileged port", script: `cd /proc/sys/net/ipv4; cat ip_unprivileged_port_start ip_local_port_range`, want: "^80\n1000"},
 		{name: "queue of a datagram socket", want: "^65\n", script: `python3 -c 'import socket as s
 server, client = (s.socket(s.AF_UNIX, s.SOCK_DGRAM | s.SOCK_NONBLOCK) for _ in "ab")
@@ -52,9 +52,10 @@ func listRowsOfTheGateway() []row {
 
 // listSSHConfigRows uses the files of testdata/tune.sh.
 func listSSHConfigRows() []row {
-	const port = ` -G web1 | grep '^port'`
+	const port = ` -TG web1 | grep '^port'`
 	return []row{
-		{name: "ssh with root's files in the home folder", script: `/usr/bin/ssh -G web1 | grep '^sendenv'`, want: "^sendenv LINKED\nsendenv NESTED\nsendenv SPACE\nsendenv TILDE\nsendenv SYSTEM\n$"},
+		{name: "ssh with root's files in the home folder", script: `/usr/bin/ssh -TG web1 | grep '^sendenv'`, want: "^sendenv LINKED\nsendenv NESTED\nsendenv SPACE\nsendenv TILDE\nsendenv SYSTEM\n$"},
+		{name: "write to root's ssh configuration", script: `echo >>~/.ssh/config`, want: "Permission denied"},
 		{name: "ssh -F with includes", script: `echo 'Include /srv/ssh/given' >config; ssh -F config` + port, want: "^port 22\n"},
 		{name: "scp -F with the system's file", script: `echo 'Include /etc/ssh/ssh_config' >config; scp -F config config web1:; echo $?`, want: "^0"},
 		{name: "ssh with a file of another user", script: `echo 'Include /srv/ssh/foreign' >config; ssh -F config` + port, want: "Bad owner"},

@@ -6,8 +6,6 @@ cd /proc/sys/net
 echo 600 >ipv4/tcp_keepalive_time
 echo 1 >ipv4/tcp_tw_reuse
 echo 15 >ipv4/tcp_fin_timeout
-echo 1 >ipv4/tcp_ecn
-echo 0 >ipv4/tcp_timestamps
 echo 4096 65536 1000000 >ipv4/tcp_rmem
 echo 80 >ipv4/ip_unprivileged_port_start
 echo 1000 60000 >ipv4/ip_local_port_range

@@ -101,7 +101,7 @@ func (m mounter) coverWithNew(path string, create func(name string) error) error
 	return m.coverFile(path, own)
 }
 
-// mountOwnCopy covers a file with a copy that belongs to this user.
+// mountOwnCopy covers a file with a copy that belongs to this user, who may write it no more than before.
 func (m mounter) mountOwnCopy(path string) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -112,7 +112,7 @@ func (m mounter) mountOwnCopy(path string) error {
 		return err
 	}
 	return m.coverWithNew(path, func(name string) error {
-		return errors.Join(os.WriteFile(name, content, 0o600), os.Chmod(name, info.Mode().Perm()))
+		return errors.Join(os.WriteFile(name, content, 0o600), os.Chmod(name, info.Mode().Perm()&^unix.S_IWUSR))
 	})
 }
 

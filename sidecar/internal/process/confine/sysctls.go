@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A new network namespace has the kernel's defaults. The job gets the machine's settings for sockets instead. It
-// gets none for routing, neighbours and packet filters, because its packets go no further than the gateway.
+// A new network namespace has the kernel's defaults. The job gets the machine's settings by which a call on a socket
+// can fail or succeed. It needs none that tune routing or the packets of TCP, because its packets go no further than
+// the gateway. To copy all for IP, TCP and UDP would add about 3 ms to each start.
 
 const (
 	sysctlFolder   = "/proc/sys/net/"
@@ -22,30 +23,22 @@ const (
 	maxSysctlBytes = 32 << 10
 )
 
-// isSocketSysctl reports whether the job gets a setting of the folder ipv4. Those for TCP and UDP apply to IPv6 too.
-func isSocketSysctl(name string) bool {
-	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
-	isOfSockets := slices.ContainsFunc([]string{"ip_", "tcp_", "udp_", "igmp_max_", "icmp_echo_"}, hasPrefix)
-	isLeftOut := slices.ContainsFunc([]string{
-		"ip_forward",   // routing
-		"tcp_fastopen", // a held SYN must carry no data, and the key is secret
-		"tcp_child_",   // the gateway would allocate such a table
-		"udp_child_",
-	}, hasPrefix)
-	return isOfSockets && !isLeftOut
-}
-
-// listSysctls returns the names of the settings that the job gets.
+// listSysctls returns the names of the settings that the job gets. Those for TCP in ipv4 apply to IPv6 too.
 func listSysctls(machine jobInterface) []string {
 	names := []string{
-		"core/somaxconn", "core/optmem_max", "unix/max_dgram_qlen", pingGroupRange,
-		"ipv6/bindv6only", "ipv6/ip_nonlocal_bind", "ipv6/icmp/echo_ignore_all",
-	}
-	entries, _ := os.ReadDir(sysctlFolder + "ipv4") // a sandbox may hide it
-	for _, entry := range entries {
-		if isSocketSysctl(entry.Name()) {
-			names = append(names, "ipv4/"+entry.Name())
-		}
+		// Which addresses and ports a socket gets.
+		"ipv4/ip_local_port_range", "ipv4/ip_local_reserved_ports", "ipv4/ip_unprivileged_port_start", "ipv4/ip_autobind_reuse",
+		"ipv4/ip_nonlocal_bind", "ipv6/ip_nonlocal_bind", "ipv6/bindv6only",
+		// When a port is free again.
+		"ipv4/tcp_tw_reuse", "ipv4/tcp_fin_timeout", "ipv4/tcp_max_tw_buckets",
+		// When a connection fails.
+		"ipv4/tcp_syn_retries", "ipv4/tcp_retries2", "ipv4/tcp_abort_on_overflow",
+		"ipv4/tcp_keepalive_time", "ipv4/tcp_keepalive_intvl", "ipv4/tcp_keepalive_probes",
+		// How much a socket holds. The other limits in core are the same in all namespaces.
+		"core/somaxconn", "core/optmem_max", "ipv4/tcp_max_syn_backlog", "ipv4/tcp_rmem", "ipv4/tcp_wmem",
+		"ipv4/igmp_max_memberships", "unix/max_dgram_qlen",
+		// Who may ping.
+		pingGroupRange,
 	}
 	// If the machine uses IPv6 on any interface, the gateway needs it on both of the job's.
 	if !slices.ContainsFunc(machine.Routes, func(r defaultRoute) bool { return r.Source.Is6() }) {
