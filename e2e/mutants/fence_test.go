@@ -31,7 +31,7 @@ func fenceGuards() []mutant {
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
 		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "if stated.dest.provider.isPattern() {", "if false {", forwarder + "TestSelectTarget_"},
 		{"no address leads past a listed host that is unresolved", book, "if compareChecks(possible, chosen) < 0 {", "if possible.isUnlisted {", forwarder + "TestAddressBook_Refuses"},
-		{"a confined job passes no listed host that is unresolved", "sidecar/internal/egress/forward/job.go", "t.unresolved = unresolved", "_ = unresolved", forwarder + "TestAddressBook_Refuses"},
+		{"a confined job passes no listed host that is unresolved", "sidecar/internal/egress/forward/choose.go", "t.unresolved = unresolved", "_ = unresolved", forwarder + "TestAddressBook_Refuses"},
 		{"a failed lookup is no answer", resolver, "if result.err == nil || isAbsent {", "if result.err == nil || isAbsent || problem == noResponse {", forwarder + "TestAddressBook_"},
 		{"a reload keeps the addresses of listed hosts", resolver, "maps.Copy(addresses, former.addresses)", "maps.Copy(addresses, hostAddresses{})", forwarder + "TestAddressBook_Keeps"},
 		{"a lookup that times out lets no job choose an address", "sidecar/internal/egress/forward/jobroute.go", "if lookup.IsTimeout(err) {", "if false {", forwarder + "TestDialCheckedAddress_"},

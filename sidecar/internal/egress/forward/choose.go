@@ -110,8 +110,8 @@ func (t jobTarget) withNamesOfAddress() jobTarget {
 	if len(t.names) == 0 {
 		t.names = []jobnet.Name{{}}
 	}
-	var hosts []string
-	hosts, t.unresolved = t.tables.addresses.listHosts(t.to)
+	hosts, unresolved := t.tables.addresses.listHosts(t.to)
+	t.unresolved = unresolved
 	for _, host := range hosts {
 		t.names = append(t.names, jobnet.Name{Spellings: []string{host}, IsForeign: true})
 	}

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -138,22 +137,30 @@ func (w *configWalk) findHomes(name string) []string {
 
 // expandTokens replaces variables and tokens (ssh_config(5)). A token that depends on the call matches any text.
 func expandTokens(include string) string {
-	if !strings.ContainsAny(include, "$%") {
-		return include
+	var expanded strings.Builder
+	for include != "" {
+		value, rest := cutToken(include)
+		expanded.WriteString(value)
+		include = rest
 	}
-	return regexp.MustCompile(`\$\{[^}]+\}|%.`).ReplaceAllStringFunc(include, func(token string) string {
-		switch {
-		case token == "%d":
-			return "~"
-		case token[0] == '%':
-			return "*"
+	return expanded.String()
+}
+
+// cutToken returns the value of the variable or token at the start of a text, or else its first byte.
+func cutToken(text string) (value, rest string) {
+	switch {
+	case strings.HasPrefix(text, "%d"):
+		return "~", text[2:]
+	case text[0] == '%' && len(text) > 1:
+		return "*", text[2:]
+	case strings.HasPrefix(text, "${"):
+		name, after, isClosed := strings.Cut(text[2:], "}")
+		variable, isSet := os.LookupEnv(name)
+		if isClosed && isSet {
+			return variable, after
 		}
-		value, isSet := os.LookupEnv(strings.Trim(token, "${}"))
-		if !isSet {
-			return token
-		}
-		return value
-	})
+	}
+	return text[:1], text[1:]
 }
 
 // parseIncludes returns the arguments of all lines with the keyword Include.
