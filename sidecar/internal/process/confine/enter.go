@@ -25,6 +25,8 @@ type setupRequest string
 // These come with a descriptor.
 const (
 	controlRequest        setupRequest = "control"         // the listener of package control
+	udevRequest           setupRequest = "udev"            // of offerUdevSocket
+	sshConfigRequest      setupRequest = "ssh-config"      // the listener at sshmux.CopyAddress
 	packetsRequest        setupRequest = "packets"         // of openCapture
 	rawIPv4Request        setupRequest = "raw-ipv4"        // of openRawSocket
 	rawIPv6Request        setupRequest = "raw-ipv6"        // the same
@@ -90,6 +92,7 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		return nil, run.tell(readyRequest, "")
 	}
 	writeSysctls(p.Sysctls)
+	offerUdevSocket(run)
 	l, err := control.Listen()
 	if err != nil {
 		return nil, err

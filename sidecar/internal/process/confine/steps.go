@@ -44,6 +44,7 @@ func listMountSteps(run runConn, p plan) []step {
 		{isRequired: true, run: func() error { return m.mountForDaemons(run, p.ProviderSockets) }},
 		{isRequired: true, run: func() error { return m.mountForPorts(p.Ports) }},
 		{isRequired: p.HasConnectProvider, run: m.mountForSSH},
+		{isRequired: p.HasConnectProvider, run: func() error { return m.mountForSSHConfig(run, p) }},
 		{isRequired: p.HasConnectProvider, run: func() error { return m.mountForResolvers(run) }},
 		{run: func() error { return m.mountForDaemons(run, p.EngineSockets) }},
 	}
