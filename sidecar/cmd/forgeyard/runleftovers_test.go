@@ -1,8 +1,10 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -49,7 +51,8 @@ func TestLeftovers_CountAsCancelledOnlyAfterAFailure(t *testing.T) {
 			serveLikeSSH(t, accept())
 			code, _ := p.end()
 			require.Equal(t, c.code, code, p.stderr())
-			require.Contains(t, p.stderr(), "To keep a service, let systemd start it")
+			require.Contains(t, p.stderr(), "the command left processes behind")
+			require.NotContains(t, p.stderr(), "it is down")
 			require.Equal(t, c.unknown, released(t, s).Unknown, p.stderr())
 		})
 	}
@@ -104,4 +107,38 @@ func TestLeftovers_OfAFailedOnceMakeItsKeyUnknown(t *testing.T) {
 		require.Equal(t, want, code, line)
 		require.Contains(t, line, "processes that it had left behind were ended")
 	}
+}
+
+func TestLeftovers_AreCalledAServiceOnlyIfTheyListenBeyondLoopback(t *testing.T) {
+	sockets := map[string]string{ // the arguments of IO::Socket::IP, by the name of the process
+		"tcp4-service":  `Listen => 1, LocalHost => "0.0.0.0"`,
+		"tcp6-service":  `Listen => 1, LocalHost => "::"`,
+		"udp4-service":  `Proto => "udp", LocalHost => "0.0.0.0", LocalPort => 8125`,
+		"udp6-service":  `Proto => "udp", LocalHost => "::", LocalPort => 8126`,
+		"tcp4-loopback": `Listen => 1, LocalHost => "127.0.0.2"`,
+		"tcp6-loopback": `Listen => 1, LocalHost => "::1"`,
+		"mapped":        `Listen => 1, LocalHost => "::ffff:127.0.0.1"`,
+		"udp-loopback":  `Proto => "udp", LocalHost => "127.0.0.1", LocalPort => 8127`,
+		"udp-client":    `Proto => "udp", LocalHost => "0.0.0.0"`,
+		"udp-connected": `Proto => "udp", LocalHost => "0.0.0.0", LocalPort => 8128, PeerHost => "192.0.2.1", PeerPort => 9`,
+	}
+	script := ""
+	for name, arguments := range sockets {
+		script += fmt.Sprintf(`perl -MIO::Socket::IP -e '$0 = "%s"; $s = IO::Socket::IP->new(%s) or die; fork or sleep' || exit; `, name, arguments)
+	}
+	eachRunner(t, func(t *testing.T, r runner) {
+		enterTestMachine(t, "192.0.2.1", "2001:db8::1")
+		s := sidecartest.Start(t, slow())
+		for _, flags := range []string{"", "--confine"} {
+			p := r.startScript(s, `exec $run `+prod+` `+flags+` bash -c "$1"`, script)
+			code, _ := p.end()
+			require.Zero(t, code, p.stderr())
+			all, listeners, _ := strings.Cut(p.stderr(), "These listened beyond loopback: ")
+			require.Contains(t, listeners, "If one is a service, it is down", p.stderr())
+			for name := range sockets {
+				require.Contains(t, all, name)
+				require.Equal(t, strings.HasSuffix(name, "-service"), strings.Contains(listeners, name), "%s %s: %s", flags, name, listeners)
+			}
+		}
+	})
 }

@@ -14,6 +14,11 @@ const maxNamed = 10
 // is left.
 func (g *Group) Names() string { return g.formatProcessNames(g.RemainingPIDs()) }
 
+// ListenerNames is like Names, for the processes that listen beyond loopback.
+func (g *Group) ListenerNames() string {
+	return g.formatProcessNames(observe.ListListeningPIDs(g.commandPIDs()))
+}
+
 func (g *Group) formatProcessNames(pids []int) string {
 	var names []string
 	for i, pid := range pids {

@@ -263,9 +263,15 @@ const adviceForServices = "If one is a service, it is down. To keep a service, l
 
 // reportLeftoverProcesses names the processes that outlive a command that has ended.
 func (w *Watcher) reportLeftoverProcesses() {
-	if names := w.Group.Names(); names != "" {
-		w.say("the command left processes behind, and they are ended now: %s. %s", names, adviceForServices)
+	names := w.Group.Names()
+	if names == "" {
+		return
 	}
+	text := "the command left processes behind, and they are ended now: " + names
+	if listeners := w.Group.ListenerNames(); listeners != "" {
+		text += ". These listened beyond loopback: " + listeners + ". " + adviceForServices
+	}
+	w.say("%s", text)
 }
 
 // nonRenewalReason returns the reason for which the lease is not renewed, also if the sidecar gave none.
