@@ -80,8 +80,11 @@ func (e *explainer) explainDatagram(to netip.AddrPort) {
 	}
 	target := e.names.describeAddress(to)
 	advice := "Use TCP"
-	if to.Port() == dnsPort {
+	switch {
+	case to.Port() == dnsPort:
 		advice = "A name server on this machine must be in resolv.conf when the run starts"
+	case to.Addr().IsLoopback():
+		advice = "A program outside the job listens there. If the job needs it, start one inside the job. For Gradle, give the job a GRADLE_USER_HOME of its own"
 	}
 	e.sayOnce("blocked UDP addresses", target, "blocked a UDP packet to "+target+": with --confine only the sidecar is reachable, and it carries no UDP. "+advice)
 }

@@ -4,6 +4,7 @@ package confine
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"testing"
 
@@ -52,4 +53,18 @@ func TestExplainUnlisted_IsSilentAboutAPortThatIsClosedOnTheMachineToo(t *testin
 	}
 	require.Len(t, *log, 1)
 	require.Contains(t, (*log)[0], fmt.Sprintf(`url: "connect://%s"`, open))
+}
+
+func TestExplainDatagram_AdvisesTCPOnlyBeyondLoopback(t *testing.T) {
+	t.Parallel()
+	e, log := newTestExplainer(t)
+	daemon, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer daemon.Close()
+	e.explainDatagram(netip.MustParseAddrPort(daemon.LocalAddr().String()))
+	e.explainDatagram(netip.AddrPortFrom(web1, 8125))
+	require.Len(t, *log, 2)
+	require.Contains(t, (*log)[0], "start one inside the job")
+	require.NotContains(t, (*log)[0], "Use TCP")
+	require.Contains(t, (*log)[1], "Use TCP")
 }
