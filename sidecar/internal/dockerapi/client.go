@@ -49,7 +49,8 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 type State struct {
 	IsGone    bool // the engine does not know it, as after the end of `docker run --rm`
 	IsRunning bool
-	Start     string // changes when it is started
+	Start     string // changes when it is started. For an exec, podman changes it back at the end
+	CanRemove bool   // podman sets it at the end of an exec
 
 	ContainerID   string // in full
 	ContainerName string // empty for an exec
@@ -80,6 +81,7 @@ func (c *Client) Inspect(ctx context.Context, p Process) (State, error) {
 func (c *Client) inspectExec(ctx context.Context, id string) (State, error) {
 	var exec struct {
 		Running     bool
+		CanRemove   bool
 		Pid         int
 		ContainerID string
 	}
@@ -87,7 +89,10 @@ func (c *Client) inspectExec(ctx context.Context, id string) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	return State{IsGone: !isFound, IsRunning: exec.Running, Start: strconv.Itoa(exec.Pid), ContainerID: exec.ContainerID}, nil
+	return State{
+		IsGone: !isFound, IsRunning: exec.Running, Start: strconv.Itoa(exec.Pid), CanRemove: exec.CanRemove,
+		ContainerID: exec.ContainerID,
+	}, nil
 }
 
 // Kill sends SIGKILL to a container. It returns nil if that does not run afterwards, for whatever reason. The API

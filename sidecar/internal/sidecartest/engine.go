@@ -20,6 +20,7 @@ type Engine struct {
 	mu          sync.Mutex
 	containers  map[string]*container
 	ignoresKill bool
+	isPodman    bool
 }
 
 type container struct {
@@ -85,6 +86,13 @@ func (e *Engine) IgnoreKills() {
 	e.ignoresKill = true
 }
 
+// ActLikePodman makes the engine forget the pid of an exec that has ended.
+func (e *Engine) ActLikePodman() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.isPodman = true
+}
+
 func (e *Engine) findContainer(id string) *container {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -106,9 +114,14 @@ func (e *Engine) serveInspect(w http.ResponseWriter, id string, c *container) {
 	isRunning := e.IsRunning(id)
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	pid := len(c.startedAt)
+	canRemove := e.isPodman && pid != 0 && !isRunning
+	if canRemove {
+		pid = 0
+	}
 	_ = json.NewEncoder(w).Encode(map[string]any{ // the caller may be gone
 		"Id": id, "Name": "/tool", "State": map[string]any{"Running": isRunning, "StartedAt": c.startedAt},
-		"ContainerID": id, "Running": isRunning, "Pid": len(c.startedAt),
+		"ContainerID": id, "Running": isRunning, "Pid": pid, "CanRemove": canRemove,
 	})
 }
 

@@ -250,7 +250,9 @@ func (p *foreground) inspectProcess(ctx context.Context, waitsForStart bool) (do
 }
 
 func (p *foreground) hasEnded(now dockerapi.State) bool {
-	wasStarted := p.wasRunning || now.Start != p.before.Start
+	// With podman, only this tells a short exec that has succeeded from one that has not started.
+	becameRemovable := now.CanRemove && !p.before.CanRemove
+	wasStarted := p.wasRunning || now.Start != p.before.Start || becameRemovable
 	return now.IsGone || wasStarted && !now.IsRunning
 }
 

@@ -163,6 +163,16 @@ func TestForeground_ThatNeverStartsHasFailed(t *testing.T) {
 	b.requireContainerOutcome(effect.Failed, "it was not started")
 }
 
+func TestForeground_KnowsThatAShortExecOfPodmanHasRun(t *testing.T) {
+	t.Parallel()
+	b := setupEngine(t)
+	b.engine.ActLikePodman()
+	_, job := b.attach(execRequest)
+	b.engine.Exit(containerID) // before the first check, for which the clock would have to advance
+	job.Close()
+	b.requireContainerOutcome(effect.Succeeded, "")
+}
+
 func TestForeground_LeavesAContainerAloneThatRunsAlready(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
