@@ -54,8 +54,8 @@ func SelfTest(ctx context.Context, limit time.Duration) error {
 	if os.Getpid() == 1 {
 		return ErrFirstProcess
 	}
-	if frozen, err := canBeFrozenByCgroupV1(); err != nil || frozen {
-		return errors.Join(err, ErrFreezer)
+	if err := checkNoV1Freezer("/proc/self"); err != nil {
+		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -79,17 +79,19 @@ func wasKilledBySIGKILL(err error) bool {
 	return errors.As(err, &end) && end.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 }
 
-// canBeFrozenByCgroupV1 reports whether a freezer of cgroup version 1 may be used on this process.
-func canBeFrozenByCgroupV1() (bool, error) {
-	groups, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return false, fmt.Errorf("read cgroups: %w", err)
+// checkNoV1Freezer returns ErrFreezer if a freezer of cgroup version 1 may be used on the process with this
+// directory in /proc. A kernel without cgroups, or without their namespaces, lacks the file for them. So does gVisor.
+func checkNoV1Freezer(dir string) error {
+	groups, err := os.ReadFile(dir + "/cgroup")
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("cannot tell whether this process can be paused: %w", err)
 	}
-	space, err := os.Readlink("/proc/self/ns/cgroup")
-	if err != nil {
-		return false, fmt.Errorf("read cgroup namespace: %w", err)
+	namespace, err := os.Readlink(dir + "/ns/cgroup")
+	isInitial := namespace == initialNamespace || errors.Is(err, os.ErrNotExist)
+	if isInV1Freezer(string(groups), isInitial) {
+		return ErrFreezer
 	}
-	return isInV1Freezer(string(groups), space == initialNamespace), nil
+	return nil
 }
 
 // initialNamespace is the cgroup namespace of the machine (PROC_CGROUP_INIT_INO in

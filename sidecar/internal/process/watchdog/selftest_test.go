@@ -56,6 +56,25 @@ func TestAFreezerOfTheFirstVersionIsFound(t *testing.T) {
 	}
 }
 
+func TestCheckNoV1Freezer_BlamesOnlyAFreezerThatIsListed(t *testing.T) {
+	t.Parallel()
+	checkWithoutNamespaces := func(groups string) error {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(dir+"/cgroup", []byte(groups), 0o600))
+		return watchdog.CheckNoV1Freezer(dir)
+	}
+	require.NoError(t, checkWithoutNamespaces("2:memory:/job\n1:cpu:/job\n"))
+	require.NoError(t, checkWithoutNamespaces("7:freezer:/\n"))
+	require.ErrorIs(t, checkWithoutNamespaces("7:freezer:/docker/1\n"), watchdog.ErrFreezer)
+	require.NoError(t, watchdog.CheckNoV1Freezer(t.TempDir()), "a kernel without cgroups")
+
+	unreadable := t.TempDir()
+	require.NoError(t, os.Mkdir(unreadable+"/cgroup", 0o700))
+	err := watchdog.CheckNoV1Freezer(unreadable)
+	require.ErrorIs(t, err, syscall.EISDIR)
+	require.NotErrorIs(t, err, watchdog.ErrFreezer)
+}
+
 // try is the work of the child of tried.
 func try() {
 	err := watchdog.SelfTest(context.Background(), limit())
