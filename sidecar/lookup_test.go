@@ -11,11 +11,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 )
 
 func TestRun_DialsTheAuthorityDespiteSlowLookups(t *testing.T) {
@@ -60,4 +62,26 @@ func runEnrolledSidecar(t *testing.T, authority string) {
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { require.NoError(t, <-ended) })
+}
+
+func TestServeReloads_WarnsOfUnresolvedHostsAtTheStartAndAfterAReload(t *testing.T) {
+	lookuptest.Start(t).Refuse()
+	first := forDevice("console", "tcp://first.local:8002", "a")
+	d := newHeldDevice(t, withProviders(first))
+	core, log := observer.New(zap.WarnLevel)
+	d.last.log = zap.New(core)
+	d.last.uplink = uplink.New(uplink.Config{})
+	ended := make(chan error, 1)
+	go func() { ended <- d.last.serveReloads(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, <-ended) })
+	awaitWarning := func(host string) {
+		hasWarned := func() bool { return log.FilterMessageSnippet(host).FilterMessageSnippet("list its address").Len() > 0 }
+		require.Eventually(t, hasWarned, time.Minute, time.Millisecond, host)
+	}
+	awaitWarning("first.local")
+
+	next := d.cfg
+	next.Providers = []ProviderConfig{first, forDevice("web", "http://second.local", "b")}
+	d.last.reloads <- func() (Config, error) { return next, nil }
+	awaitWarning("second.local")
 }

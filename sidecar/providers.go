@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -275,6 +276,22 @@ func (s *Sidecar) buildNamedProviders(t *tables, providers []proxy.Provider) []f
 		}
 	}
 	return out
+}
+
+// ListHostWarnings looks up the hosts of the providers, and returns a warning for each that has no address. It
+// returns none for providers that are not valid. It blocks until the lookups or ctx have ended.
+func (c Config) ListHostWarnings(ctx context.Context) []string {
+	to, err := c.buildProviders()
+	if err != nil {
+		return nil
+	}
+	providers := to.raw
+	for _, p := range to.http {
+		for _, own := range p.Names() {
+			providers = append(providers, forward.Provider{URL: forward.ConnectURL(proxy.HostAndPort(own)), HTTPProxy: p.HTTPProxy})
+		}
+	}
+	return forward.ListHostWarnings(ctx, providers)
 }
 
 // findCheckThatNeedsRequests names a check of a provider that a raw connection to one of its names would

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -26,15 +27,30 @@ func (s *Sidecar) Reload(read func() (Config, error)) {
 	}
 }
 
-// serveReloads applies one reload after the other, until ctx ends.
+// serveReloads applies one reload after the other, until ctx ends. At first and after each reload it checks the
+// hosts of the providers in the background, so that a slow name server delays nothing.
 func (s *Sidecar) serveReloads(ctx context.Context) error {
+	var checks sync.WaitGroup
+	defer checks.Wait()
 	for {
+		inForce := s.findTables(ownership.Key{}).cfg
+		checks.Go(func() { s.warnOfUnresolvedHosts(ctx, inForce) })
 		select {
 		case <-ctx.Done():
 			return nil
 		case read := <-s.reloads:
 			s.reloadAndReport(read)
 		}
+	}
+}
+
+func (s *Sidecar) warnOfUnresolvedHosts(ctx context.Context, cfg Config) {
+	warnings := cfg.ListHostWarnings(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	for _, warning := range warnings {
+		s.log.Warn(warning)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
@@ -230,12 +231,26 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 				return err
 			}
 			warnOfWidePatterns(cmd.ErrOrStderr(), cfg.Providers)
+			if !sdnotify.IsUnitCommand(environ) { // lookups would delay the start, and the sidecar logs the same
+				warnOfUnresolvedHosts(cmd.Context(), cmd.ErrOrStderr(), cfg.Config)
+			}
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")
 			return nil
 		}})
 	cmd.Flags().StringVar(&explain, "explain", "",
 		"show how the proxy classifies a request, given as \"METHOD provider /path\", and by which route. Only that provider is checked")
 	return cmd
+}
+
+// hostCheckTimeout is how long check-config waits for name servers.
+const hostCheckTimeout = 3 * time.Second
+
+func warnOfUnresolvedHosts(ctx context.Context, to io.Writer, cfg sidecar.Config) {
+	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
+	defer cancel()
+	for _, warning := range cfg.ListHostWarnings(ctx) {
+		fmt.Fprintln(to, "warning:", warning)
+	}
 }
 
 // newStatusCommand asks a running sidecar over its socket.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -64,4 +65,27 @@ func TestCheckConfigTriesTheFiles(t *testing.T) {
 		require.NoError(t, os.WriteFile(dir+"/data/"+name, nil, 0o600))
 	}
 	require.NoError(t, check(dir+"/data"))
+}
+
+func TestCheckConfig_WarnsOfAnUnresolvedHostUnlessSystemdRunsIt(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)
+	require.NoError(t, err)
+	require.NoError(t, ca.Save(dir))
+	require.NoError(t, os.WriteFile(dir+"/join.token", []byte("secret"), 0o600))
+	text := "node: a\ndata_dir: " + dir + "/data\nproviders: [{name: console, url: 'tcp://board.local:8002'}]\n" +
+		"authority: {addresses: ['h:1'], people_address: 'h:2', ca_file: " + dir + "/ca.pem, join_token_file: " + dir + "/join.token}\n"
+	require.NoError(t, os.WriteFile(dir+"/sidecar.yaml", []byte(text), 0o600))
+	check := func(environ ...string) string {
+		var out bytes.Buffer
+		cmd := newCheckConfigCommand(environ)
+		cmd.SetArgs([]string{"-c", dir + "/sidecar.yaml"})
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		require.NoError(t, cmd.ExecuteContext(t.Context()))
+		return out.String()
+	}
+	require.Regexp(t, "^warning: .*board.local.* list its address.*\nOK\n$", check())
+	require.Equal(t, "OK\n", check("SYSTEMD_EXEC_PID="+strconv.Itoa(os.Getpid())))
 }

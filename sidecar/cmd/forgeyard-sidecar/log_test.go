@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"net"
 	"os"
 	"os/exec"
@@ -24,6 +25,9 @@ func TestMain(m *testing.M) {
 		reportEnvironmentOfChild()
 		main()
 	}
+	// check-config looks up the hosts of the examples.
+	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: refuse}
 	os.Exit(m.Run())
 }
 

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
@@ -48,16 +46,19 @@ type portAddresses struct {
 func newAddressBook(t *providerTable, r *hostResolver, c clock.Clock) *addressBook {
 	b := &addressBook{providers: t, resolver: r, clock: c, ports: map[int]*portAddresses{}}
 	for port, providers := range t.byPort {
-		var hosts []string
-		for _, p := range providers {
-			if host, _ := p.splitTarget(); p.hasResolvableHost() {
-				hosts = append(hosts, host)
-			}
-		}
-		slices.Sort(hosts)
-		b.ports[port] = &portAddresses{hosts: slices.Compact(hosts)}
+		b.ports[port] = &portAddresses{hosts: listResolvableHosts(providers)}
 	}
 	return b
+}
+
+func listResolvableHosts(providers []Provider) (hosts []string) {
+	for _, p := range providers {
+		if host, _ := p.splitTarget(); p.hasResolvableHost() {
+			hosts = append(hosts, host)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
 }
 
 // hasResolvableHost reports whether the provider has a name that the sidecar resolves itself.
@@ -82,17 +83,7 @@ func (b *addressBook) listHosts(at netip.AddrPort) (hosts, unresolved []string) 
 }
 
 func (b *addressBook) refreshLocked(port *portAddresses) {
-	found := make([]hostAddresses, len(port.hosts))
-	var lookups errgroup.Group
-	lookups.SetLimit(maxLookups)
-	for i, host := range port.hosts {
-		lookups.Go(func() error {
-			found[i] = b.resolver.resolveHost(host)
-			return nil
-		})
-	}
-	_ = lookups.Wait() // none returns an error
-
+	found := b.resolver.resolveHosts(port.hosts)
 	port.byAddress = map[netip.Addr][]string{}
 	port.unresolved = map[family][]string{}
 	lifetime := addressLifetime

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"net/url"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -157,4 +158,22 @@ func TestAddressBook_OnlyWarnsOfANameThatDoesNotExist(t *testing.T) {
 	}
 	require.Equal(t, 1, n.log.Len())
 	require.Equal(t, 1, n.log.FilterMessageSnippet("does not exist").FilterField(zap.String("host", "prod.example")).Len())
+}
+
+func TestListWarnings_NamesEachHostWithoutAnAddressOnce(t *testing.T) {
+	t.Parallel()
+	providers := []Provider{
+		{URL: "tcp://board.local:22"}, {URL: "connect://board.local:80"}, {URL: "tcp://prod.example:22"},
+		{URL: "tcp://192.0.2.7:22"}, {URL: "connect://*"}, {URL: "connect://*.example:443"}, {URL: "unix:///run/docker.sock"},
+		{URL: "tcp://{name}.example:22"}, {URL: "connect://behind-proxy.example:443", HTTPProxy: &url.URL{}},
+	}
+	n := newFakeNames(t)
+	warnings := n.forwarder.resolver.listWarnings(providers)
+	require.Len(t, warnings, 1)
+	require.Regexp(t, "board.local does not resolve.* list its address", warnings[0])
+
+	n.silence()
+	warnings = n.forwarder.resolver.listWarnings(providers)
+	require.Len(t, warnings, 2)
+	require.Regexp(t, "no name server responds .*board.local.* list its address", warnings[0])
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
@@ -81,6 +82,21 @@ func lookUpListedHost(ctx context.Context, network, host string) ([]netip.Addr, 
 	return addresses, nil
 }
 
+// resolveHosts returns the addresses in the order of the hosts.
+func (r *hostResolver) resolveHosts(hosts []string) []hostAddresses {
+	found := make([]hostAddresses, len(hosts))
+	var lookups errgroup.Group
+	lookups.SetLimit(maxLookups)
+	for i, host := range hosts {
+		lookups.Go(func() error {
+			found[i] = r.resolveHost(host)
+			return nil
+		})
+	}
+	_ = lookups.Wait() // none returns an error
+	return found
+}
+
 // resolveHost waits for a new lookup. If that finds no address, the former ones stay.
 func (r *hostResolver) resolveHost(host string) hostAddresses {
 	families := listFamilies()
@@ -132,11 +148,11 @@ func findProblem(results []lookupResult) (problem lookupProblem, err error) {
 func (r *hostResolver) logProblem(host string, problem lookupProblem, err error) {
 	switch problem {
 	case nameNotFound:
-		r.log.Warn("the host of a provider does not exist, so its scopes protect only the addresses that it had before; "+
-			"correct its url, or add the name to /etc/hosts", zap.String("host", host))
+		r.log.Warn("the host of a provider does not exist, so its scopes protect only the addresses that it had before. "+
+			adviceForUnresolvedHost, zap.String("host", host))
 	case noResponse:
 		r.log.Warn("no name server responds for the host of a provider; jobs that dial an address at its port wait, "+
-			"and may be refused", zap.String("host", host), zap.Error(err))
+			"and may be refused. "+adviceForUnresolvedHost, zap.String("host", host), zap.Error(err))
 	case noProblem:
 	}
 }
