@@ -64,7 +64,7 @@ func runEnrolledSidecar(t *testing.T, authority string) {
 	t.Cleanup(func() { require.NoError(t, <-ended) })
 }
 
-func TestServeReloads_WarnsOfUnresolvedHostsAtTheStartAndAfterAReload(t *testing.T) {
+func TestServeReloads_WarnsOfUnresolvedHosts(t *testing.T) {
 	lookuptest.Start(t).Refuse()
 	first := forDevice("console", "tcp://first.local:8002", "a")
 	d := newHeldDevice(t, withProviders(first))
