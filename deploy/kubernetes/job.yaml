@@ -1,4 +1,4 @@
-# A job with a native sidecar, for Kubernetes 1.29 and later. docs/guides/kubernetes.md explains it.
+# A job with a native sidecar, for Kubernetes 1.30 and later. docs/guides/kubernetes.md explains it.
 apiVersion: batch/v1
 kind: Job
 metadata:

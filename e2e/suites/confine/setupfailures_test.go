@@ -91,8 +91,9 @@ func listFailedSteps() []failedStep {
 		{name: "mount namespace", call: denyFlag(unix.SYS_UNSHARE, unix.CLONE_NEWNS), socket: providerSocket, exitCode: exitRefused, says: providerSocket + cure},
 		{name: "cover of a provider's socket", call: mount, socket: providerSocket, exitCode: exitRefused, says: providerSocket + cure},
 		{name: "cover of an ssh master", call: mount, socket: masterSocket, exitCode: exitRefused, says: "ssh control socket" + cure},
+		{name: "wrapper of ssh", call: deniedCall{number: unix.SYS_SYMLINKAT}, exitCode: exitRefused, says: "shared connection of ssh.*Make /tmp"},
 		{name: "cover of nscd", call: mount, socket: "/run/nscd/socket", exitCode: exitRefused, says: "resolver daemon" + cure},
-		{name: "cover of an engine that is no provider", call: mount, socket: engineSocket, says: engineSocket + " would bypass" + cure},
+		{name: "cover of an engine that is no provider", call: mount, socket: engineSocket, says: engineSocket + " can bypass" + cure},
 		{name: "mounts, with nothing to cover", call: mount, says: "appears during this job will not be fenced" + cure},
 		{name: "watch for new sockets", call: deniedCall{number: unix.SYS_INOTIFY_INIT1}, says: "restarts during this job will not be fenced"},
 	}
@@ -164,6 +165,6 @@ func TestSetUp_AJobWithoutAConnectProviderNeedsNoGateway(t *testing.T) {
 		denyFlag(unix.SYS_UNSHARE, unix.CLONE_NEWNET).apply(t)
 		job, log := m.runScript(t, m.confineCommand("-v"), `curl -sS -X PUT -d v41 $FORGEYARD_URL_PLANS/prod`)
 		require.Contains(t, job.output, "192.0.2.10:8080", log)
-		require.Regexp(t, `(?s)the job gets no network, and reaches providers only through the variables.*fenced requests: 1`, log)
+		require.Regexp(t, `(?s)the job can reach no host by its real name.*fenced requests: 1`, log)
 	})
 }

@@ -200,7 +200,7 @@ func TestPorts_ConfinedJobDoesNotStartIfAPortStaysUncovered(t *testing.T) {
 		const run = `forgeyard run --confine --wait 2m --scope acme/device:rack-1 -- bash -c "send tty1 job; send tty2 foreign"`
 		const withoutMounts = `unshare --map-current-user --keep-caps sh -c 'echo 0 >/proc/sys/user/max_mnt_namespaces; exec "$@"' sh `
 		output := l.runSteps(node, withoutMounts+run+` 2>&1 || echo "code $?"; `+run)
-		require.Regexp(t, `was not started: the job could open .* the port of another device.* user.max_mnt_namespaces.* code 117 sent denied$`, output)
+		require.Regexp(t, `was not started: the job can open .* the port of another device.* user.max_mnt_namespaces.* code 117 sent denied$`, output)
 		require.Empty(t, l.boards[2].readAll())
 	})
 }

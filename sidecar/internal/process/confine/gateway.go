@@ -70,7 +70,7 @@ func explainNoGateway(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the job gets no network, and reaches providers only through the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %w", err)
+	return fmt.Errorf("the job can reach no host by its real name or address: %w", err)
 }
 
 // offerLocalNameServers stands in for those on this machine. The gateway does that for all others.

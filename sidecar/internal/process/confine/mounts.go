@@ -84,13 +84,9 @@ func (m mounter) hideFile(path string) error { return m.coverFile(path, os.DevNu
 
 // coverWithNew covers path with the file that create makes.
 func (m mounter) coverWithNew(path string, create func(name string) error) error {
-	const prefix = "forgeyard-"
-	dir, err := os.MkdirTemp("/tmp", prefix) // the path of a socket must be short
+	dir, err := makeTemporaryFolder()
 	if err != nil {
-		dir, err = os.MkdirTemp("", prefix)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", errNoTemporaryFolder, err)
+		return err
 	}
 	defer os.RemoveAll(dir)                      // the mount keeps the file
 	if err := os.Chmod(dir, 0o700); err != nil { // whatever the umask is
@@ -101,6 +97,18 @@ func (m mounter) coverWithNew(path string, create func(name string) error) error
 		return err
 	}
 	return m.coverFile(path, own)
+}
+
+// makeTemporaryFolder tries /tmp first, because the path of a socket must be short. A read-only container
+// has only /dev/shm.
+func makeTemporaryFolder() (dir string, err error) {
+	for _, parent := range []string{"/tmp", os.TempDir(), "/dev/shm"} {
+		dir, err = os.MkdirTemp(parent, "forgeyard-")
+		if err == nil {
+			return dir, nil
+		}
+	}
+	return "", fmt.Errorf("%w: %w", errNoTemporaryFolder, err)
 }
 
 // mountOwnCopy covers a file with a copy that belongs to this user, who may write it no more than before.

@@ -37,9 +37,9 @@ const differencesURL = "https://github.com/forgeyard/concurrency/blob/main/docs/
 // DescribeNamespaces says in one line what they hide from a job of this process. It names no programs, because
 // no list of those that fail would be complete.
 func DescribeNamespaces() string {
-	hidden := "network namespace hides this machine's ports and interfaces"
+	hidden := "network namespace hides this machine's sockets and interfaces from its tools"
 	if os.Geteuid() != 0 { // Linux maps only its own ids, without a privileged helper (user_namespaces(7))
-		hidden = "network and user namespaces hide this machine's ports, other users and groups, and some udev events"
+		hidden = "network and user namespaces hide this machine's sockets, other users and groups, and some udev events"
 	}
 	return "--confine: the job's " + hidden + ". See " + differencesURL
 }

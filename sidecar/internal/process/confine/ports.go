@@ -123,7 +123,7 @@ func (m mounter) coverPort(path string) error {
 	if _, statErr := os.Stat(path); err == nil || errors.Is(statErr, fs.ErrNotExist) {
 		return nil
 	}
-	return fmt.Errorf("the job could open %s, the port of another device, because it gets no mount there: %w", path, err)
+	return fmt.Errorf("the job can open %s, the port of another device, because it gets no mount there: %w", path, err)
 }
 
 // watchPorts follows the lists of the sidecar, and the ports that are plugged in, until the job ends.

@@ -68,7 +68,7 @@ func explainRefusal(err error, m machine) *UnavailableError {
 const (
 	seccompAdvice = "a seccomp filter is in force, as in most containers. For Docker, add `--security-opt seccomp=unconfined`. " +
 		"For GitLab's runner, set `security_opt = [\"seccomp:unconfined\"]`. For a pod, set `seccompProfile: {type: Unconfined}`. " +
-		"For a systemd unit, set `RestrictNamespaces=user net mnt`"
+		"For a systemd unit, set `RestrictNamespaces=user net mnt`, and let its SystemCallFilter allow `@mount`"
 	containerProfileAdvice = "an AppArmor profile is in force, as in most containers. For Docker, add `--security-opt apparmor=unconfined`. " +
 		"For GitLab's runner, add `\"apparmor:unconfined\"` to security_opt. For a pod, set `appArmorProfile: {type: Unconfined}`"
 	appArmorAdvice = "AppArmor restricts user namespaces (the sysctl kernel.apparmor_restrict_unprivileged_userns is 1). " +
@@ -137,6 +137,8 @@ func (m machine) adviseOnStep(err error) string {
 		return "Make /tmp or TMPDIR writable. For Docker, add `--tmpfs /tmp`"
 	case errors.Is(err, unix.EAFNOSUPPORT):
 		return "The kernel needs the module af_packet, and a systemd unit needs AF_NETLINK and AF_PACKET in RestrictAddressFamilies"
+	case errors.Is(err, unix.ENOSPC) && m.hasSysctl("user.max_mnt_namespaces", "0"):
+		return "The sysctl user.max_mnt_namespaces is 0. Raise it"
 	case errors.Is(err, unix.ENOSPC):
 		return "Raise the sysctls user.max_net_namespaces and user.max_mnt_namespaces, or make room in /tmp"
 	case !isDenial(err):

@@ -158,7 +158,7 @@ func explainUncovered(path string, err error) error {
 	if err == nil || errors.Is(err, fs.ErrNotExist) && !isSocket(path) {
 		return nil
 	}
-	return fmt.Errorf("connections to %s would bypass the sidecar, because the job gets no mount there: %w", path, err)
+	return fmt.Errorf("connections to %s can bypass the sidecar, because the job gets no mount there: %w", path, err)
 }
 
 // addListener takes over the file, which may be nil.

@@ -62,7 +62,7 @@ func (m mounter) mountForSSHConfig(run runConn, p plan) error {
 
 func (m mounter) copySSHConfig(path string) error {
 	if err := m.mountOwnCopy(path); err != nil {
-		return fmt.Errorf("copy %s, which ssh will reject as having a bad owner: %w", path, err)
+		return fmt.Errorf("ssh will reject the owner of %s, because the job gets no mount there: %w", path, err)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func (m mounter) mountForSSH() error {
 	for _, path := range masters {
 		err := m.hideFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the master may have ended
-			return fmt.Errorf("hide the ssh control socket %s, through which a connection can bypass the sidecar: %w", path, err)
+			return fmt.Errorf("connections through the ssh control socket %s can bypass the sidecar, because the job gets no mount there: %w", path, err)
 		}
 	}
 	return nil

@@ -20,6 +20,29 @@ type RefusedError struct{ text string }
 
 func (e *RefusedError) Error() string { return e.text }
 
+// refuse returns the error for a required step that has failed.
+func refuse(err error) *RefusedError {
+	return &RefusedError{text: "the command was not started: " + describeFailure(err)}
+}
+
+func describeFailure(err error) string {
+	return fmt.Sprintf("%v. %s", err, readMachine().adviseOnStep(err))
+}
+
+// CheckSSHWrapper takes the error of sshmux.Folder.WrapClients, the one step that runs outside the namespace. It
+// may return a RefusedError.
+func (n *Network) CheckSSHWrapper(err error) error {
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("a shared connection of ssh can bypass the sidecar: %w for its control sockets: %w", errNoTemporaryFolder, err)
+	if n.plan.HasConnectProvider {
+		return refuse(err)
+	}
+	n.reportGap(describeFailure(err))
+	return nil
+}
+
 // runSteps runs in the namespace. It returns a RefusedError after the first required step that fails.
 func runSteps(run runConn, steps ...step) error {
 	for _, s := range steps {
@@ -27,11 +50,10 @@ func runSteps(run runConn, steps ...step) error {
 		if err == nil {
 			continue
 		}
-		text := fmt.Sprintf("%v. %s", err, readMachine().adviseOnStep(err))
 		if s.isRequired {
-			return &RefusedError{text: "the command was not started: " + text}
+			return refuse(err)
 		}
-		_ = run.tell(noticeRequest, text) // after a failure of the run, the last request fails too
+		_ = run.tell(noticeRequest, describeFailure(err)) // after a failure of the run, the last request fails too
 	}
 	return nil
 }

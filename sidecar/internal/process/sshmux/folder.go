@@ -33,6 +33,9 @@ func NewFolder() Folder {
 	if !isPlain || len(parent) > maxTempDirLength || !isWritable(parent) {
 		parent = "/tmp"
 	}
+	if !isWritable(parent) {
+		parent = "/dev/shm" // a read-only container has it
+	}
 	return Folder(filepath.Join(parent, fmt.Sprintf("%s%016x", folderPrefix, rand.Uint64()))) // the runtime seeds it from the kernel
 }
 

@@ -63,7 +63,7 @@ func (r *scopeRun) checkStarted() error {
 // startSupervised starts the command, with ssh masters of its own that end with it.
 func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	supervisor := wrap.FindSupervisor()
-	group, err := r.startInNetwork(supervisor, parts, r.separateSSH(supervisor, env), keep, options...)
+	group, err := r.startInNetwork(supervisor, parts, env, keep, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,11 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 
 // startInNetwork starts the command, with --confine in a network namespace.
 func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	env, sshErr := r.separateSSH(supervisor, env)
 	if !r.needsNamespace() {
+		if sshErr != nil {
+			r.app.Say("this run cannot give ssh control sockets of its own, so it may share connections with the confined job around it: %v", sshErr)
+		}
 		return supervisor.Start(r.args, env, keep, options...)
 	}
 	var own []string
@@ -97,22 +101,25 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 		return nil, fmt.Errorf("--confine: %w", err)
 	}
 	defer r.network.Serve()
+	if err := r.network.CheckSSHWrapper(sshErr); err != nil {
+		return nil, err
+	}
 	return supervisor.Start(r.args, direct, keep, append(options, wrap.InNetwork(r.network))...)
 }
 
-// separateSSH keeps the command's shared ssh connections apart from those of other jobs.
-func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) []string {
+// separateSSH keeps the command's shared ssh connections apart from those of other jobs. With an error it
+// returns the environment without the wrapper.
+func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) ([]string, error) {
 	r.sshFolder = sshmux.NewFolder()
 	env = r.sshFolder.AddAnsibleVariable(env)
 	if !r.isConfined() {
-		return env
+		return env, nil
 	}
 	wrapped, err := r.sshFolder.WrapClients(env, supervisor.File())
 	if err != nil {
-		r.app.Say("--confine cannot give ssh control sockets of its own, so a shared connection may bypass the sidecar: %v", err)
-		return env
+		return env, err
 	}
-	return wrapped
+	return wrapped, nil
 }
 
 // isAllFenced reports whether the command was confined, and had no known way out except through the sidecar.
