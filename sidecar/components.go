@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/net/http/httpproxy"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -28,11 +29,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/internal/environment"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+	"github.com/forgeyard/concurrency/sidecar/internal/required"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
@@ -42,6 +46,18 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
+
+// newEnvironment returns that of the shipped sidecar.
+func (s *Sidecar) newEnvironment() environment.Environment {
+	budget := s.cfg.sessionBudget()
+	return environment.Environment{
+		Clock:         clock.System(),
+		EffectClock:   clock.System(),
+		WatchdogGrace: (budget.Margin + budget.LockDelay) / 2, // the other half is for clock drift
+		ListenLocal:   localapi.Listen,
+		Connect:       s.newUplink,
+	}
+}
 
 func (s *Sidecar) buildComponents() error {
 	if err := os.MkdirAll(s.cfg.DataDir, 0o700); err != nil {
@@ -73,16 +89,14 @@ func (s *Sidecar) buildComponents() error {
 		Folder:  keptrelease.In(s.cfg.DataDir),
 		Effects: s.journal,
 		Gate:    s.gate,
-		Clock:   s.clock,
+		Clock:   s.env.EffectClock,
 		Log:     s.log,
 	}
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
 	}
-	budget := s.cfg.sessionBudget()
-	if s.watchdog, err = watchdog.New(watchdog.Config{
-		Clock: s.clock, Log: s.log, Grace: (budget.Margin + budget.LockDelay) / 2, // the other half is for clock drift
-	}); err != nil {
+	s.watchdog, err = watchdog.New(watchdog.Config{Clock: s.clock, Log: s.log, Grace: s.env.WatchdogGrace})
+	if err != nil {
 		return err
 	}
 	return s.buildEgress()
@@ -109,7 +123,7 @@ func (s *Sidecar) buildEgress() error {
 }
 
 func (s *Sidecar) newForwarder(providers, named []forward.Provider) (*forward.Forwarder, error) {
-	return forward.New(forward.Config{
+	return forward.New(required.Fields(forward.Config{
 		Node:        s.cfg.Node,
 		Providers:   providers,
 		FindTables:  func(key ownership.Key) *forward.Tables { return s.findTables(key).forward },
@@ -117,7 +131,7 @@ func (s *Sidecar) newForwarder(providers, named []forward.Provider) (*forward.Fo
 		Pending:     &s.pending,
 		Journal:     s.journal,
 		Confirmer:   s.keeper,
-		Clock:       s.clock,
+		Clock:       s.env.EffectClock,
 		Log:         s.log,
 		Registerer:  s.reg,
 		Watchdog:    s.watchdog,
@@ -131,7 +145,7 @@ func (s *Sidecar) newForwarder(providers, named []forward.Provider) (*forward.Fo
 		Named:       named,
 		Stale:       s.staleWrites,
 		Interrupted: s.journal.ListInterrupted(),
-	})
+	}, "Tracer"))
 }
 
 // fetchPause is about the time in which the responses of one transaction are read.
@@ -146,7 +160,7 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 	if err != nil {
 		return nil, err
 	}
-	return keeper.New(keeper.Config{
+	return keeper.New(required.Fields(keeper.Config{
 		Node:          s.cfg.Node,
 		BootID:        boot,
 		Budget:        s.cfg.sessionBudget(),
@@ -169,11 +183,11 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		Cleaner:       s.resetHooks,
 		Health:        s.health,
 		Tracer:        s.traces.Tracer(),
-	}, rand.Text())
+	}, "Tracer"), rand.Text())
 }
 
 func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
-	return proxy.New(proxy.Config{
+	return proxy.New(required.Fields(proxy.Config{
 		Node:        s.cfg.Node,
 		Providers:   providers,
 		FindTable:   func(key ownership.Key) *proxy.Table { return s.findTables(key).proxy },
@@ -183,7 +197,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 		Journal:     s.journal,
 		Confirmer:   s.keeper,
 		Signer:      &s.signer,
-		Clock:       s.clock,
+		Clock:       s.env.EffectClock,
 		Log:         s.log,
 		Registerer:  s.reg,
 		Watchdog:    s.watchdog,
@@ -196,7 +210,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 		CheckTarget: s.checkTarget,
 		Stale:       s.staleWrites,
 		ServeNamed:  func(w http.ResponseWriter, r *http.Request) { s.forward.ServeNamed(w, r) }, // that is made later
-	})
+	}, "Tracer", "Free", "Dial"))
 }
 
 func (s *Sidecar) newEnrolment() uplink.Enrolment {
@@ -218,7 +232,7 @@ func (s *Sidecar) newEnrolment() uplink.Enrolment {
 	return e
 }
 
-func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Credential, error) {
+func (s *Sidecar) newUplink(ctx context.Context, parts environment.Parts) (environment.Uplink, error) {
 	a := s.cfg.Authority
 	cred, err := credential.Open(ctx, credential.Config{
 		Node:            s.cfg.Node,
@@ -231,20 +245,20 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 		Metrics:         s.reg,
 	}, s.newEnrolment())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	options := tunnelOptions(s.cfg.Session, s.log)
 	dialer := lookup.Dialer{Cache: new(lookup.Cache)}
 	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: dialer.DialContext, Clock: s.clock}
-	return uplink.New(uplink.Config{
+	up := uplink.New(required.Fields(uplink.Config{
 		Addresses:        shuffledCopy(a.Addresses),
 		Credential:       cred,
 		Node:             s.cfg.Node,
 		Software:         buildinfo.Software(Software),
 		OneJob:           s.cfg.Job.Enabled,
-		Registrar:        s.keeper,
+		Registrar:        parts.Keeper,
 		Inspector:        inspector{s},
-		Woken:            s.woken.runCallback,
+		Woken:            parts.Wake,
 		Clock:            s.clock,
 		Log:              s.log,
 		Tunnel:           options,
@@ -253,10 +267,32 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 		Site:             a.Site,
 		WrongSite:        s.newWrongSiteCounter(),
 		ResetHooks:       s.declareResetHooks(),
-	}), cred, nil
+	}))
+	return enrolledUplink{Uplink: up, credential: cred}, nil
 }
 
-func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *localapi.Server {
+// enrolledUplink is the uplink with the credential that it renews.
+type enrolledUplink struct {
+	*uplink.Uplink
+	credential *credential.Credential
+}
+
+// The keeper and the reset hooks ask for these at run time.
+var (
+	_ keeper.Pipeline     = enrolledUplink{}
+	_ resethook.Inventory = enrolledUplink{}
+)
+
+func (u enrolledUplink) Tenants() []string { return u.credential.Tenants() }
+
+func (u enrolledUplink) Run(ctx context.Context) error {
+	var both errgroup.Group
+	both.Go(func() error { return u.Uplink.Run(ctx) })
+	both.Go(func() error { return u.credential.Run(ctx, u.Uplink, u.Reregister) })
+	return both.Wait()
+}
+
+func (s *Sidecar) newLocalAPI(up environment.Uplink) *localapi.Server {
 	server := localapi.New(localapi.Config{
 		Node:          s.cfg.Node,
 		Software:      buildinfo.Software(Software),
@@ -268,7 +304,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Addresses:     s.forward.Addresses,
 		Hosts:         s.forward.Hosts,
 		CheckOwner:    up.CheckOwner,
-		Tenants:       cred.Tenants,
+		Tenants:       up.Tenants,
 		Proxy:         s.proxy.Address,
 		Uplink:        up.Address,
 		Site:          up.Site,
@@ -297,16 +333,25 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 	return server
 }
 
-func (s *Sidecar) newAttemptTracker(up *uplink.Uplink) (*once.Attempts, error) {
+func (s *Sidecar) newAttemptTracker(up environment.Uplink) (*once.Attempts, error) {
 	boot, err := clock.BootID()
 	if err != nil {
 		return nil, err
 	}
-	return once.New(once.Config{Node: s.cfg.Node, BootID: boot, Lock: s.lock.ID(), Authority: up, Cache: s.cache, Clock: s.clock, Log: s.log})
+	return once.New(required.Fields(once.Config{
+		Node:      s.cfg.Node,
+		BootID:    boot,
+		Lock:      s.lock.ID(),
+		Authority: up,
+		Cache:     s.cache,
+		Clock:     s.clock,
+		Log:       s.log,
+		Timeout:   s.env.KeyTimeout,
+	}))
 }
 
 func (s *Sidecar) newDeclaredEffects() *declared.Effects {
-	return declared.New(declared.Config{
+	return declared.New(required.Fields(declared.Config{
 		Gate:       s.gate,
 		Pending:    &s.pending,
 		Stale:      s.staleWrites,
@@ -315,7 +360,7 @@ func (s *Sidecar) newDeclaredEffects() *declared.Effects {
 		Log:        s.log,
 		Registerer: s.reg,
 		Intents:    egress.Intents{Node: s.cfg.Node, Journal: s.journal, Confirmer: s.keeper, Log: s.log, Tracer: s.traces.Tracer(), TTL: s.cfg.Session.TTL},
-	})
+	}))
 }
 
 // inspector answers the authority's questions from the published View.
@@ -360,7 +405,9 @@ func (e journalAdapter) Reconcile(r lease.Resolution) {
 }
 
 // uplinkSigner requests signed tokens over the uplink, which is created after the proxy.
-type uplinkSigner struct{ up atomic.Pointer[uplink.Uplink] }
+type uplinkSigner struct {
+	up atomic.Pointer[environment.Uplink]
+}
 
 var _ proxy.TokenSigner = (*uplinkSigner)(nil)
 
@@ -368,7 +415,7 @@ var errStarting = fmt.Errorf("%w: the sidecar is starting", keeper.ErrUnreachabl
 
 func (n *uplinkSigner) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
 	if up := n.up.Load(); up != nil {
-		return up.Vouch(ctx, t)
+		return (*up).Vouch(ctx, t)
 	}
 	return "", 0, errStarting
 }

@@ -28,7 +28,7 @@ func (s *Sidecar) openCacheAndJournal() error {
 	if damage.SetAside != "" {
 		s.log.Error("cache was damaged: set aside, starting with nothing", zap.String("file", damage.SetAside), zap.Error(damage.Cause))
 	}
-	if s.journal, err = journal.Open(journal.Config{Path: filepath.Join(s.cfg.DataDir, "journal.db"), Clock: s.clock, Log: s.log}); err != nil {
+	if s.journal, err = journal.Open(journal.Config{Path: filepath.Join(s.cfg.DataDir, "journal.db"), Clock: s.env.EffectClock, Log: s.log}); err != nil {
 		return err
 	}
 	if d := s.journal.Damage(); d.Cause != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -33,7 +32,7 @@ func (s *Sidecar) openListeners() (l listeners, err error) {
 	if l.proxy, err = s.listenProxy(); err != nil {
 		return l, fmt.Errorf("listen for the proxy: %w", err)
 	}
-	if l.local, err = localapi.Listen(s.cfg.Socket()); err != nil {
+	if l.local, err = s.env.ListenLocal(s.cfg.Socket()); err != nil {
 		return l, err
 	}
 	if s.cfg.Ops.Listen != "" {

@@ -10,18 +10,19 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/portguard"
+	"github.com/forgeyard/concurrency/sidecar/internal/required"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 func (s *Sidecar) newPortGuard() *portguard.Guard {
-	return portguard.New(portguard.Config{
+	return portguard.New(required.Fields(portguard.Config{
 		Dir:             filepath.Join(s.cfg.DataDir, "ports"),
 		Holds:           s.gate,
 		Clock:           s.clock,
 		Log:             s.log.With(zap.String("node", s.cfg.Node)),
 		ListDevicePaths: s.listDevicePaths,
-	})
+	}))
 }
 
 // listDevicePaths does not wait for a connection, so that an outage delays no confined job.

@@ -24,7 +24,7 @@ import (
 // reload returns the warning of the status.
 func (d *heldDevice) reload(change func(*Config)) string {
 	change(&d.cfg)
-	d.last.uplink = uplink.New(uplink.Config{})
+	d.last.uplink = enrolledUplink{Uplink: uplink.New(uplink.Config{})}
 	d.last.reloadAndReport(func() (Config, error) { return d.cfg, nil })
 	if warning := d.last.reloadWarning.Load(); warning != nil {
 		return *warning

@@ -12,13 +12,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
+	"github.com/forgeyard/concurrency/sidecar/internal/required"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/targets"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
-
-var _ resethook.Inventory = (*uplink.Uplink)(nil)
 
 // CleaningConfig is a reset hook: a command that returns a scope to the state that its next holder
 // expects.
@@ -51,10 +50,10 @@ func (s *Sidecar) newResetHookRunner() (*resethook.Runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return resethook.New(resethook.Config{
+	return resethook.New(required.Fields(resethook.Config{
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: self.PID, StartTime: self.StartTime},
 		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.watchHoldDeadline, FindFormerHook: s.findFormerHook,
-	}), nil
+	})), nil
 }
 
 // declareResetHooks returns what each registration says about the hooks.

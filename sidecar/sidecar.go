@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/internal/environment"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
@@ -32,7 +33,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/targets"
-	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
@@ -42,7 +42,8 @@ import (
 type Sidecar struct {
 	cfg           Config
 	log           *zap.Logger
-	clock         clock.Clock
+	env           environment.Environment
+	clock         clock.Clock // that of env
 	reg           *prometheus.Registry
 	traces        *otlp.Provider
 	lock          *cache.Lock
@@ -69,7 +70,7 @@ type Sidecar struct {
 	ports         *portguard.Guard
 	former        atomic.Pointer[targets.Former]
 	once          *once.Attempts
-	uplink        *uplink.Uplink // nil until the node has enrolled
+	uplink        environment.Uplink // nil until the node has enrolled
 	woken         wakeRelay
 	signer        uplinkSigner
 	serving       chan Ready
@@ -89,7 +90,9 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 		log.Info("the node name is too long, and was shortened", zap.String("node", name), zap.String("configured", cfg.Node))
 		cfg.Node = name
 	}
-	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
+	s := &Sidecar{cfg: cfg, log: log, reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
+	s.env = environment.Find(log, s.newEnvironment())
+	s.clock = s.env.Clock
 	s.reloads = make(chan func() (Config, error), 1)
 	s.jobListeners = joblisten.New(s.clock)
 	s.entrance = drain.NewEntrance(s.clock)
@@ -105,12 +108,18 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 func (s *Sidecar) serve(ctx context.Context) error {
 	defer s.close()
 	s.log.Info("starting", zap.String("software", buildinfo.Software(Software)))
-	up, cred, err := s.newUplink(ctx)
+	up, err := s.env.Connect(ctx, environment.Parts{
+		Keeper:        s.keeper,
+		Gate:          s.gate,
+		Journal:       s.journal,
+		Wake:          s.woken.runCallback,
+		CountAttempts: func() int { return len(s.once.Running()) },
+	})
 	if err != nil {
 		return err
 	}
 	s.uplink = up
-	s.signer.up.Store(up)
+	s.signer.up.Store(&up)
 	if s.once, err = s.newAttemptTracker(up); err != nil {
 		return err
 	}
@@ -139,7 +148,6 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	core.Go(func() error { s.watchPorts(inner); return nil })
 	core.Go(func() error { s.watchdog.Run(inner); return nil })
 	core.Go(func() error { s.staleWrites.Run(inner, s.clock, up); return nil })
-	core.Go(func() error { return cred.Run(inner, up, up.Reregister) })
 	outer, stopOuter := context.WithCancel(ctx)
 	defer stopOuter()
 	startServer := func(serve func(context.Context) error) {
@@ -155,7 +163,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 		startServer(server.Serve)
 	}
 	startServer(func(ctx context.Context) error { return s.resetHooks.Watch(ctx, up, s.keeper) })
-	startServer(func(ctx context.Context) error { return s.newLocalAPI(up, cred).Serve(ctx, l.local) })
+	startServer(func(ctx context.Context) error { return s.newLocalAPI(up).Serve(ctx, l.local) })
 	if l.ops != nil {
 		startServer(func(ctx context.Context) error { return s.serveOps(ctx, l.ops) })
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // example stands in for the test that an example has not got.
@@ -43,11 +43,9 @@ func Example() {
 	defer e.close()
 	tracker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Println("tracker got a", r.Method) }))
 	defer tracker.Close()
-	sidecar := sidecartest.Start(e, sidecartest.Options{BaseURLs: func(k ownership.Key) map[string]string {
-		return map[string]string{"tracker": tracker.URL + "/h/" + k.Secret() + "/tracker/"}
-	}})
+	node := sidecartest.Start(e, sidecartest.Options{Providers: []sidecar.ProviderConfig{{Name: "tracker", URL: tracker.URL}}})
 
-	c, err := client.Dial(sidecar.Socket) // usually /run/forgeyard-sidecar/local.sock
+	c, err := client.Dial(node.Socket) // usually /run/forgeyard-sidecar/local.sock
 	if err != nil {
 		log.Fatal(err)
 	}

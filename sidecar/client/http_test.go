@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -13,20 +14,24 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// proxied is a hold whose provider "tracker" lies behind handler.
+// proxied is a hold whose client reaches handler in place of the proxy.
 func proxied(t *testing.T, handler http.HandlerFunc) (*sidecartest.Sidecar, *client.Hold, *http.Client) {
 	t.Helper()
 	proxy := httptest.NewServer(handler)
 	t.Cleanup(proxy.Close)
-	opts := slow()
-	opts.BaseURLs = func(k ownership.Key) map[string]string {
-		return map[string]string{"tracker": proxy.URL + "/h/" + k.Secret() + "/tracker/"}
-	}
-	s := sidecartest.Start(t, opts)
-	h, err := dial(t, s).Acquire(within(t), prod(t))
+	s := sidecartest.Start(t, slow())
+	var dialer net.Dialer
+	c, err := client.Dialer{
+		Sidecar: func(ctx context.Context) (net.Conn, error) { return dialer.DialContext(ctx, "unix", s.Socket) },
+		Proxy: func(ctx context.Context) (net.Conn, error) {
+			return dialer.DialContext(ctx, "tcp", proxy.Listener.Addr().String())
+		},
+	}.Dial()
+	require.NoError(t, err)
+	t.Cleanup(func() { c.Close() })
+	h, err := c.Acquire(within(t), prod(t))
 	require.NoError(t, err)
 	hc, err := h.HTTPClient("tracker")
 	require.NoError(t, err)

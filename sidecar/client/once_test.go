@@ -186,7 +186,7 @@ func TestAMissedAnswerIsTakenBack(t *testing.T) {
 		_, err := c.Once(within(t), release("k"), request, do)
 		missed <- err
 	}()
-	require.Eventually(t, func() bool { return len(s.Attempts.Running()) == 1 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return s.CountAttempts() == 1 }, patience, time.Millisecond)
 	close(closed)
 	require.ErrorIs(t, <-missed, client.ErrUnreachable)
 	require.Eventually(t, func() bool {

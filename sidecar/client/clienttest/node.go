@@ -1,27 +1,15 @@
 package clienttest
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest"
 
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
-
-// settleTimeout is the default of a real sidecar.
-const settleTimeout = 30 * time.Second
 
 // Node is a machine with a sidecar. It has the default timing (lease.DefaultBudget).
 type Node struct {
@@ -42,33 +30,6 @@ func (c *Cluster) Node(name string) *Node {
 	c.nodes[name] = n
 	n.startSidecar(name, c)
 	return n
-}
-
-func (n *Node) startSidecar(name string, c *Cluster) {
-	t, budget := n.t, lease.DefaultBudget()
-	log := zaptest.NewLogger(t, zaptest.Level(zap.WarnLevel)).Named(name)
-	parts := sidecartest.Open(t, sidecartest.Machine{
-		Node: name, Dir: t.TempDir(), Clock: n.machine, Log: log, Authority: n.link, Budget: budget, Grace: c.cfg.Grace, SettleTimeout: settleTimeout,
-	})
-	t.Cleanup(parts.Close)
-	web, err := proxy.New(proxy.Config{
-		Node: name, Providers: c.providers.list, Dial: c.providers.dial, Gate: parts.Gate, Journal: parts.Journal, Confirmer: parts.Keeper,
-		Clock: n.machine, Log: log, Registerer: prometheus.NewRegistry(), TTL: budget.TTL,
-	})
-	require.NoError(t, err)
-	api := parts.LocalAPI(web.BaseURLs, func(ownership.Key) map[string]string { return nil })
-	peer := nodetest.Peer{Node: name, Tenants: c.cfg.Tenants, Nudged: parts.Keeper.Nudged, Woken: api.Wake}
-
-	runUntilCleanup(t, func(ctx context.Context) error { return parts.Keeper.Run(ctx, n.link) })
-	runUntilCleanup(t, func(ctx context.Context) error {
-		n.link.Run(ctx, parts.Keeper, peer)
-		return nil
-	})
-	runUntilCleanup(t, parts.Attempts.Run)
-	runUntilCleanup(t, func(ctx context.Context) error { return web.Serve(ctx, n.web) })
-	runUntilCleanup(t, func(ctx context.Context) error { return api.Serve(ctx, n.local) })
-	t.Cleanup(n.Thaw)
-	synctest.Wait()
 }
 
 // Client returns a new client of the sidecar. Close it to end its holds as the death of a controller

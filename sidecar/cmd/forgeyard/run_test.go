@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -174,7 +174,7 @@ func TestRunTakesAnyFileName(t *testing.T) {
 func TestRunGivesTheCommandItsEnvironment(t *testing.T) {
 	t.Parallel()
 	o := slow()
-	o.Providers = []forward.Provider{{Name: "adb", URL: "tcp://127.0.0.1:5555"}}
+	o.Providers = []sidecar.ProviderConfig{{Name: "adb", URL: "tcp://127.0.0.1:5555"}}
 	s := sidecartest.Start(t, o)
 	p := startRun(t, s.Socket, []string{"--holder", "deployment:web-43"}, "sh", "-c", "env | grep ^FORGEYARD_ | sort")
 	code, _ := p.end()
@@ -188,7 +188,7 @@ func TestRunGivesTheCommandItsEnvironment(t *testing.T) {
 	require.Equal(t, sidecartest.FirstEpoch.String(), got["FORGEYARD_EPOCH"])
 	require.Equal(t, released(t, s).Lease, got["FORGEYARD_LEASE"])
 	require.Regexp(t, regexp.MustCompile(`^[0-9a-f]{32}$`), got["FORGEYARD_HOLD_KEY"])
-	require.Equal(t, "http://127.0.0.1:9/h/"+got["FORGEYARD_HOLD_KEY"]+"/tracker/", got["FORGEYARD_URL_TRACKER"])
+	require.Regexp(t, `^http://127\.0\.0\.1:\d+/h/`+got["FORGEYARD_HOLD_KEY"]+"/tracker/?$", got["FORGEYARD_URL_TRACKER"])
 	require.Regexp(t, regexp.MustCompile(`^127(\.\d+){3}:\d+$`), got["FORGEYARD_ADDR_ADB"])
 	left, err := strconv.Atoi(got["FORGEYARD_DEADLINE_IN_MS"])
 	require.NoError(t, err)

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,10 +18,9 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // runner is who starts a confined job.
@@ -96,23 +94,24 @@ func startWeb(t *testing.T, network, address string) string {
 	return l.Addr().String()
 }
 
-// withWeb has a server in place of the proxy, and the provider web with an address for each hold.
-func withWeb(t *testing.T, proxy string) sidecartest.Options {
-	opts, proxy := neverBlocked(), startWeb(t, "tcp", proxy)
-	opts.BaseURLs = func(ownership.Key) map[string]string { return map[string]string{"plans": "http://" + proxy} }
-	opts.Providers = []forward.Provider{{Name: "web", URL: "tcp://" + startWeb(t, "tcp", "127.0.0.1:0")}}
+// withWeb has the providers plans with a base URL, and web with an address for each hold.
+func withWeb(t *testing.T, proxyListen string) sidecartest.Options {
+	web := startWeb(t, "tcp", "127.0.0.1:0")
+	opts := neverBlocked()
+	opts.ProxyListen = proxyListen
+	opts.Providers = []sidecar.ProviderConfig{{Name: "plans", URL: "http://" + startWeb(t, "tcp", "127.0.0.1:0")}, {Name: "web", URL: "tcp://" + web}}
 	return opts
 }
 
 func TestConfineRelaysEachKindOfAddress(t *testing.T) {
 	eachRunner(t, func(t *testing.T, r runner) {
 		opts, other := withWeb(t, "[::1]:0"), startWeb(t, "tcp", "127.0.0.1:0")
-		opts.Providers = append(opts.Providers, forward.Provider{Name: "other", URL: "connect://" + other, Networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}})
+		opts.Providers = append(opts.Providers, sidecar.ProviderConfig{Name: "other", URL: "connect://" + other, Networks: []string{"127.0.0.1/32"}})
 		job := `curl -gsS $FORGEYARD_URL_PLANS/base $FORGEYARD_ADDR_WEB/first $FORGEYARD_2_ADDR_WEB/second
 			curl -sS --noproxy '' -px $FORGEYARD_ADDR_HTTPS_PROXY ` + other + `/connect`
 		want := "/base\n/first\n/second\n/connect"
 		if r.by[len(r.by)-1] == "env" { // the sockets of holds are for the user of the sidecar
-			opts.Providers = append(opts.Providers, forward.Provider{Name: "engine", URL: "unix://" + startWeb(t, "unix", filepath.Join(t.TempDir(), "s"))})
+			opts.Providers = append(opts.Providers, sidecar.ProviderConfig{Name: "engine", URL: "unix://" + startWeb(t, "unix", filepath.Join(t.TempDir(), "s"))})
 			job, want = job+`; curl -sS --unix-socket $FORGEYARD_ADDR_ENGINE localhost/socket`, want+"\n/socket"
 		}
 		p := r.startScript(sidecartest.Start(t, opts), `$run `+prod+` --scope acme/migration:shop --confine bash -ec "$1"`, job)
@@ -188,7 +187,7 @@ func startWithConsole(t *testing.T, opts sidecartest.Options) (*sidecartest.Side
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
-	opts.Providers = []forward.Provider{{Name: "console", URL: "tcp://" + l.Addr().String()}}
+	opts.Providers = []sidecar.ProviderConfig{{Name: "console", URL: "tcp://" + l.Addr().String()}}
 	return sidecartest.Start(t, opts), func() net.Conn {
 		require.NoError(t, l.SetDeadline(time.Now().Add(patience)))
 		c, err := l.Accept()

@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
+	"github.com/forgeyard/concurrency/sidecar/internal/required"
 )
 
 // Limits of what comes in.
@@ -44,7 +45,7 @@ type Config struct {
 	Forwarder     *forward.Forwarder
 	Interception  *intercept.Authority // nil if no provider is intercepted
 	Listen        func(network, address string) (net.Listener, error)
-	Entrance      *drain.Entrance // nil: no stop waits for the controller
+	Entrance      *drain.Entrance // lets a stop wait for the controller
 	Clock         clock.Clock
 	Log           *zap.Logger
 }
@@ -63,9 +64,7 @@ type Server struct {
 
 // Open listens, and then writes the files for the controller. The settings must be valid.
 func Open(cfg Config) (*Server, error) {
-	if cfg.Entrance == nil {
-		cfg.Entrance = drain.NewEntrance(cfg.Clock)
-	}
+	required.Fields(cfg, "Interception")
 	s := &Server{cfg: cfg, intercepted: egress.NewQueueListener()}
 	var err error
 	if s.election, err = newElection(cfg); err != nil {

@@ -20,6 +20,7 @@ type Declared interface {
 	Begin(ctx context.Context, a declared.Declaration) (effect.Effect, error)
 	Finish(f declared.OutcomeReport) (effect.Effect, error)
 	Abandon(id string)
+	RejectEnded(a declared.Declaration, mayUse func(uid uint32) bool) *gate.Refusal
 }
 
 func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*pb.BeginEffectResponse, error) {
@@ -38,10 +39,8 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 	if err := checkCommandID(r.GetCommandId()); err != nil {
 		return nil, toStatus(err)
 	}
-	if client := held.Binding.Client; client != "" { // silence must not end the hold while the effect begins
-		if err := v.s.cfg.Keeper.KeepAlive(ctx, held.UID, client); err != nil {
-			return nil, toStatus(err)
-		}
+	if err := v.s.restartSilenceCount(ctx, held); err != nil {
+		return nil, toStatus(err)
 	}
 	var kill func()
 	if r.GetSupervised() {
@@ -145,25 +144,17 @@ func refusalToEvent(r *gate.Refusal) *pb.HoldEvent {
 	return out
 }
 
-// endedRejecter is optional for Config.Declared.
-type endedRejecter interface {
-	RejectEnded(a declared.Declaration, mayUse func(uid uint32) bool) *gate.Refusal
-}
-
-var _ endedRejecter = (*declared.Effects)(nil)
-
 // rejectEndedEffect records an effect whose hold has ended, and adds that end to notFound. It returns any
 // other error as it is. The status stays that of an unknown key.
 func (v *service) rejectEndedEffect(ctx context.Context, key ownership.Key, r *pb.BeginEffectRequest, notFound error) error {
-	effects, canReject := v.s.cfg.Declared.(endedRejecter)
-	if !canReject || !errors.Is(notFound, node.ErrNoHold) {
+	if !errors.Is(notFound, node.ErrNoHold) {
 		return notFound
 	}
 	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return err
 	}
-	ended := effects.RejectEnded(declared.Declaration{Hold: key, Provider: r.GetProvider(), Operation: r.GetOperation()}, peer.canUseHoldOf)
+	ended := v.s.cfg.Declared.RejectEnded(declared.Declaration{Hold: key, Provider: r.GetProvider(), Operation: r.GetOperation()}, peer.canUseHoldOf)
 	if ended == nil {
 		return notFound
 	}

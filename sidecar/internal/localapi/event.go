@@ -73,10 +73,10 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	if own {
 		e.HoldKey = t.Key.Secret()
 		if t.State != ownership.Unowned {
-			e.BaseUrls, e.Addresses = v.s.cfg.BaseURLs(t.Key), v.s.cfg.Addresses(t.Key)
-		}
-		if t.State != ownership.Unowned && v.s.cfg.Hosts != nil {
-			e.Hosts, e.HostsProxy = v.s.cfg.Hosts(t.Key), v.s.cfg.Proxy()
+			e.BaseUrls = v.s.cfg.BaseURLs(t.Key)
+			e.Addresses = v.s.cfg.Addresses(t.Key)
+			e.Hosts = v.s.cfg.Hosts(t.Key)
+			e.HostsProxy = v.s.cfg.Proxy()
 		}
 		if len(e.BaseUrls) > 0 || len(e.Addresses) > 0 {
 			e.NetworkNamespace = v.s.namespace
@@ -112,16 +112,7 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 	out := &pb.StatusResponse{
 		Node: v.s.cfg.Node, Session: s.Session, Authority: v.s.cfg.Uplink(), Connected: v.s.cfg.Uplink() != "",
 		State: s.State, Detail: s.Detail, Software: v.s.cfg.Software, Proxy: v.s.cfg.Proxy(),
-		Abilities: ability.List(),
-	}
-	if v.s.cfg.Providers != nil {
-		out.Providers = v.s.cfg.Providers()
-	}
-	if v.s.cfg.Site != nil {
-		out.Site = v.s.cfg.Site()
-	}
-	if v.s.cfg.Warning != nil {
-		out.Warning = v.s.cfg.Warning()
+		Abilities: ability.List(), Providers: v.s.cfg.Providers(), Site: v.s.cfg.Site(), Warning: v.s.cfg.Warning(),
 	}
 	if s.ConfirmedAgo >= 0 {
 		out.ConfirmedAgo = durationpb.New(s.ConfirmedAgo.Round(time.Millisecond))

@@ -5,6 +5,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // KeepAlive implements pb.KeepAliveServiceServer.
@@ -23,6 +24,16 @@ func (v *service) KeepAlive(ctx context.Context, r *pb.KeepAliveRequest) (*pb.Ke
 		return nil, toStatus(err)
 	}
 	return &pb.KeepAliveResponse{}, nil
+}
+
+// restartSilenceCount gives the client of a hold a whole hard deadline for its next keep-alive. An open effect
+// protects a hold from the silence of its client. This protects it while the effect is being recorded.
+func (s *Server) restartSilenceCount(ctx context.Context, held node.Held) error {
+	client := held.Binding.Client
+	if client == "" { // it has promised no keep-alives
+		return nil
+	}
+	return s.cfg.Keeper.KeepAlive(ctx, held.UID, client)
 }
 
 func checkClient(id string) error { return checkLengths(textField{"client", id, lease.MaxName}) }

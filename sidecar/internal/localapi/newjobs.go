@@ -25,7 +25,7 @@ var errNewJob = fmt.Errorf("%w, and has not taken the request; send it again whe
 // holdBackNewJob returns nil for a request that this process has to serve. During a stop it blocks a new job until
 // the process ends, because that job could keep the sidecar busy. send tells the caller why it waits, and may be nil.
 func (s *Server) holdBackNewJob(ctx context.Context, r node.Request, send func(*pb.HoldEvent) error) error {
-	if s.cfg.IsStopping == nil || !s.cfg.IsStopping() {
+	if !s.cfg.IsStopping() {
 		return nil
 	}
 	holds, err := s.listHeld(ctx)

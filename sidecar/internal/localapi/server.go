@@ -32,6 +32,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/required"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -84,6 +85,7 @@ type Effects interface {
 	AppendOutcomes()
 }
 
+// Config connects a Server. Every hook and part is required, except Tracer.
 type Config struct {
 	Node      string
 	Software  string
@@ -93,11 +95,11 @@ type Config struct {
 	Keys      Keys
 	BaseURLs  func(ownership.Key) map[string]string
 	Addresses func(ownership.Key) map[string]string // for raw connections; listens there from then on
-	Hosts     func(ownership.Key) []string          // the real addresses of its providers; may be nil
+	Hosts     func(ownership.Key) []string          // the real addresses of its providers
 	Proxy     func() string                         // address of the base-URL listener
 	Uplink    func() string                         // address of the connected replica, or empty
-	Site      func() string                         // of the authority; may be nil
-	Warning   func() string                         // what operators must know about this sidecar, or empty; may be nil
+	Site      func() string                         // of the authority
+	Warning   func() string                         // what operators must know about this sidecar, or empty
 	Tenants   func() []string                       // of the node
 	Authority Authority
 	Tracer    *tracing.Tracer // nil: off
@@ -106,19 +108,18 @@ type Config struct {
 
 	// CheckOwner asks the authority whether its site grants some scopes.
 	CheckOwner func(ctx context.Context, scopes []string) (owner bool, whyNot string, err error)
-	// Explain asks the authority about a request or a lease of this node. It may be nil.
-	Explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
+	// Explain asks the authority about a request or a lease of this node.
+	Explain func(ctx context.Context, id string) (*Explanation, error)
 
-	// PreparePorts is called before a caller learns of a grant, and returns a warning for it or "". It may be nil.
+	// PreparePorts is called before a caller learns of a grant, and returns a warning for it or "".
 	PreparePorts func(ctx context.Context, t ownership.Term, callerPID int) string
 	// ListenForJob listens on a socket of a job in another network namespace, as long as its hold is known.
-	// It may be nil.
 	ListenForJob func(ownership.Key, joblisten.Offer) error
-	// ServeJob serves a connection that a confined job of the user uid has begun. It may be nil.
+	// ServeJob serves a connection that a confined job of the user uid has begun.
 	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
 
-	KeptReleases *KeptReleases // nil: runs cannot keep their releases
-	IsStopping   func() bool   // new jobs have to wait for the next process; may be nil
+	KeptReleases *KeptReleases
+	IsStopping   func() bool // new jobs have to wait for the next process
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
@@ -128,11 +129,14 @@ type Config struct {
 	AwaitVerdict func(context.Context, ownership.Key) *gate.Refusal
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
 	CountAdmitted func(lease string) (n int64, known bool)
-	Providers     func() []string // the names of the providers that new holds get; may be nil
+	Providers     func() []string // the names of the providers that new holds get
 	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
 	// It is 0 on a node without a grace.
 	MaxPause time.Duration
 }
+
+// Explanation is what the authority says about a request or a lease.
+type Explanation = pb.ExplainResponse
 
 // Server serves the local API. Use New, then Serve.
 type Server struct {
@@ -147,7 +151,10 @@ type Server struct {
 	bindingLocks [256]sync.Mutex // of changeBinding, by the first byte of the hold key
 }
 
-func New(cfg Config) *Server { return &Server{cfg: cfg, namespace: jobnet.Namespace()} }
+// New panics if cfg lacks something.
+func New(cfg Config) *Server {
+	return &Server{cfg: required.Fields(cfg, "Tracer"), namespace: jobnet.Namespace()}
+}
 
 // Listen makes the socket with mode 0600. A stale socket is replaced in one step, so that a job which
 // waits for this process always finds one. A live one is an error.
@@ -213,9 +220,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	pb.RegisterCancelServiceServer(calls, svc)
 	pb.RegisterKeepAliveServiceServer(calls, svc)
 	pb.RegisterOwnerServiceServer(calls, svc)
-	if s.cfg.Explain != nil {
-		pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, running: make(chan struct{}, 1)})
-	}
+	pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, running: make(chan struct{}, 1)})
 	json, err := s.newJSONHandler(ctx, svc)
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)
@@ -283,9 +288,7 @@ func (s *Server) watchRestored(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)
 	}
-	if s.cfg.KeptReleases != nil {
-		s.cfg.KeptReleases.removeWithHolds(held)
-	}
+	s.cfg.KeptReleases.removeWithHolds(held)
 	for _, h := range held {
 		if h.Binding.PID != 0 && !h.Binding.Stream {
 			s.watchProcess(h.Term.Key, h.Binding)
@@ -391,15 +394,15 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	pb.RegisterCancelServiceServer(calls, svc)
 	pb.RegisterKeepAliveServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
+		if r.URL.Path == jobnet.Path {
 			svc.serveUpgrade(w, r, jobnet.Protocol, callers, svc.serveListen)
 			return
 		}
-		if r.URL.Path == jobnet.ConnectPath && s.cfg.ServeJob != nil {
+		if r.URL.Path == jobnet.ConnectPath {
 			svc.serveUpgrade(w, r, jobnet.ConnectProtocol, callers, svc.serveConnect)
 			return
 		}
-		if r.URL.Path == jobnet.ReleaseFilePath && s.cfg.KeptReleases != nil {
+		if r.URL.Path == jobnet.ReleaseFilePath {
 			svc.serveUpgrade(w, r, jobnet.ReleaseFileProtocol, callers, svc.serveReleaseFile)
 			return
 		}

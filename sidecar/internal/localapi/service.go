@@ -93,18 +93,7 @@ func (v *service) startOrReattach(
 	ctx context.Context, peer Peer, r *pb.HoldRequest, send func(*pb.HoldEvent) error,
 ) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
 	if r.GetHoldKey() != "" {
-		key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
-		if err != nil {
-			return key, nil, nil, err
-		}
-		toStream := func(b node.Binding) (node.Binding, error) {
-			b.Client = r.GetClient()
-			return newStreamBinding(peer, b), checkClient(b.Client)
-		}
-		if err := v.s.changeBinding(ctx, key, peer.UID, toStream); err != nil {
-			return key, nil, nil, err
-		}
-		notices, err := v.s.cfg.Keeper.Watch(ctx, key)
+		key, notices, err := v.reattach(ctx, peer, r)
 		return key, notices, nil, err
 	}
 	req, err := v.parseHoldRequest(ctx, peer, r)
@@ -120,6 +109,26 @@ func (v *service) startOrReattach(
 		return ownership.Key{}, nil, nil, err
 	}
 	return v.startTracedRequest(ctx, req)
+}
+
+// reattach binds a hold to the stream of r, and to the client that r names.
+func (v *service) reattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, error) {
+	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
+	if err != nil {
+		return key, nil, err
+	}
+	client := r.GetClient()
+	if err := checkClient(client); err != nil {
+		return key, nil, err
+	}
+	toStream := func(before node.Binding) (node.Binding, error) {
+		return newStreamBinding(peer, client, before), nil
+	}
+	if err := v.s.changeBinding(ctx, key, peer.UID, toStream); err != nil {
+		return key, nil, err
+	}
+	notices, err := v.s.cfg.Keeper.Watch(ctx, key)
+	return key, notices, err
 }
 
 // Acquire implements pb.LocalServiceServer: the hold lives as long as a
@@ -174,9 +183,6 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 // prepareGrant blocks until the ports of the granted devices are ready for the caller. It returns the notice with
 // the warnings about them.
 func (s *Server) prepareGrant(ctx context.Context, n node.Notice, callerPID int) node.Notice {
-	if s.cfg.PreparePorts == nil {
-		return n
-	}
 	prepare := func(t *ownership.Term) {
 		aboutPorts := s.cfg.PreparePorts(ctx, *t, callerPID)
 		if aboutPorts != "" && t.Grant.Warning != "" {

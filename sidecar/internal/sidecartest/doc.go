@@ -1,5 +1,6 @@
-// Package sidecartest runs a sidecar for tests: the real keeper, cache, journal, gate and local API
-// on a real socket, connected to the real authority in memory (package authority/inmemory).
+// Package sidecartest runs the shipped assembly of the sidecar for tests, on real sockets. It replaces only
+// what package environment names: the clock, and the uplink, which leads to the real authority in memory
+// (package authority/inmemory).
 //
 // The methods of Authority set up a situation with the commands of a second node or of an operator.
 // Only these bypass the rules: SetSilent, DropKeyResponses, Reject and RejectKeys.
@@ -10,5 +11,5 @@
 // because a test is slow.
 // Start sets it to a fixed time, 15:04:05 UTC, so that tests can compare epochs and messages.
 //
-// Package clienttest assembles Parts, Link and Operator in virtual time.
+// Package clienttest uses Link and Operator in virtual time.
 package sidecartest

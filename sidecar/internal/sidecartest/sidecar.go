@@ -3,12 +3,13 @@ package sidecartest
 import (
 	"cmp"
 	"context"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -16,12 +17,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar"
+	"github.com/forgeyard/concurrency/sidecar/internal/environment"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Options configure a Sidecar and its Authority. The zero value works.
@@ -33,11 +32,13 @@ type Options struct {
 	PassFor          time.Duration  // the same for pass_for, and for the max_hold that it requires
 	Confine          policy.Confine // the same for confine
 	SupersedeCleanup bool           // the same for supersede_cleanup
-	// BaseURLs replaces the URLs of the proxy; nil: one provider named tracker.
-	BaseURLs  func(ownership.Key) map[string]string
-	Providers []forward.Provider // of raw connections
-	Cleaner   keeper.Cleaner     // nil: no scope has a reset hook
-	Patience  time.Duration      // of callers with an idempotency key; 0: the default of package once
+	// Providers are added to the HTTP provider "tracker", at which nothing listens, or replace it by its name.
+	Providers   []sidecar.ProviderConfig
+	Cleaning    []sidecar.CleaningConfig
+	ProxyListen string        // empty: the default of proxy.listen
+	Patience    time.Duration // of callers with an idempotency key; 0: the default of package once
+	// WrapLocal changes the listener of the local API, to imitate an older sidecar. It may be nil.
+	WrapLocal func(net.Listener) net.Listener
 	// OwnsScopes is what the authority tells a job whose own site is down; nil: no.
 	OwnsScopes func() bool
 }
@@ -51,7 +52,7 @@ type T interface {
 
 // Sidecar is a running sidecar, the node "node-a".
 type Sidecar struct {
-	*Parts
+	environment.Parts
 	Socket    string
 	Authority *Authority
 	Clock     *Clock // of the sidecar. Its callers have that of the machine
@@ -59,7 +60,6 @@ type Sidecar struct {
 	t    T
 	opts Options
 	dir  string
-	once sync.Once
 	stop func()
 }
 
@@ -73,11 +73,6 @@ const FirstEpoch epoch.Epoch = 1<<epoch.CounterBits + 1
 func Start(t T, opts Options) *Sidecar {
 	t.Helper()
 	opts.Budget = cmp.Or(opts.Budget, Lasting())
-	if opts.BaseURLs == nil {
-		opts.BaseURLs = func(k ownership.Key) map[string]string {
-			return map[string]string{"tracker": "http://127.0.0.1:9/h/" + k.Secret() + "/tracker/"}
-		}
-	}
 	dir, err := os.MkdirTemp("", "fy-local-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -88,49 +83,83 @@ func Start(t T, opts Options) *Sidecar {
 	return s
 }
 
-// Stop stops the sidecar without closing its session, so the authority keeps its leases.
-func (s *Sidecar) Stop() { s.once.Do(s.stop) }
+// Stop stops the sidecar without waiting for what is in flight. The authority keeps its leases.
+func (s *Sidecar) Stop() { s.stop() }
 
-// Run starts the sidecar again on the same files after Stop. It resumes its session.
+// Run starts the sidecar again on the same files after Stop. It resumes a session that has leases.
 func (s *Sidecar) Run() {
-	t := s.t
-	ctx, cancel := context.WithCancel(context.Background())
 	level := zap.NewAtomicLevelAt(zap.DebugLevel)
-	log := zaptest.NewLogger(t, zaptest.Level(level))
-	s.Parts = Open(t, Machine{
-		Node: thisNode, Dir: s.dir, Clock: s.Clock, EffectClock: effectClock{s.Clock}, Log: log, Authority: s.Authority,
-		Budget: s.opts.Budget, Grace: s.opts.Grace, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
-	})
-	k := s.Keeper
-	raw, err := forward.New(forward.Config{
-		Node: thisNode, Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: effectClock{s.Clock}, Log: log,
-		Registerer: prometheus.NewRegistry(), TTL: s.opts.Budget.TTL, Dir: filepath.Join(s.dir, "holds"),
-	})
-	require.NoError(t, err)
-	l, err := localapi.Listen(s.Socket)
-	require.NoError(t, err)
-	api := s.LocalAPI(s.opts.BaseURLs, raw.Addresses)
-	var running sync.WaitGroup
-	running.Go(func() { _ = k.Run(ctx, s.Authority) }) // it ends with ctx
-	running.Go(func() {
-		s.Authority.Link.Run(ctx, k, nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: k.Nudged, Woken: api.Wake})
+	log := zaptest.NewLogger(s.t, zaptest.Level(level))
+	assembled, err := sidecar.New(s.buildConfig(), environment.Attach(log, s.buildEnvironment()))
+	require.NoError(s.t, err)
+
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- assembled.Run(ctx) }()
+	select {
+	case <-assembled.Serving():
+	case err := <-ended:
+		cancel()
+		require.FailNow(s.t, "the sidecar has not started", "%v", err)
+	}
+	s.stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			s.t.Errorf("run the sidecar: %v", err)
+		}
+		level.SetLevel(zap.FatalLevel) // an unfinished effect ends at its deadline, when the test may be over
 	})
 	s.Authority.awaitRegistration()
-	running.Go(func() {
-		if err := api.Serve(ctx, l); err != nil && ctx.Err() == nil {
-			t.Errorf("serve: %v", err)
-		}
-	})
-	running.Go(func() { _ = raw.Serve(ctx) })      // it ends with ctx
-	running.Go(func() { _ = s.Attempts.Run(ctx) }) // it ends with ctx
-	s.once = sync.Once{}
-	s.stop = func() {
-		cancel()
-		running.Wait()
-		l.Close() // Serve does not if it has not begun
-		s.Close()
-		level.SetLevel(zap.FatalLevel) // an unfinished effect ends at its deadline, when the test may be over
+}
+
+func (s *Sidecar) buildConfig() sidecar.Config {
+	budget := s.opts.Budget
+	cfg := sidecar.DefaultConfig()
+	cfg.Node = thisNode
+	cfg.DataDir = s.dir
+	cfg.Local.Socket = s.Socket
+	cfg.Proxy.Listen = cmp.Or(s.opts.ProxyListen, cfg.Proxy.Listen)
+	cfg.SettleTimeout = time.Second
+	cfg.Cleaning = s.opts.Cleaning
+	cfg.Session = sidecar.SessionConfig{
+		TTL:            budget.TTL,
+		Interval:       budget.Interval,
+		UncertainAfter: budget.UncertainAfter,
+		KillGrace:      budget.KillGrace,
+		Margin:         budget.Margin,
+		Grace:          s.opts.Grace,
 	}
+	// Only the shipped uplink would open the files.
+	cfg.Authority = sidecar.AuthorityConfig{Addresses: []string{ReplicaAddress}, CAFile: "unused", CertificateFile: "unused", KeyFile: "unused"}
+
+	cfg.Providers = slices.Clone(s.opts.Providers)
+	isTracker := func(p sidecar.ProviderConfig) bool { return p.Name == "tracker" }
+	if !slices.ContainsFunc(cfg.Providers, isTracker) {
+		cfg.Providers = append(cfg.Providers, sidecar.ProviderConfig{Name: "tracker", URL: "http://127.0.0.1:9"})
+	}
+	return cfg
+}
+
+func (s *Sidecar) buildEnvironment() environment.Environment {
+	return environment.Environment{
+		Clock:         s.Clock,
+		EffectClock:   effectClock{s.Clock},
+		WatchdogGrace: 24 * time.Hour, // it would kill the process with all its tests
+		KeyTimeout:    s.opts.Patience,
+		ListenLocal:   s.listenLocal,
+		Connect: func(_ context.Context, parts environment.Parts) (environment.Uplink, error) {
+			s.Parts = parts
+			return &memoryUplink{Authority: s.Authority, parts: parts, ownsScopes: s.opts.OwnsScopes}, nil
+		},
+	}
+}
+
+func (s *Sidecar) listenLocal(path string) (net.Listener, error) {
+	l, err := localapi.Listen(path)
+	if err != nil || s.opts.WrapLocal == nil {
+		return l, err
+	}
+	return s.opts.WrapLocal(l), nil
 }
 
 // BackdateSession makes the last confirmation that a stopped sidecar has stored older than its ttl.

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -18,7 +18,7 @@ import (
 func session(t *testing.T) (s *sidecartest.Sidecar, hold *client.Hold, job net.Conn, dut *net.TCPConn) {
 	t.Helper()
 	url, conns := device(t)
-	s = sidecartest.Start(t, sidecartest.Options{Providers: []forward.Provider{{Name: "console", URL: url}}})
+	s = sidecartest.Start(t, sidecartest.Options{Providers: []sidecar.ProviderConfig{{Name: "console", URL: url}}})
 	c, err := client.Dial(s.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })

@@ -10,8 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -19,6 +20,13 @@ import (
 // resetting is a hook that connects to the device, says its epoch there, and
 // has reset it when the device says so.
 const resetting = `exec 3<>"/dev/tcp/$1/$2"; echo "reset under $FORGEYARD_EPOCH" >&3; read -r answer <&3; [ "$answer" = ok ]`
+
+// configureReset makes resetting the hook of all devices.
+func configureReset(t *testing.T, args []string) []sidecar.CleaningConfig {
+	exectest.SkipIfShort(t)
+	command := append([]string{"/bin/bash", "-c", resetting, "hook"}, args...)
+	return []sidecar.CleaningConfig{{Match: "acme/device:*", Command: command, Timeout: patience}}
+}
 
 // connection is one to the device, with what it says first.
 type connection struct {
@@ -68,7 +76,7 @@ func TestFC82_ADelayedCommandDuringTheResetIsRefused(t *testing.T) {
 	t.Parallel()
 	url, args, conns := device(t)
 	s := sidecartest.Start(t, sidecartest.Options{
-		Providers: []forward.Provider{{Name: "console", URL: url}}, Cleaner: hooked(t, patience, resetting, args...),
+		Providers: []sidecar.ProviderConfig{{Name: "console", URL: url}}, Cleaning: configureReset(t, args),
 	})
 	c, err := client.Dial(s.Socket)
 	require.NoError(t, err)
@@ -106,27 +114,25 @@ func TestFC82_ADelayedCommandDuringTheResetIsRefused(t *testing.T) {
 func TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn(t *testing.T) {
 	t.Parallel()
 	_, args, conns := device(t)
-	hooks := hooked(t, patience, resetting, args...)
-	s := sidecartest.Start(t, sidecartest.Options{Cleaner: hooks})
-	ctx, stop := context.WithCancel(t.Context())
-	watching := make(chan error, 1)
-	go func() { watching <- hooks.Watch(ctx, s.Authority, s.Keeper) }()
+	s := sidecartest.Start(t, sidecartest.Options{Cleaning: configureReset(t, args)})
 	s.Authority.Block(pixel(t))
-	hooks.Wake()
+	s.Wake()
 	hook := next(t, conns)
 	held, err := s.Keeper.Holds(t.Context())
 	require.NoError(t, err)
 	require.Len(t, held, 1)
 	require.Equal(t, "cleaning", held[0].Term.Shown())
 	require.Equal(t, "reset under "+held[0].Term.Epoch.String()+"\n", hook.first)
-	hooks.Wake()
+	s.Wake()
 	_, err = hook.Write([]byte("broken\n"))
 	require.NoError(t, err)
 	reset := <-s.Authority.Resets()
 	require.Equal(t, "exit code 1", reset.Failed)
 	require.NoError(t, s.Keeper.AwaitEnd(t.Context(), held[0].Term.Key))
 	require.Empty(t, conns, "cleaned once")
+
+	ctx, stop := context.WithCancel(t.Context())
 	stop()
-	require.NoError(t, <-watching)
+	hooks := hooked(t, patience, resetting, args...)
 	require.Equal(t, node.Reset{Result: node.ResetInterrupted, Note: "the lease ended first"}, hooks.Clean(ctx, held[0].Term))
 }
