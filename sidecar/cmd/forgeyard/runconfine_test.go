@@ -144,7 +144,7 @@ func TestConfineRelaysInheritedAddressesOfHoldsOnly(t *testing.T) {
 			`$run `+prod+` bash -c 'FORGEYARD_ADDR_OUTER=$FORGEYARD_ADDR_WEB FORGEYARD_URL_WRONG=http://`+service+` $run acme/migration:a --confine sh -c "$0"' "$1"`,
 			`curl -s $FORGEYARD_ADDR_OUTER/outer; curl -s $FORGEYARD_URL_WRONG/wrong; echo $?`)
 		require.Equal(t, "/outer\n7", p.output())
-		require.Contains(t, p.stderr(), "nothing in the job has accepted a connection to "+service)
+		require.Contains(t, p.stderr(), "nothing in the job has accepted a connection to "+strings.Replace(service, "127.0.0.1", "localhost", 1))
 	})
 }
 

@@ -39,10 +39,10 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 	eachRunner(t, func(t *testing.T, r runner) {
 		enterTestMachine(t, "192.0.2.1", "2001:db8::1")
 		s := sidecartest.Start(t, slow())
-		for _, address := range []string{"192.0.2.1:80", "[2001:db8::1]:80", "127.0.0.1:80", "[::1]:80"} {
+		for _, address := range []string{"192.0.2.1:80", "[2001:db8::1]:80", "127.0.0.1:80", "[::1]:81"} {
 			startWeb(t, "tcp", address)
 		}
-		const calls = `for host in 192.0.2.1 192.0.2.1 [2001:db8::1] 127.0.0.1 [::1] db.example; do curl -gs --noproxy '*' $host || echo $?; done; echo >/dev/udp/192.0.2.1/8125`
+		const calls = `for host in 192.0.2.1 192.0.2.1 [2001:db8::1] 127.0.0.1 [::1]:81 db.example; do curl -gs --noproxy '*' $host || echo $?; done; echo >/dev/udp/192.0.2.1/8125`
 		require.Equal(t, "/\n/\n/\n/\n/\n6", r.startScript(s, calls, "").output(), "outside the job")
 
 		p := r.startConfined(s, calls+`
@@ -55,7 +55,7 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 		}
 		require.Equal(t, []string{
 			"blocked a connection to 192.0.2.1:80", "blocked a connection to [2001:db8::1]:80",
-			"nothing in the job has accepted a connection to 127.0.0.1:80", "nothing in the job has accepted a connection to [::1]:80",
+			"nothing in the job has accepted a connection to localhost:80", "nothing in the job has accepted a connection to localhost:81",
 			"blocked a UDP packet to 192.0.2.1:8125",
 		}, said)
 	})

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -57,7 +58,7 @@ func requireFencedWrites(t *testing.T, opts sidecartest.Options) {
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code, line)
 	require.Empty(t, writes)
-	t.Log("DEBUG", p.stderr())
+	require.Contains(t, p.stderr(), "error: 412", "the gate has refused it")
 }
 
 // `make test` runs this one by its name.
@@ -69,11 +70,17 @@ func TestConfineLetsOnlyTheHolderWrite(t *testing.T) {
 // Peer 0.4: it does not know the request with which a run passes on a connection.
 func TestConfineFencesThroughAnOlderSidecar(t *testing.T) {
 	t.Parallel()
-	requireFencedWrites(t, sidecartest.Options{WrapLocal: func(l net.Listener) net.Listener { return olderListener{l} }})
+	var hasRefused atomic.Bool
+	makeOlder := func(l net.Listener) net.Listener { return olderListener{l, &hasRefused} }
+	requireFencedWrites(t, sidecartest.Options{WrapLocal: makeOlder})
+	require.True(t, hasRefused.Load())
 }
 
 // olderListener responds with 404 to the requests for jobnet.ConnectPath.
-type olderListener struct{ net.Listener }
+type olderListener struct {
+	net.Listener
+	hasRefused *atomic.Bool
+}
 
 func (l olderListener) Accept() (net.Conn, error) {
 	for {
@@ -85,6 +92,7 @@ func (l olderListener) Accept() (net.Conn, error) {
 		if !strings.HasPrefix(request, "POST "+jobnet.ConnectPath+" ") {
 			return c, nil
 		}
+		l.hasRefused.Store(true)
 		_, _ = io.CopyN(io.Discard, c, int64(len(request))) // unread data would turn the close into a reset
 		_, _ = io.WriteString(c, "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
 		c.Close()
