@@ -28,5 +28,5 @@ func TestStatusHidesKeysOnATerminalAndOnRequest(t *testing.T) {
 	require.NoError(t, err)
 	screen := startOnTerminal(t, self, "sidecar", "status", "--socket", s.Socket, "-o", "json")
 	require.Contains(t, screen.see("hold_key"), `"hidden"`)
-	require.Contains(t, screen.see("/tracker/"), "/h/hidden/")
+	require.Contains(t, screen.see("/tracker"), "/h/hidden/")
 }

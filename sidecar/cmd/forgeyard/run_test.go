@@ -188,7 +188,7 @@ func TestRunGivesTheCommandItsEnvironment(t *testing.T) {
 	require.Equal(t, sidecartest.FirstEpoch.String(), got["FORGEYARD_EPOCH"])
 	require.Equal(t, released(t, s).Lease, got["FORGEYARD_LEASE"])
 	require.Regexp(t, regexp.MustCompile(`^[0-9a-f]{32}$`), got["FORGEYARD_HOLD_KEY"])
-	require.Regexp(t, `^http://127\.0\.0\.1:\d+/h/`+got["FORGEYARD_HOLD_KEY"]+"/tracker/?$", got["FORGEYARD_URL_TRACKER"])
+	require.Regexp(t, `^http://127\.0\.0\.1:\d+/h/`+got["FORGEYARD_HOLD_KEY"]+"/tracker$", got["FORGEYARD_URL_TRACKER"])
 	require.Regexp(t, regexp.MustCompile(`^127(\.\d+){3}:\d+$`), got["FORGEYARD_ADDR_ADB"])
 	left, err := strconv.Atoi(got["FORGEYARD_DEADLINE_IN_MS"])
 	require.NoError(t, err)

@@ -40,7 +40,7 @@ func TestRunTellsTheCommandOfEachScope(t *testing.T) {
 	got := p.environment()
 	require.Equal(t, []string{prod, "1099511627777", "token", ""}, []string{got["FORGEYARD_SCOPE"], got["FORGEYARD_EPOCH"], got["FORGEYARD_FENCE"], got["FORGEYARD_SLOTS"]})
 	require.Equal(t, []string{fleet, "1099511627778", "slot", "0 1"}, []string{got["FORGEYARD_2_SCOPE"], got["FORGEYARD_2_EPOCH"], got["FORGEYARD_2_FENCE"], got["FORGEYARD_2_SLOTS"]})
-	require.Regexp(t, `^http://127\.0\.0\.1:\d+/h/`+got["FORGEYARD_2_HOLD_KEY"]+"/tracker/?$", got["FORGEYARD_2_URL_TRACKER"])
+	require.Regexp(t, `^http://127\.0\.0\.1:\d+/h/`+got["FORGEYARD_2_HOLD_KEY"]+"/tracker$", got["FORGEYARD_2_URL_TRACKER"])
 	require.NotEqual(t, got["FORGEYARD_HOLD_KEY"], got["FORGEYARD_2_HOLD_KEY"])
 	require.NotContains(t, got, "FORGEYARD_3_SCOPE")
 	require.Regexp(t, `^pipeline-7/\w{10}$`, got["FORGEYARD_LINEAGE"])

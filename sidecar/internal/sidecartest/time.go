@@ -53,19 +53,21 @@ func newBudget(uncertainAfter, untilTerm, killGrace time.Duration) lease.Budget 
 func (s *Sidecar) BeginOutage() {
 	s.t.Helper()
 	s.Authority.SetSilent(true)
-	s.skipTo(func(t ownership.Term) boottime.Instant { return t.UncertainAt })
+	step := s.opts.Budget.Interval / 4 // with longer ones, the sidecar reports that it was paused
+	s.skipTo(step, func(t ownership.Term) boottime.Instant { return t.UncertainAt })
 }
 
 // SkipToDeadline silences the authority, and skips the time until the hard deadline of the holds has passed.
+// For the sidecar that is a pause of its machine.
 func (s *Sidecar) SkipToDeadline() {
 	s.t.Helper()
 	s.Authority.SetSilent(true)
-	s.skipTo(func(t ownership.Term) boottime.Instant { return t.Deadline })
+	s.skipTo(s.opts.Budget.TTL, func(t ownership.Term) boottime.Instant { return t.Deadline })
 }
 
 // skipTo returns when the keeper has seen an instant of its first hold pass. A response that was on its
 // way can move that instant once more.
-func (s *Sidecar) skipTo(instantOf func(ownership.Term) boottime.Instant) {
+func (s *Sidecar) skipTo(maxStep time.Duration, instantOf func(ownership.Term) boottime.Instant) {
 	s.t.Helper()
 	for {
 		held, err := s.Keeper.Holds(context.Background())
@@ -77,7 +79,7 @@ func (s *Sidecar) skipTo(instantOf func(ownership.Term) boottime.Instant) {
 		if left < 0 {
 			return
 		}
-		s.Clock.skip(left + time.Millisecond)
+		s.Clock.skip(min(left+time.Millisecond, maxStep))
 	}
 }
 
