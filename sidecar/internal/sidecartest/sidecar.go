@@ -83,10 +83,10 @@ func Start(t T, opts Options) *Sidecar {
 	return s
 }
 
-// Stop stops the sidecar without waiting for what is in flight. The authority keeps its leases.
+// Stop stops the sidecar without closing its session, so the authority keeps its leases and requests.
 func (s *Sidecar) Stop() { s.stop() }
 
-// Run starts the sidecar again on the same files after Stop. It resumes a session that has leases.
+// Run starts the sidecar again on the same files after Stop. It resumes its session.
 func (s *Sidecar) Run() {
 	level := zap.NewAtomicLevelAt(zap.DebugLevel)
 	log := zaptest.NewLogger(s.t, zaptest.Level(level))
