@@ -108,13 +108,7 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 func (s *Sidecar) serve(ctx context.Context) error {
 	defer s.close()
 	s.log.Info("starting", zap.String("software", buildinfo.Software(Software)))
-	up, err := s.env.Connect(ctx, environment.Parts{
-		Keeper:        s.keeper,
-		Gate:          s.gate,
-		Journal:       s.journal,
-		Wake:          s.woken.runCallback,
-		CountAttempts: func() int { return len(s.once.Running()) },
-	})
+	up, err := s.env.Connect(ctx, s.listParts())
 	if err != nil {
 		return err
 	}
@@ -187,6 +181,16 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	s.closeSession(inner)
 	stopInner()
 	return errors.Join(err, core.Wait())
+}
+
+func (s *Sidecar) listParts() environment.Parts {
+	return environment.Parts{
+		Keeper:        s.keeper,
+		Gate:          s.gate,
+		Journal:       s.journal,
+		Wake:          s.woken.runCallback,
+		CountAttempts: func() int { return len(s.once.Running()) },
+	}
 }
 
 // watchClockSteps wakes the keeper when the wall clock was set or the machine woke

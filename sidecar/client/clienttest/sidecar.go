@@ -26,7 +26,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
@@ -79,9 +78,7 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 	boot, err := clock.BootID()
 	require.NoError(t, err)
 
-	stored, _, err := cache.Open(cache.Config{Dir: dir, Now: n.machine.Now()})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, stored.Close()) })
+	stored := sidecartest.OpenCache(t, dir, n.machine.Now())
 	p.journal, err = journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: n.machine, Log: log})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.journal.Close()) })

@@ -162,6 +162,14 @@ func (s *Sidecar) listenLocal(path string) (net.Listener, error) {
 	return s.opts.WrapLocal(l), nil
 }
 
+// OpenCache opens the lease cache of a node of package clienttest, until the test ends.
+func OpenCache(t T, dir string, now time.Time) *cache.Cache {
+	c, _, err := cache.Open(cache.Config{Dir: dir, Now: now})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	return c
+}
+
 // BackdateSession makes the last confirmation that a stopped sidecar has stored older than its ttl.
 func (s *Sidecar) BackdateSession() {
 	c, _, err := cache.Open(cache.Config{Dir: s.dir})
