@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 const (
@@ -159,12 +161,18 @@ func TestSetUp_AJobWithoutAConnectProviderNeedsNoGateway(t *testing.T) {
 		return
 	}
 	require.NoError(t, m.sidecar.Kill())
-	m.run("sed", "-i", `s|url: "*connect://\*"*|url: "tcp://web1:22"|`, sidecarConfig)
+	m.run("sed", "-i", `s|^\( *\)url: "*connect://\*"*$|&\n\1scopes: ["acme/environment:inner"]|`, sidecarConfig)
+	require.Contains(t, poll.ReadText(sidecarConfig), "environment:inner")
 	m.startSidecar()
 	t.Run("denied", func(t *testing.T) {
-		denyFlag(unix.SYS_UNSHARE, unix.CLONE_NEWNET).apply(t)
-		job, log := m.runScript(t, m.confineCommand("-v"), `curl -sS -X PUT -d v41 $FORGEYARD_URL_PLANS/prod`)
-		require.Contains(t, job.output, "192.0.2.10:8080", log)
+		denyFamily(unix.AF_PACKET).apply(t)
+		job, log := m.runScript(t, m.confineCommand("-v"), `curl -sS -X PUT -d v41 $FORGEYARD_URL_PLANS/prod; dial 192.0.2.10 80`)
+		require.Regexp(t, "(?s)192.0.2.10:8080.*ENETUNREACH", job.output, log)
 		require.Regexp(t, `(?s)the job can reach no host by its real name.*fenced requests: 1`, log)
+
+		const nested = `forgeyard run --scope acme/environment:other -- echo started; forgeyard run --scope acme/environment:inner -- echo started`
+		job, log = m.runScript(t, m.confineCommand(), nested)
+		require.Equal(t, exitRefused, job.exitCode, log)
+		require.Regexp(t, `^started\nforgeyard: --confine: the command was not started: it may use a connect:// provider[^\n]*\n$`, job.output)
 	})
 }

@@ -76,9 +76,9 @@ func (p *program) output() string {
 	return strings.Join(lines, "\n")
 }
 
-// dropGroupNotice removes the first line of a log if that is about the further group of the ordinary user.
-func dropGroupNotice(log string) string {
-	if first, rest, _ := strings.Cut(log, "\n"); strings.Contains(first, "hides the groups 4712:") {
+// dropNamespaceNotice removes the line with which a confined job begins in CI.
+func dropNamespaceNotice(log string) string {
+	if first, rest, _ := strings.Cut(log, "\n"); strings.Contains(first, "#what-differs-under---confine") {
 		return rest
 	}
 	return log
@@ -116,7 +116,7 @@ func TestConfineRelaysEachKindOfAddress(t *testing.T) {
 		}
 		p := r.startScript(sidecartest.Start(t, opts), `$run `+prod+` --scope acme/migration:shop --confine bash -ec "$1"`, job)
 		require.Equal(t, want, p.output())
-		require.Empty(t, dropGroupNotice(p.stderr()))
+		require.Empty(t, dropNamespaceNotice(p.stderr()))
 	})
 }
 

@@ -49,7 +49,7 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 			perl -MIO::Socket -e '$l = IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1:8080"); IO::Socket::INET->new("127.0.0.1:8080") or die; print "own\n"'`)
 		require.Equal(t, "7\n7\n7\n7\n7\n6\nown", p.output())
 		var said []string
-		for line := range strings.Lines(dropGroupNotice(p.stderr())) {
+		for line := range strings.Lines(dropNamespaceNotice(p.stderr())) {
 			what, _, _ := strings.Cut(strings.TrimPrefix(line, "forgeyard: "), ": with --confine only the sidecar is reachable")
 			said = append(said, strings.TrimSuffix(what, ". If that is a service of this machine"))
 		}
@@ -131,4 +131,16 @@ func TestAPolicyRefusesWhatIsNotConfined(t *testing.T) {
 	inner, err := c.Acquire(t.Context(), parse(t, prod), client.Parent(h.Key()), client.Confined())
 	require.NoError(t, err)
 	require.Equal(t, h.Lease(), inner.Lease())
+}
+
+func TestConfineNamesItsNamespacesOnlyToAReader(t *testing.T) {
+	eachRunner(t, func(t *testing.T, r runner) {
+		s := sidecartest.Start(t, slow())
+		const nested = `$run ` + prod + ` --confine $run acme/migration:shop --confine true`
+		for variable, lines := range map[string]int{"CI=true": 1, "CI=": 0} {
+			p := r.startScript(s, variable+" "+nested, "")
+			p.output()
+			require.Equal(t, lines, strings.Count(p.stderr(), "scripts.md#what-differs-under---confine\n"), p.stderr())
+		}
+	})
 }

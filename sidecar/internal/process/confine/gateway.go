@@ -65,12 +65,19 @@ func setUpGateway(run runConn, p plan) (*gateway, error) {
 	return g, run.pass(packetsRequest, packets)
 }
 
-// explainNoGateway returns nil for nil.
-func explainNoGateway(err error) error {
+// removeJobInterface undoes a set-up that has failed halfway. A connection would otherwise wait for a response that
+// nobody sends.
+func removeJobInterface(machine jobInterface) {
+	link, err := netlink.LinkByName(machine.Name)
 	if err == nil {
-		return nil
+		_ = netlink.LinkDel(link) // the job has no network either way
 	}
-	return fmt.Errorf("the job can reach no host by its real name or address: %w", err)
+}
+
+// isBehindGateway reports whether the namespace of this confined process has one. Only that gives it a default route.
+func isBehindGateway() bool {
+	routes, _ := netlink.RouteGet(netip.MustParseAddr(outsideIPv4).AsSlice()) // it fails if there is none
+	return len(routes) > 0
 }
 
 // offerLocalNameServers stands in for those on this machine. The gateway does that for all others.

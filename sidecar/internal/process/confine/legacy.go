@@ -45,6 +45,12 @@ func (n *Network) findHold(host, port string) (_ *Hold, isExact bool) {
 	return byPattern, false
 }
 
+// hasLegacyProviderForAnyHost finds connect://* in the hosts of the holds. Peer 0.5: it sends no HasConnectProvider.
+func (n *Network) hasLegacyProviderForAnyHost() bool {
+	isAnyHost := func(listed string) bool { return strings.HasPrefix(listed, "*:") }
+	return slices.ContainsFunc(n.cfg.Holds, func(h Hold) bool { return slices.ContainsFunc(h.Hosts, isAnyHost) })
+}
+
 func (n *Network) hasHostName(name string) bool {
 	hold, _ := n.findHold(name, "")
 	return hold != nil

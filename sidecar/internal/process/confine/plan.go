@@ -19,6 +19,12 @@ const argumentPrefix = "confine="
 // those of other machines.
 const maxJobAddresses = 64
 
+// Only a default route leads to these addresses.
+const (
+	outsideIPv4 = "198.18.0.0"
+	outsideIPv6 = "2000::"
+)
+
 // The bounds of the job's MTU. IPv6 needs the first, and a veth pair allows the second.
 const (
 	minMTU = 1280
@@ -84,7 +90,7 @@ func (i jobInterface) isLocal(address netip.Addr) bool {
 func describeMachine() jobInterface {
 	machine := jobInterface{Name: "forgeyard"}
 	all := addMissingFamilies(listMachineAddresses())
-	for _, outside := range []string{"2000::", "198.18.0.0"} { // the interface of the last one counts
+	for _, outside := range []string{outsideIPv6, outsideIPv4} { // the interface of the last one counts
 		route, link := findDefaultRoute(netip.MustParseAddr(outside), all)
 		if route.Source.IsValid() {
 			machine.Routes = append(machine.Routes, route)

@@ -59,7 +59,7 @@ func newSocketRelay(n *Network) *socketRelay {
 // planCovers asks the sidecar for its providers, and adds the sockets that exist to the plan.
 func (r *socketRelay) planCovers() error {
 	n := r.network
-	providers, err := r.askForProviders()
+	providers, err := n.askForProviders()
 	r.isSidecarOlder = errors.Is(err, jobnet.ErrOlderSidecar)
 	if err != nil && !r.isSidecarOlder {
 		return fmt.Errorf("ask the sidecar for its providers: %w", err)
@@ -73,13 +73,13 @@ func (r *socketRelay) planCovers() error {
 		}
 	}
 	n.plan.CoversLater = len(providers.SocketPatterns) > 0
-	n.plan.HasConnectProvider = providers.HasConnectProvider
+	n.plan.HasConnectProvider = providers.HasConnectProvider || n.hasLegacyProviderForAnyHost()
 	return nil
 }
 
-func (r *socketRelay) askForProviders() (response jobnet.ConnectResponse, err error) {
-	err = r.network.retryDuringRestart(func(ctx context.Context) (err error) {
-		response, err = r.network.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
+func (n *Network) askForProviders() (response jobnet.ConnectResponse, err error) {
+	err = n.retryDuringRestart(func(ctx context.Context) (err error) {
+		response, err = n.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
 		return err
 	})
 	return response, err

@@ -19,12 +19,16 @@ import (
 // those of the default configuration at the start, and others when the wrapper of package sshmux asks for it.
 // The run decides, because only it sees the real owner.
 
+// maxFirstSSHConfigs bounds the copies at the start, because the plan must fit into one argument.
+const maxFirstSSHConfigs = 256
+
 // listSSHConfigsToCopy runs outside the namespace.
 func listSSHConfigsToCopy() []string {
 	if os.Geteuid() == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(sshmux.ListCheckedConfigs(nil), func(path string) bool { return !needsCopyForSSH(path) })
+	paths := slices.DeleteFunc(sshmux.ListCheckedConfigs(nil), func(path string) bool { return !needsCopyForSSH(path) })
+	return paths[:min(len(paths), maxFirstSSHConfigs)]
 }
 
 // needsCopyForSSH reports whether a file is root's, and ssh would judge a copy as it judges the file outside. The

@@ -3,6 +3,7 @@
 package confine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -41,6 +42,21 @@ func (n *Network) CheckSSHWrapper(err error) error {
 	}
 	n.reportGap(describeFailure(err))
 	return nil
+}
+
+// CheckOuterGateway is for a run inside a confined job. That job does without a gateway if its own leases have no
+// connect:// provider, but those of cfg may have one. It may return a RefusedError.
+func CheckOuterGateway(cfg Config) error {
+	if isBehindGateway() {
+		return nil
+	}
+	asker := &Network{cfg: cfg, ctx: context.Background()}
+	providers, _ := asker.askForProviders() // without the sidecar, the lease ends soon
+	if !providers.HasConnectProvider {
+		return nil
+	}
+	return &RefusedError{text: "the command was not started: it may use a connect:// provider, " +
+		"but the confined job around it can reach no host. The log of that job names the cause and its cure"}
 }
 
 // runSteps runs in the namespace. It returns a RefusedError after the first required step that fails.

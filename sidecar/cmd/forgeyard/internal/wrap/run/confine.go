@@ -77,25 +77,21 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 // startInNetwork starts the command, with --confine in a network namespace.
 func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	env, sshErr := r.separateSSH(supervisor, env)
+	if !r.isConfined() {
+		return supervisor.Start(r.args, env, keep, options...)
+	}
+	cfg := r.buildNetworkConfig(parts, env)
 	if !r.needsNamespace() {
+		if err := confine.CheckOuterGateway(cfg); err != nil {
+			return nil, err
+		}
 		if sshErr != nil {
 			r.app.Say("this run cannot give ssh control sockets of its own, so it may share connections with the confined job around it: %v", sshErr)
 		}
 		return supervisor.Start(r.args, env, keep, options...)
 	}
-	var own []string
-	var holds []confine.Hold
-	for _, p := range parts {
-		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
-		hosts, proxy := p.Hosts()
-		holds = append(holds, confine.Hold{Hosts: hosts, Proxy: proxy, Key: p.Key()})
-	}
-	cfg := confine.Config{Socket: r.app.Socket, Addresses: control.ParseAddresses(own), Holds: holds, Inherited: findAddressesInEnv(env), Clock: r.clock, Say: r.app.Say}
-	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
-		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
-	}
 	direct := wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
-	cfg.Env, cfg.HasRemovedProxy = env, len(direct) < len(env)
+	cfg.HasRemovedProxy = len(direct) < len(env)
 	var err error
 	if r.network, err = confine.New(cfg); err != nil {
 		return nil, fmt.Errorf("--confine: %w", err)
@@ -105,6 +101,21 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 		return nil, err
 	}
 	return supervisor.Start(r.args, direct, keep, append(options, wrap.InNetwork(r.network))...)
+}
+
+func (r *scopeRun) buildNetworkConfig(parts []client.Part, env []string) confine.Config {
+	cfg := confine.Config{Socket: r.app.Socket, Inherited: findAddressesInEnv(env), Env: env, Clock: r.clock, Say: r.app.Say}
+	var own []string
+	for _, p := range parts {
+		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
+		hosts, proxy := p.Hosts()
+		cfg.Holds = append(cfg.Holds, confine.Hold{Hosts: hosts, Proxy: proxy, Key: p.Key()})
+	}
+	cfg.Addresses = control.ParseAddresses(own)
+	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
+		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
+	}
+	return cfg
 }
 
 // separateSSH keeps the command's shared ssh connections apart from those of other jobs. With an error it
