@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -143,4 +145,22 @@ func TestConfineNamesItsNamespacesOnlyToAReader(t *testing.T) {
 			require.Equal(t, lines, strings.Count(p.stderr(), "scripts.md#what-differs-under---confine\n"), p.stderr())
 		}
 	})
+}
+
+func TestConfineRefusesIfASocketStaysUncovered(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	socket := startWeb(t, "unix", filepath.Join(t.TempDir(), "s"))
+	opts := slow()
+	opts.Providers = []sidecar.ProviderConfig{{Name: "daemon", URL: "unix://" + socket}}
+	s := sidecartest.Start(t, opts)
+	withoutMounts := []string{"unshare", "--map-root-user", "sh", "-c", `echo 0 >/proc/sys/user/max_mnt_namespaces && exec "$@"`, "sh"}
+	p := startRunBy(t, withoutMounts, s.Socket, []string{"--confine"}, "true")
+	code, line := p.end()
+	require.Equal(t, cli.ExitRefused, code, line)
+	require.Regexp(t, `the command was not started: connections to `+regexp.QuoteMeta(socket)+` .* user.max_mnt_namespaces is 0`, line)
+	require.Equal(t, "cannot-confine", p.status().Reason)
+
+	code, line = startRun(t, s.Socket, nil, "true").end()
+	require.Zero(t, code, "the scope is free: %s", line)
 }
