@@ -70,7 +70,7 @@ func TestServeReloads_WarnsOfUnresolvedHosts(t *testing.T) {
 	d := newHeldDevice(t, withProviders(first))
 	core, log := observer.New(zap.WarnLevel)
 	d.last.log = zap.New(core)
-	d.last.uplink = uplink.New(uplink.Config{})
+	d.last.uplink = enrolledUplink{Uplink: uplink.New(uplink.Config{})}
 	ended := make(chan error, 1)
 	go func() { ended <- d.last.serveReloads(t.Context()) }()
 	t.Cleanup(func() { require.NoError(t, <-ended) })
