@@ -202,6 +202,7 @@ func unsimulated() []struct{ guard, why string } {
 		{"I4: a confined job uses only the holds of its user", noNetwork},
 		{"I4: a pattern leads to no port of Forgeyard", noNetwork},
 		{"I4: a foreign name does not lead to the job's machine", noNetwork},
+		{"I4: a foreign name of the machine keeps the scopes of its address", noNetwork},
 		{"I4: a connection that may be a write is fenced", noNetwork},
 		{"I4: a confined job updates no DNS zone without a fence", noNetwork},
 	}

@@ -115,7 +115,7 @@ func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	awaitAllOwned(t, node, holder)
 
 	// Only the keep-alives to the new sidecar let the holds last this long.
-	requireRunsFor(t, holder, times.TTL+times.Interval)
+	requireRunsFor(t, holder, session.TTL+session.Interval)
 	require.NoError(t, holder.Terminate(timeoutContext(t, time.Minute)), holder.Tail())
 	require.NoError(t, holder.Err(), holder.Tail())
 }
