@@ -14,8 +14,9 @@ DEADLINE = 100.0
         (60, 5, "its deadline passed while this process was stopped"),
     ],
 )
-def test_expiry_names_its_cause(monkeypatch, grace, late, text):
-    acquisition = forgeyard._Acquisition(forgeyard._Sidecar("unused.sock"), ["acme/device:board-1"], {"wait": "1s"}, None)
+def test_expiry_names_its_cause(monkeypatch: pytest.MonkeyPatch, grace: float, late: float, text: str) -> None:
+    sidecar = forgeyard._Sidecar("unused.sock")
+    acquisition = forgeyard._Acquisition(sidecar, ["acme/device:board-1"], {"wait": "1s"}, None)
     acquisition._granted = True
     acquisition._grace = grace
     acquisition._deadline = DEADLINE

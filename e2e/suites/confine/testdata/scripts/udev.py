@@ -11,7 +11,7 @@ KOBJECT_UEVENT, UDEV_GROUP = 15, 2
 SOL_NETLINK, ADD_MEMBERSHIP = 270, 1
 
 
-def send():
+def send() -> None:
     properties = b"ACTION=add\0DEVPATH=/devices/usb1/1-1\0SUBSYSTEM=usb\0DEVTYPE=usb_device\0SEQNUM=1\0"
     header = b"libudev\0" + struct.pack("!I", 0xFEEDCAFE) + struct.pack("=7I", 40, 40, len(properties), 0, 0, 0, 0)
     events = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, KOBJECT_UEVENT)
@@ -20,7 +20,7 @@ def send():
         time.sleep(0.2)
 
 
-def receive():
+def receive() -> None:
     udev = ctypes.CDLL("libudev.so.1")
     for function in udev.udev_new, udev.udev_monitor_new_from_netlink, udev.udev_monitor_receive_device:
         function.restype = ctypes.c_void_p
