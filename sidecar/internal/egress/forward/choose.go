@@ -40,7 +40,7 @@ type reading struct {
 
 func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
 
-func (r reading) deny(why error) reading {
+func (r reading) denyRoute(why error) reading {
 	r.refused = &gate.Refusal{Code: gate.CodeRouteDenied, Detail: why.Error()}
 	return r
 }
@@ -82,7 +82,7 @@ func (t jobTarget) readName(name jobnet.Name) reading {
 		return r
 	}
 	if err := t.checkFromJobNetwork(r.dest); err != nil {
-		return r.deny(err)
+		return r.denyRoute(err)
 	}
 	if t.isOnMachine && name.IsForeign && !r.dest.provider.allowsAddress(t.to.Addr()) {
 		return t.limitToAddress(r, name)
@@ -96,7 +96,7 @@ func (t jobTarget) limitToAddress(r reading, name jobnet.Name) reading {
 	address := t.readName(jobnet.Name{})
 	if !address.isAllowed() || address.dest.job.way != fromJobNetwork {
 		advice := r.dest.adviseListing() + ", or add the name to /etc/hosts"
-		return r.deny(r.dest.rejectAddress(t.to.Addr(), "which is this machine. "+advice))
+		return r.denyRoute(r.dest.rejectAddress(t.to.Addr(), "which is this machine. "+advice))
 	}
 	if !name.IsLookedUp {
 		return r // it is one of the names of the address, which are all read

@@ -3,7 +3,6 @@ package forward
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"go.uber.org/zap"
 )
@@ -19,12 +18,7 @@ func ListHostWarnings(ctx context.Context, providers []Provider) []string {
 }
 
 func (r *hostResolver) listWarnings(providers []Provider) (warnings []string) {
-	var hosts []string
-	for _, atPort := range newProviderTable(providers).byPort {
-		hosts = append(hosts, listResolvableHosts(atPort)...)
-	}
-	slices.Sort(hosts)
-	hosts = slices.Compact(hosts)
+	hosts := listResolvableHosts(newProviderTable(providers).all)
 	r.resolveHosts(hosts)
 	for _, host := range hosts {
 		switch r.hosts[host].problem {

@@ -21,8 +21,8 @@ type RefusedError struct{ text string }
 
 func (e *RefusedError) Error() string { return e.text }
 
-// refuse returns the error for a required step that has failed.
-func refuse(err error) *RefusedError {
+// newRefusedError is for a required step that has failed.
+func newRefusedError(err error) *RefusedError {
 	return &RefusedError{text: "the command was not started: " + describeFailure(err)}
 }
 
@@ -38,7 +38,7 @@ func (n *Network) CheckSSHWrapper(err error) error {
 	}
 	err = fmt.Errorf("a shared connection of ssh can bypass the sidecar: %w for its control sockets: %w", errNoTemporaryFolder, err)
 	if n.plan.HasConnectProvider {
-		return refuse(err)
+		return newRefusedError(err)
 	}
 	n.reportGap(describeFailure(err))
 	return nil
@@ -67,7 +67,7 @@ func runSteps(run runConn, steps ...step) error {
 			continue
 		}
 		if s.isRequired {
-			return refuse(err)
+			return newRefusedError(err)
 		}
 		_ = run.tell(noticeRequest, describeFailure(err)) // after a failure of the run, the last request fails too
 	}

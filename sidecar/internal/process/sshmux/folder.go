@@ -84,6 +84,7 @@ func (f Folder) listFolders() []string {
 
 // WrapClients returns env with a PATH on which the clients of OpenSSH lead to program. That must call
 // ExecIfWrapper. A client that is not installed gets no link, and none does if ssh is another program.
+// With an error it returns env as it is.
 func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 	i := findVariable(env, "PATH")
 	if i < 0 {
@@ -97,14 +98,14 @@ func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 	}
 	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(folders, name) == "" })
 	if err := f.create(); err != nil {
-		return nil, err
+		return env, err
 	}
 	if err := os.Symlink(ssh, filepath.Join(string(f), checkedLink)); err != nil {
-		return nil, err
+		return env, err
 	}
 	for _, name := range installed {
 		if err := os.Symlink(program, filepath.Join(string(f), name)); err != nil {
-			return nil, err
+			return env, err
 		}
 	}
 	env = slices.Clone(env)

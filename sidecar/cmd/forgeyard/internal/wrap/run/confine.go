@@ -63,7 +63,8 @@ func (r *scopeRun) checkStarted() error {
 // startSupervised starts the command, with ssh masters of its own that end with it.
 func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	supervisor := wrap.FindSupervisor()
-	group, err := r.startInNetwork(supervisor, parts, env, keep, options...)
+	r.sshFolder = sshmux.NewFolder()
+	group, err := r.startInNetwork(supervisor, parts, r.sshFolder.AddAnsibleVariable(env), keep, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -76,10 +77,10 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 
 // startInNetwork starts the command, with --confine in a network namespace.
 func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
-	env, sshErr := r.separateSSH(supervisor, env)
 	if !r.isConfined() {
 		return supervisor.Start(r.args, env, keep, options...)
 	}
+	env, sshErr := r.sshFolder.WrapClients(env, supervisor.File())
 	cfg := r.buildNetworkConfig(parts, env)
 	if !r.needsNamespace() {
 		if err := confine.CheckOuterGateway(cfg); err != nil {
@@ -116,21 +117,6 @@ func (r *scopeRun) buildNetworkConfig(parts []client.Part, env []string) confine
 		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
 	}
 	return cfg
-}
-
-// separateSSH keeps the command's shared ssh connections apart from those of other jobs. With an error it
-// returns the environment without the wrapper.
-func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) ([]string, error) {
-	r.sshFolder = sshmux.NewFolder()
-	env = r.sshFolder.AddAnsibleVariable(env)
-	if !r.isConfined() {
-		return env, nil
-	}
-	wrapped, err := r.sshFolder.WrapClients(env, supervisor.File())
-	if err != nil {
-		return env, err
-	}
-	return wrapped, nil
 }
 
 // isAllFenced reports whether the command was confined, and had no known way out except through the sidecar.
