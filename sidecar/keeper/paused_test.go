@@ -39,14 +39,12 @@ func TestFC90_ALossIsNotAppliedWhileTheCommandWorks(t *testing.T) {
 		b.advance(b.budget.Interval)
 	}
 	require.Zero(t, b.link.asked(releases), "and nothing is given back")
+	b.beat()
+	b.confirmed() // no heartbeat is in flight, so the next one leaves at once
+
 	b.keeper.Silence(key)
 	require.Equal(t, l.ID, b.link.next(releases).command.Release.Lease)
-	b.eventually(func() bool {
-		b.advance(b.budget.Interval)
-		beat := b.link.next(beats)
-		beat.answer(b.renewed())
-		return beat.beat.Applied == b.at()
-	}, "the loss is not reported as applied")
+	require.Equal(t, b.at(), b.link.next(beats).beat.Applied)
 }
 
 // TestFC90_NobodyWaitsForACommandForEver: the authority does not, either.
