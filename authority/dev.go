@@ -328,7 +328,8 @@ func (d *Dev) configureSite(cfg *SiteConfig) error {
 		}
 		cfg.Name = strings.TrimSpace(string(former))
 	}
-	if d.siteName = cfg.Name; cfg.Name == "" || cfg.KeyFile != "" {
+	d.siteName = cfg.Name
+	if cfg.Name == "" || cfg.KeyFile != "" {
 		return nil
 	}
 	key, err := signed.NewKeyFile()

@@ -145,7 +145,8 @@ func openListeners(cfg ListenConfig, former []Addresses, log *zap.Logger) (l lis
 				ports = append(ports, again)
 			}
 		}
-		if *each.to = listenOnFormerPort(each.path, ports, log); *each.to != nil {
+		*each.to = listenOnFormerPort(each.path, ports, log)
+		if *each.to != nil {
 			continue
 		}
 		if *each.to, err = net.Listen("tcp", each.addr); err != nil {

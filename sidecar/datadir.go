@@ -51,7 +51,8 @@ func (s *Sidecar) newCacheLogReporter() func(error) {
 		case problem == nil && failed:
 			s.log.Info("the cache writes its log again")
 		}
-		if failed = problem != nil; failed {
+		failed = problem != nil
+		if failed {
 			works.Set(0)
 		} else {
 			works.Set(1)

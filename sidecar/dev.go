@@ -81,7 +81,8 @@ func defaultDevNodeName(dir string) string {
 	if err != nil {
 		return "dev"
 	}
-	if host, _, _ = strings.Cut(strings.ToLower(host), "."); !identity.ValidName(host) {
+	host, _, _ = strings.Cut(strings.ToLower(host), ".")
+	if !identity.ValidName(host) {
 		return "dev"
 	}
 	return host

@@ -36,7 +36,8 @@ func TestEachMistakeInALeaderIsNamed(t *testing.T) {
 		}}
 		change(&c.Providers[1])
 		var p conffile.Problems
-		if c.validateLeaders(&p); want == "" {
+		c.validateLeaders(&p)
+		if want == "" {
 			require.NoError(t, p.Err())
 		} else {
 			require.ErrorContains(t, p.Err(), "providers[1]."+want)

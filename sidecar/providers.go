@@ -168,7 +168,8 @@ func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, sco
 		provider.Aliases = append(provider.Aliases, u)
 	}
 	p.Add(at, conf.applyRoutesAndProfile(&provider))
-	if provider.CAFile = conf.CAFile; conf.CAFile != "" {
+	provider.CAFile = conf.CAFile
+	if conf.CAFile != "" {
 		if provider.Roots, err = identity.LoadPool(conf.CAFile); err != nil {
 			p.Add(at+".ca_file", err)
 		}
@@ -385,7 +386,8 @@ func (c Config) Explain(request string) (string, error) {
 	}
 	var provider proxy.Provider
 	var p conffile.Problems
-	if p.Add(fmt.Sprintf("providers[%d]", i), conf.applyRoutesAndProfile(&provider)); p.Err() != nil {
+	p.Add(fmt.Sprintf("providers[%d]", i), conf.applyRoutesAndProfile(&provider))
+	if p.Err() != nil {
 		return "", p.Err()
 	}
 	path, query, _ := strings.Cut(target, "?")

@@ -128,7 +128,8 @@ func TestS9_ARestoreFromBeforeADomainWasMadeLosesNoOwner(t *testing.T) {
 			west.node("w").hold("environment:prod")
 			east.down()
 			east.db.Restore(backup, memory.Dump)
-			if c.cut = true; forgets {
+			c.cut = true
+			if forgets {
 				east.cfg.Domains = &inmemory.DomainMemory{}
 			}
 			east.up()

@@ -214,7 +214,8 @@ func TestWhichDevicesWaitForAFormerUse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, c.before...)
 			l.reportReset(l.holdDevice("b", toWork), "")
-			if held := l.holdDevice("a", toWork); c.failure != "" {
+			held := l.holdDevice("a", toWork)
+			if c.failure != "" {
 				l.reportReset(held, c.failure)
 			}
 			l.reload(c.after...)

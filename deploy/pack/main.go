@@ -68,7 +68,8 @@ func report(out io.Writer, into string) error {
 	for _, f := range files {
 		fmt.Fprintln(out, filepath.Join(into, f.Name()))
 		of, isPackage := strings.CutSuffix(f.Name(), ".deb")
-		if of = of[strings.LastIndex(of, "_")+1:]; isPackage && arch != runtime.GOARCH {
+		of = of[strings.LastIndex(of, "_")+1:]
+		if isPackage && arch != runtime.GOARCH {
 			arch = of
 		}
 	}

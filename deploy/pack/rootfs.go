@@ -66,7 +66,8 @@ func (f *rootFS) add(h *tar.Header, text []byte) {
 		return
 	}
 	h.ModTime = f.build.at
-	if f.err = f.out.WriteHeader(h); f.err == nil {
+	f.err = f.out.WriteHeader(h)
+	if f.err == nil {
 		_, f.err = f.out.Write(text)
 	}
 }

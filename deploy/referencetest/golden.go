@@ -33,7 +33,8 @@ func checkFile(t *testing.T, path, want string, update bool) {
 func findFirstDifference(want, got string) string {
 	for line := range strings.Lines(want) {
 		var same bool
-		if got, same = strings.CutPrefix(got, line); !same {
+		got, same = strings.CutPrefix(got, line)
+		if !same {
 			return line
 		}
 	}

@@ -125,7 +125,8 @@ func (w *work) measure(ctx context.Context, callers int, length time.Duration, p
 		return result{}, err
 	}
 	res, operations, err := w.runWithMeters(ctx, callers, length)
-	if profileErr := stopProfile(); err == nil {
+	profileErr := stopProfile()
+	if err == nil {
 		err = profileErr
 	}
 	if err == nil && w.peaks != nil {

@@ -35,7 +35,8 @@ func programUnder(t *testing.T, prefix []string, bin string, args ...string) (st
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	out, err := cmd.CombinedOutput()
-	if left, globErr := filepath.Glob(filepath.Join(tmp, "*")); err == nil {
+	left, globErr := filepath.Glob(filepath.Join(tmp, "*"))
+	if err == nil {
 		require.NoError(t, globErr)
 		require.Empty(t, left, "files are left behind")
 	}

@@ -93,7 +93,8 @@ func TestTheJudgeSeesWhoWritesOutOfTurn(t *testing.T) {
 				_, err := b.sendCommands(s[0], s[1:]...)
 				require.NoError(t, err)
 			}
-			if err := device.Judge(b.lab.Log()); c.says == "" {
+			err := device.Judge(b.lab.Log())
+			if c.says == "" {
 				require.NoError(t, err)
 			} else {
 				require.ErrorContains(t, err, c.says)

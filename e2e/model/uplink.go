@@ -25,7 +25,8 @@ const (
 )
 
 func (u *uplink) dial(r node.Registration) {
-	if m := u.machine; u.phase == offline {
+	m := u.machine
+	if u.phase == offline {
 		u.phase, r.Receipts = registering, slices.Clone(m.cache.Receipts)
 		u.sendRequest(request{kind: Register, registration: r, message: node.Message{SentAt: m.clocks.Boot()}})
 	}

@@ -83,7 +83,8 @@ func (w *World) onMachine(i int, m Move) {
 }
 
 func (w *World) deliverPacket(v Verb, p packet) (d decision) {
-	if i := slices.Index(w.net, p); v != Repeat {
+	i := slices.Index(w.net, p)
+	if v != Repeat {
 		w.net = slices.Delete(w.net, i, i+1)
 	}
 	switch {

@@ -142,7 +142,7 @@ func all() []mutant {
 		{"Releasing admits nothing (FC-103)", "sidecar/gate/gate.go", "ownership.Reconciling, ownership.Releasing:\n\t\treturn notOwnedRefusal(t)", "ownership.Reconciling:\n\t\treturn notOwnedRefusal(t)\n\tcase ownership.Releasing:\n\t\treturn nil", gate},
 		{"a loss is not applied while a command works (FC-90)", "sidecar/node/quiescence.go", "if before.Before(v) {", "if false {", keeper + " -run=FC90"},
 		{"a killed run keeps its scope until its supervisors have ended (FC-104)", "sidecar/node/quiescence.go", "h.activity == stopped && len(h.request.workers) > 0", "false", keeper + " -run=FC104"},
-		{"I4: no effect begins without its intent", "sidecar/internal/egress/effects.go", "life.beginUnderAllLeases(ctx); refused != nil {", "life.beginUnderAllLeases(ctx); false {", egress},
+		{"I4: no effect begins without its intent", "sidecar/internal/egress/effects.go", "life.beginUnderAllLeases(ctx)\n\tif refused != nil {", "life.beginUnderAllLeases(ctx)\n\tif false {", egress},
 		{"I7: the outcome stands before the key is free", "sidecar/internal/egress/effects.go", "state, reason = l.settleRecords(state, reason, status)\n\tl.free()", "l.free()\n\tstate, reason = l.settleRecords(state, reason, status)", egress},
 		{"an effect that was not begun frees its key", "sidecar/internal/egress/effects.go", "free()\n\t\tpermit.Done()", "permit.Done()", egress},
 		{"an effect that was not begun lets its hold go", "sidecar/internal/egress/effects.go", "free()\n\t\tpermit.Done()", "free()", egress},

@@ -322,7 +322,8 @@ func (m *model) takeOver(w *world, v move) bool {
 	before := *m.viewAt(w, v.site)
 	out := m.applyRule(w, call{rule: ruleTakeOver, site: v.site, other: v.other, domain: v.domain, flag: v.flag})
 	for i := range uint8(m.Sites) {
-		if s := &w.sites[i]; out.missed&(1<<i) != 0 && !m.FalseWord {
+		s := &w.sites[i]
+		if out.missed&(1<<i) != 0 && !m.FalseWord {
 			if s.up {
 				return false
 			}

@@ -75,7 +75,8 @@ func pairMoves(late bool) []pairMove {
 			p.stage, p.saw = written, domain.Other{ID: strconv.Itoa(other.id), Mark: other.row}
 		})},
 		{"gives it up", at(sent, func(_ *replicaPair, p, _ *process) {
-			if mark := p.wrote; late {
+			mark := p.wrote
+			if late {
 				p.stage, p.late = idle, &mark
 			}
 		})},

@@ -271,7 +271,8 @@ func (t *tables) unpackMessage(l packedMessage) domain.Message {
 	}
 	m.History, m.Heard = t.histories.values[p.history], t.histories.values[p.heard]
 	for d, n := range p.entries {
-		if e := t.entries.values[n]; n != 0 {
+		e := t.entries.values[n]
+		if n != 0 {
 			e.Nonce = nonceText(l.nonces[d])
 			m.Domains = append(m.Domains, e)
 		}

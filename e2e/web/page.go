@@ -39,7 +39,8 @@ func (p *Page) Click(ctx context.Context, label string) (*Page, error) {
 	root := p.parseHTML()
 	for _, part := range append(findElements(root, "main"), root) {
 		for _, a := range findElements(part, "a") {
-			if href, _ := findAttribute(a, "href"); strings.Contains(textContent(a), label) {
+			href, _ := findAttribute(a, "href")
+			if strings.Contains(textContent(a), label) {
 				return p.client.Get(ctx, href)
 			}
 		}

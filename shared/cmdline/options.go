@@ -29,7 +29,8 @@ func Straighten(root *cobra.Command, args []string) ([]string, error) {
 			}
 			continue
 		}
-		if args[i] = word; word == "--" {
+		args[i] = word
+		if word == "--" {
 			break
 		}
 		name, value, joined := strings.Cut(word, "=")

@@ -14,7 +14,8 @@ func (s State) Answer(f Facts, q Message) (Change, Message, error) {
 	e.raiseGenerationsAboveJoiner(q)
 	nonces, waits := map[Pattern]string{}, map[Pattern]string{}
 	for _, d := range q.Domains {
-		if e.mergePeerClaim(q.From, d); d.Wish == Keep {
+		e.mergePeerClaim(q.From, d)
+		if d.Wish == Keep {
 			continue
 		}
 		if why := e.decideDomainRequest(q, d); why != "" {
@@ -50,7 +51,8 @@ func (e *stateEdit) decideDomainRequest(q Message, d Entry) (waits string) {
 	case r.Site != q.From || (d.Site != q.From && d.Site != e.Site): // a third site owns it
 	case r.Standby != e.Site && r.Standby != "": // only that one can cede it
 	default:
-		if waits = e.cedeToRequester(q, r, d); waits != "" {
+		waits = e.cedeToRequester(q, r, d)
+		if waits != "" {
 			return waits
 		}
 	}
@@ -95,7 +97,9 @@ func (e *stateEdit) cedeToRequester(q Message, r Row, d Entry) (waits string) {
 	if err != nil {
 		return err.Error()
 	}
-	if r.Generation, r.Standby = g, e.Site; d.Wish == LetGo || d.Standby == "" && d.Site == q.From {
+	r.Generation = g
+	r.Standby = e.Site
+	if d.Wish == LetGo || d.Standby == "" && d.Site == q.From {
 		r.Standby = ""
 	}
 	e.putRowWithNewNonce(r)

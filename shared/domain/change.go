@@ -99,7 +99,8 @@ func (e *stateEdit) toChange() Change {
 		e.advanceHistory()
 	}
 	// What a site has heard is no part of its history, or two sites would keep each other writing.
-	if changed = changed || e.Unheard != b.Unheard || e.Missing != b.Missing || !slices.EqualFunc(e.Peers, b.Peers, Peer.equalHeard); changed {
+	changed = changed || e.Unheard != b.Unheard || e.Missing != b.Missing || !slices.EqualFunc(e.Peers, b.Peers, Peer.equalHeard)
+	if changed {
 		e.Serial++
 	}
 	return Change{State: e.State, Changed: changed, Events: e.events}

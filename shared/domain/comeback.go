@@ -116,7 +116,8 @@ func (s State) GiveUp(f Facts, p Pattern) Change {
 func (s State) Evicted(f Facts, p Pattern) Change {
 	e := s.beginEdit(f)
 	if r, _ := s.Row(p); r.Exit == ExitDue {
-		if r.Exit = ExitDraining; r.Serves(s.Site) {
+		r.Exit = ExitDraining
+		if r.Serves(s.Site) {
 			r.Exit = NoExit
 		}
 		e.putRow(r)

@@ -152,7 +152,8 @@ func TestS14_NoMessageCausesAFalseDataLoss(t *testing.T) {
 		mixed := rapid.Bool().Draw(r, "previous version")
 		backup, sent := east.State, []domain.Message{east.question(west)}
 		deliver := func(m domain.Message) {
-			if to := map[string]*site{"east": east, "west": west}[m.To]; m.Answers {
+			to := map[string]*site{"east": east, "west": west}[m.To]
+			if m.Answers {
 				to.store(to.Learn(to.facts(), m))
 			} else {
 				sent = append(sent, to.answer(m))

@@ -123,7 +123,8 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 	}
 	for _, d := range a.Domains {
 		r := e.initialRowAfterJoin(a.From, d.Claim, used)
-		if r.Unfetched = r.Site == e.Site && d.Unfetched; r.Site == e.Site && !d.Unfetched {
+		r.Unfetched = r.Site == e.Site && d.Unfetched
+		if r.Site == e.Site && !d.Unfetched {
 			if err := e.markTakenOverAfterRebuild(&r, a.Knows, m.By); err != nil {
 				return Change{}, err
 			}

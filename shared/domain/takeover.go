@@ -89,7 +89,10 @@ func (e *stateEdit) takeOverDomain(r Row, t TakeOver) error {
 		r.Last.Generation = g
 		e.addEvent(TakenOver, r.Pattern, t.By, "with generation %d, the other site is down since %s: %s", g, t.DownSince.UTC().Format(time.RFC3339), t.Why)
 	}
-	if r.Generation, r.Handover, r.LetGo = g, (Handover{}), false; t.Destroyed {
+	r.Generation = g
+	r.Handover = Handover{}
+	r.LetGo = false
+	if t.Destroyed {
 		r.Standby = ""
 	}
 	e.putRowWithNewNonce(r)
@@ -135,7 +138,8 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 		if !o.Pattern.Contains(r.Pattern) || !r.Serves(s.Site) {
 			continue
 		}
-		if found = true; r.Pause.For > 0 {
+		found = true
+		if r.Pause.For > 0 {
 			return Change{}, Refuse(NotNow, "holders of the other site may still act in %s, for up to %s after the takeover; check the scopes after that", r.Pattern, r.Pause.For)
 		}
 		if o.Scopes && r.Unseen != 0 {
@@ -148,7 +152,8 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 		}
 		e.putRow(r)
 	}
-	if r := s.Covering(o.Pattern); !found {
+	r := s.Covering(o.Pattern)
+	if !found {
 		if err := s.checkServesDomain(o.Pattern, r); err != nil {
 			return Change{}, err
 		}

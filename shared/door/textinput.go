@@ -153,7 +153,8 @@ func normalizeObjectMembers(m protoreflect.Message, text []byte, now time.Time) 
 		if err != nil {
 			return nil, err
 		}
-		if end := int(members.InputOffset()); read != nil {
+		end := int(members.InputOffset())
+		if read != nil {
 			out, copied = append(append(out, text[copied:end-len(value)]...), read...), end
 		}
 	}

@@ -79,7 +79,8 @@ func abortRequestOnCancel(ctx context.Context, w http.ResponseWriter, r *http.Re
 	c := http.NewResponseController(w) // where w has no deadlines its client is waited for
 	cancel := context.AfterFunc(ctx, func() {
 		defer close(done)
-		if unread = !body.fullyRead.Load(); unread {
+		unread = !body.fullyRead.Load()
+		if unread {
 			_ = c.SetReadDeadline(time.Unix(1, 0)) // long ago
 		}
 		_ = c.SetWriteDeadline(clock.System().Now().Add(responseGrace))

@@ -90,7 +90,8 @@ func (r Request) canonicalContent() (media string, body []byte) {
 		}
 		return kind, r.Body
 	}
-	if parameters = strings.Trim(parameters, " \t"); parameters != "" {
+	parameters = strings.Trim(parameters, " \t")
+	if parameters != "" {
 		kind += ";" + parameters
 	}
 	return kind, r.Body

@@ -19,7 +19,8 @@ func factsAtWest(owner string) lease.Facts {
 // attemptAt returns a record that began some minutes ago. An outcome is kept for an hour.
 func attemptAt(attempt string, minutesAgo time.Duration, state idempotency.State) idempotency.Record {
 	r := idempotency.Record{Name: idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "v1"}, Attempt: attempt, State: state}
-	if r.BegunAt = factsAtWest("").Now.Add(-minutesAgo * time.Minute); state.Terminal() {
+	r.BegunAt = factsAtWest("").Now.Add(-minutesAgo * time.Minute)
+	if state.Terminal() {
 		r.KeepUntil = r.BegunAt.Add(time.Hour)
 	}
 	return r

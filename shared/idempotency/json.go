@@ -32,7 +32,8 @@ func canCanonicalizeLosslessly(text []byte) bool {
 		case c == '"':
 			i = endOfString(text, i)
 		case c == '[' || c == '{':
-			if depth++; depth > maxDepth {
+			depth++
+			if depth > maxDepth {
 				return false
 			}
 		case c == ']' || c == '}':

@@ -94,7 +94,8 @@ func (c *clientCall) sendOpenFrame(request any) error {
 	c.conn.out.waitForBufferSpace(c.ctx)
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if c.err = c.conn.err; c.err != nil {
+	c.err = c.conn.err
+	if c.err != nil {
 		return c.err
 	}
 	if c.ctx.Err() != nil {

@@ -61,7 +61,8 @@ func (c *Client) Close() error {
 	a, fallback := c.current, c.fallback
 	c.mu.Unlock()
 	if a != nil {
-		if <-a.done; a.conn != nil {
+		<-a.done
+		if a.conn != nil {
 			a.conn.closeWithError(closedError())
 		}
 	}

@@ -27,7 +27,8 @@ type dying struct {
 func (l *dying) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		if l.left--; err != nil || l.left < 0 {
+		l.left--
+		if err != nil || l.left < 0 {
 			return conn, err
 		}
 		conn.Close()

@@ -141,7 +141,8 @@ func (s *sender) addUnsentBytes(bytes int) {
 }
 
 func (s *sender) enqueueFrame(f []byte) {
-	if s.addUnsentBytes(len(f)); !s.frames.Put(f) {
+	s.addUnsentBytes(len(f))
+	if !s.frames.Put(f) {
 		s.addUnsentBytes(-len(f))
 	}
 }

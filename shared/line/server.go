@@ -38,7 +38,8 @@ var _ grpc.ServiceRegistrar = (*Server)(nil)
 
 func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	add := func(name string, serve func(*serverCall) (any, error)) {
-		if name = "/" + d.ServiceName + "/" + name; s.methods == nil {
+		name = "/" + d.ServiceName + "/" + name
+		if s.methods == nil {
 			s.methods = map[string]method{}
 		}
 		s.methods[name] = method{name, serve}

@@ -67,7 +67,8 @@ func (s timeParts) resolveDate(today time.Time) (time.Time, error) {
 	date := today
 	switch {
 	case s.month != 0:
-		if date = s.dateFromMonthAndDay(today); date.Day() != s.day {
+		date = s.dateFromMonthAndDay(today)
+		if date.Day() != s.day {
 			return date, fmt.Errorf("%s %d has no day %d", s.month, date.Year(), s.day)
 		}
 	case s.relativeDay == "":

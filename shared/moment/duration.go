@@ -75,7 +75,9 @@ func parseDurationPhrase(phrase string) (time.Duration, error) {
 			return 0, errNoDuration
 		}
 		part, err := multiplyByUnit(strings.Replace(found[1], ",", ".", 1), unit)
-		if sum, former = sum+part, unit; err != nil || sum < 0 {
+		sum = sum + part
+		former = unit
+		if err != nil || sum < 0 {
 			return 0, errTooLong
 		}
 	}

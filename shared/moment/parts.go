@@ -139,7 +139,8 @@ func (s *timeParts) parse12HourClock(m []string) error {
 	if hour < 1 || hour > 12 {
 		return errMisplaced
 	}
-	if hour %= 12; strings.EqualFold(m[4], "p") {
+	hour %= 12
+	if strings.EqualFold(m[4], "p") {
 		hour += 12
 	}
 	return s.parse24HourClock([]string{m[0], strconv.Itoa(hour), m[2], m[3], ""})
@@ -156,7 +157,8 @@ func (s *timeParts) parse24HourClock(m []string) error {
 
 func (s *timeParts) parseNoonOrMidnight(m []string) error {
 	clock := 12 * time.Hour
-	if s.midnight = strings.EqualFold(m[1], "midnight"); s.midnight {
+	s.midnight = strings.EqualFold(m[1], "midnight")
+	if s.midnight {
 		clock = 0
 	}
 	return setOnce(&s.clock, &clock)
@@ -171,7 +173,8 @@ func (s *timeParts) parseRelativeDay(m []string) error {
 }
 
 func (s *timeParts) parseWeekday(m []string) error {
-	if s.other = m[1] != ""; s.other && strings.EqualFold(m[1], "next") != (s.way == forward) {
+	s.other = m[1] != ""
+	if s.other && strings.EqualFold(m[1], "next") != (s.way == forward) {
 		return errMisplaced
 	}
 	weekday := time.Weekday(strings.Index("sun mon tue wed thu fri sat", strings.ToLower(m[2])[:3]) / 4)

@@ -118,7 +118,8 @@ func foreignOwnerOfPath(path string) string {
 		if err != nil {
 			return ownerIfOtherUser(info)
 		}
-		if links++; !filepath.IsAbs(to) {
+		links++
+		if !filepath.IsAbs(to) {
 			to = filepath.Join(filepath.Dir(path), to)
 		}
 		path = to

@@ -97,7 +97,8 @@ var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
 func CommandLine(words ...string) string {
 	out := make([]string, len(words))
 	for i, word := range words {
-		if out[i] = word; !plainWord.MatchString(word) {
+		out[i] = word
+		if !plainWord.MatchString(word) {
 			out[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}

@@ -193,7 +193,8 @@ func (c Calendar) usageAt(at, now time.Time, r Reservation) usage {
 func (c Calendar) aliveExcept(id string, now time.Time) []Reservation {
 	var out []Reservation
 	for _, p := range c.Promises {
-		if p = c.InEffect(p, now); p.ID != id && p.State.Alive() {
+		p = c.InEffect(p, now)
+		if p.ID != id && p.State.Alive() {
 			out = append(out, p)
 		}
 	}

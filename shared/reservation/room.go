@@ -60,7 +60,8 @@ func (c Calendar) findBlockingReservation(units, own int, others []Reservation) 
 		return nil
 	}
 	for _, p := range active {
-		if over -= p.Units; over <= 0 {
+		over -= p.Units
+		if over <= 0 {
 			return &p
 		}
 	}

@@ -47,7 +47,8 @@ func ParsePattern(text string) (Pattern, error) {
 	if err != nil || !open {
 		return Pattern{tenant: s.tenant, text: s.String()}, err
 	}
-	if name = escapePattern(s.kind.foldCase(name)); len(name) > MaxName {
+	name = escapePattern(s.kind.foldCase(name))
+	if len(name) > MaxName {
 		return Pattern{}, &InvalidError{Field: "name", Value: name, Allowed: "must have at most 200 bytes in a pattern"}
 	}
 	return Pattern{tenant: tenant, text: tenant + "/" + kind + ":" + name}, nil

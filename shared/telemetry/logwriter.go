@@ -155,7 +155,8 @@ func (w *logWriter) drainQueue(l line, buffer []byte) {
 		if l.written != nil || len(buffer)+len(l.text) > maxWriteSize {
 			write()
 		}
-		if buffer = append(buffer, l.text...); l.written != nil {
+		buffer = append(buffer, l.text...)
+		if l.written != nil {
 			close(l.written)
 		}
 		if len(w.queue) == 0 {

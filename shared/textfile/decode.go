@@ -83,7 +83,8 @@ func decodeWindows1252(raw []byte) ([]byte, error) {
 	letters := 0
 	for i, b := range raw {
 		r := charmap.Windows1252.DecodeByte(b)
-		if letters++; b < utf8.RuneSelf || !unicode.IsLetter(r) {
+		letters++
+		if b < utf8.RuneSelf || !unicode.IsLetter(r) {
 			letters = 0
 		}
 		switch {

@@ -124,7 +124,8 @@ func (e Event) mergeWorst(o Event) Event {
 	worst.Unknown = e.Unknown + o.Unknown
 	worst.UncertainAt, worst.KillAt, worst.Deadline = earliestNonZero(e.UncertainAt, o.UncertainAt), earliestNonZero(e.KillAt, o.KillAt), earliestNonZero(e.Deadline, o.Deadline)
 	worst.GraceUntil = min(e.GraceUntil, o.GraceUntil)
-	if worst.EndsAt = earliestNonZero(e.EndsAt, o.EndsAt); worst.EndsAt == o.EndsAt {
+	worst.EndsAt = earliestNonZero(e.EndsAt, o.EndsAt)
+	if worst.EndsAt == o.EndsAt {
 		worst.EndsWhy = o.EndsWhy
 	}
 	return worst

@@ -52,7 +52,8 @@ func (h *Hold) followEvents(life context.Context, stream eventStream, onEvent fu
 			return
 		}
 		notify(h.markSidecarUnreachable())
-		if stream = h.reconnect(life, notify); stream == nil {
+		stream = h.reconnect(life, notify)
+		if stream == nil {
 			return
 		}
 	}

@@ -66,7 +66,8 @@ func (e *Execution) executeOrReplay(ctx context.Context, do func(context.Context
 	defer func() {
 		ctx, giveUp := context.WithTimeout(context.WithoutCancel(ctx), completeTimeout)
 		defer giveUp()
-		if said := e.Complete(ctx, outcome, rerun); err == nil {
+		said := e.Complete(ctx, outcome, rerun)
+		if err == nil {
 			err = said
 		}
 	}()

@@ -45,7 +45,8 @@ func (h *Hold) releaseSpanFacts(err error) tracing.Facts {
 		f.Result, f.Reason = "refused", refused.Reason
 		return f
 	}
-	if f.Result = "released"; err != nil {
+	f.Result = "released"
+	if err != nil {
 		return f.Unanswered()
 	}
 	return f

@@ -31,7 +31,8 @@ func (c *leaseCounters) assignLease(h *hold, lease string, restored bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if old != nil {
-		if old.holds--; old.holds == 0 {
+		old.holds--
+		if old.holds == 0 {
 			delete(c.byLease, old.lease)
 		}
 	}

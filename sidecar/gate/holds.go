@@ -67,7 +67,8 @@ func (g *Gate) findHold(key ownership.Key) *hold {
 
 // currentTerm reads the trust before the entry, so that an old entry never meets a newer trust.
 func (g *Gate) currentTerm(h *hold) (ownership.Term, bool) {
-	if trust := g.trust.Load(); h != nil {
+	trust := g.trust.Load()
+	if h != nil {
 		if e := h.entry.Load(); e != nil {
 			return e.Under(trust), true
 		}

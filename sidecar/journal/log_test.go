@@ -183,7 +183,8 @@ func TestI6_ADamagedLogHidesNoIntent(t *testing.T) {
 			}
 			kill(t, j, cfg)
 			text := tc.damage(readFiles(t, cfg)[".wal"])
-			if require.NoError(t, os.Remove(cfg.Path+".wal")); text != nil {
+			require.NoError(t, os.Remove(cfg.Path+".wal"))
+			if text != nil {
 				files{".wal": text}.write(t, cfg)
 			}
 			again := open(t, cfg)
@@ -259,7 +260,8 @@ func TestAnOutcomeIsAppendedDuringACommit(t *testing.T) {
 	impatient, giveUp := context.WithCancel(t.Context())
 	commits, resume := 0, make(chan struct{})
 	cfg.Commit = func(commit func() error) error {
-		if commits++; commits == 2 {
+		commits++
+		if commits == 2 {
 			giveUp()
 			<-resume
 		}

@@ -23,7 +23,8 @@ func (j *Journal) startLogMove() {
 	m, result := moveResult{writes: j.backlog, upTo: j.log.End()}, make(chan moveResult, 1)
 	j.backlog, j.moving = nil, result
 	go func() {
-		switch m.err = j.cfg.Move(func() error { return j.commitToStore(m.writes, m.upTo) }); {
+		m.err = j.cfg.Move(func() error { return j.commitToStore(m.writes, m.upTo) })
+		switch {
 		case atomicfile.NoSpace(m.err):
 			_ = j.postponeOnFullDisk(nil, m.err) // nobody waits
 		case m.err != nil:

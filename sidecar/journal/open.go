@@ -87,7 +87,8 @@ func (s *store) initAndLoad(path string, newID func() string, k *recoveredState)
 		if _, err := tx.CreateBucketIfNotExists([]byte(bucketEffects)); err != nil {
 			return err
 		}
-		if *t = readTally(tx); t.Commit != uint64(tx.ID())-1 {
+		*t = readTally(tx)
+		if t.Commit != uint64(tx.ID())-1 {
 			if err := rebuildIndexes(tx, t); err != nil {
 				return err
 			}

@@ -231,7 +231,8 @@ func (s *store) listPageBefore(id string, parts [][]byte, most int) (found []eff
 				k, v = c.Prev()
 			}
 			for n := 0; k != nil; k, v = c.Prev() {
-				if n++; n > pageSize || most > 0 && len(found) == most {
+				n++
+				if n > pageSize || most > 0 && len(found) == most {
 					break
 				}
 				next = string(k)

@@ -190,7 +190,8 @@ func (j *Journal) drainLogToStore(more []*write) error {
 func (j *Journal) closeLog() error {
 	_ = j.awaitLogMove() // the mover has ended admission
 	log := j.log
-	if j.log = nil; log == nil {
+	j.log = nil
+	if log == nil {
 		return nil
 	}
 	return log.Close()
@@ -211,7 +212,8 @@ func (j *Journal) postponeOnFullDisk(batch []*write, cause error) error {
 			kept = append(kept, &write{effect: w.effect, mark: w.mark})
 		}
 	}
-	if j.pending = append(kept, j.pending...); batch != nil {
+	j.pending = append(kept, j.pending...)
+	if batch != nil {
 		j.committing = nil
 	}
 	return j.full

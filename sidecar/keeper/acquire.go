@@ -25,7 +25,9 @@ func (k *Keeper) Start(ctx context.Context, r node.Request) (key ownership.Key, 
 		}
 		fresh := k.watchers.add(keys[0]) // the request may end in this step
 		a := k.stepNode(node.Start{Request: r, Keys: keys})
-		if key, notices = a.Hold, fresh; key == keys[0] {
+		key = a.Hold
+		notices = fresh
+		if key == keys[0] {
 			return nil
 		}
 		k.watchers.remove(keys[0], fresh)

@@ -209,7 +209,8 @@ func (k *Keeper) updateHealth(w *node.Work) {
 	if w.Trust != nil {
 		k.cfg.Health.Trusted(*w.Trust, w.SessionEnded, k.stepped)
 	}
-	if k.planned = k.stepped.Add(k.cfg.Budget.Interval); w.Wake != 0 {
+	k.planned = k.stepped.Add(k.cfg.Budget.Interval)
+	if w.Wake != 0 {
 		k.planned = max(min(k.planned, w.Wake), k.stepped)
 	}
 }
@@ -230,7 +231,8 @@ func (ws watchers) remove(key ownership.Key, ch chan node.Notice) {
 		return
 	}
 	close(ch)
-	if ws[key] = slices.Delete(ws[key], at, at+1); len(ws[key]) == 0 {
+	ws[key] = slices.Delete(ws[key], at, at+1)
+	if len(ws[key]) == 0 {
 		delete(ws, key)
 	}
 }
@@ -242,7 +244,8 @@ func (ws watchers) watchHold(core *node.Node, key ownership.Key) (chan node.Noti
 		return nil, node.ErrNoHold
 	}
 	ch := ws.add(key)
-	if ch <- n; n.Final {
+	ch <- n
+	if n.Final {
 		ws.remove(key, ch)
 	}
 	return ch, nil
@@ -270,7 +273,8 @@ func (ws watchers) notify(n node.Notice) {
 		case <-ch:
 		default:
 		}
-		if ch <- n; n.Final {
+		ch <- n
+		if n.Final {
 			close(ch)
 		}
 	}

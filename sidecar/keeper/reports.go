@@ -145,7 +145,8 @@ func (k *Keeper) sendTracedHeartbeat(ctx context.Context, b lease.Beat) (a lease
 		span.End(heartbeatSpanFacts(a, err))
 		return a, err
 	}
-	if a, err = k.sendHeartbeat(ctx, b); a.Code != lease.Renewed {
+	a, err = k.sendHeartbeat(ctx, b)
+	if a.Code != lease.Renewed {
 		k.postToLoop(func() { k.traceFailedHeartbeat(began, heartbeatSpanFacts(a, err)) })
 	}
 	return a, err

@@ -254,7 +254,8 @@ func (k *Keeper) findRunningCallers(holds []node.HoldRecord) map[node.Binding][]
 		if _, known := out[h.Binding]; known || !k.isProcessAlive(h.Binding) {
 			continue
 		}
-		if out[h.Binding] = nil; h.Binding.Work != "" {
+		out[h.Binding] = nil
+		if h.Binding.Work != "" {
 			out[h.Binding] = k.cfg.Children(h.Binding.PID)
 		}
 	}

@@ -40,7 +40,8 @@ func newDevCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "dev", Short: "Run a local authority for development, without a configuration file", Long: devLong, Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := authority.DefaultConfig()
-			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {
+			cfg.Log.Format = telemetry.Format()
+			if cfg.Log.Format == "console" {
 				cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps
 			}
 			cfg, err := l.loadOverDefaults(cfg, cmd)

@@ -56,7 +56,8 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	if data.Rows = buildAuditRows(lines.Rows); r.Value("as") == "text" {
+	data.Rows = buildAuditRows(lines.Rows)
+	if r.Value("as") == "text" {
 		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeAuditReport(w, data.Rows, lines) }}}, nil
 	}
 	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))

@@ -46,12 +46,14 @@ func buildCaseViews(cases []overview.Case) []caseView {
 func (e *caseView) addScope(s *overview.Scope) {
 	c := s.Closure
 	if c != nil && c.Clean() && len(e.Scopes) > 1 {
-		if e.Together = append(e.Together, s); c.IsHolderUnreported() {
+		e.Together = append(e.Together, s)
+		if c.IsHolderUnreported() {
 			e.Unreported++
 		}
 		return
 	}
-	switch e.Single = append(e.Single, s); {
+	e.Single = append(e.Single, s)
+	switch {
 	case c == nil:
 	case len(c.ProviderCalls()) > 0:
 		e.Unknown++

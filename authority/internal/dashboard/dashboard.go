@@ -203,7 +203,8 @@ func (d *Dashboard) serveEventStream(w http.ResponseWriter, r *http.Request) {
 		case d.Clock.Boot().Sub(at) >= keepAlive:
 			ok, at = d.writeEvent(w, ": still here\n\n"), d.Clock.Boot()
 		}
-		if sent = version; !ok {
+		sent = version
+		if !ok {
 			return
 		}
 	}

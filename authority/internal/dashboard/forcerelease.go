@@ -27,7 +27,8 @@ func (d *Dashboard) loadReleaseData(r *request) (data releaseData, err error) {
 	if data.scopeData, err = d.loadScopeData(r, r.Value("s")); err != nil {
 		return data, err
 	}
-	if data.Holder = data.Only(); r.Value("epoch") == "" && r.Method == http.MethodGet {
+	data.Holder = data.Only()
+	if r.Value("epoch") == "" && r.Method == http.MethodGet {
 		return data, nil
 	}
 	if data.Epoch, err = r.parseEpochField(); err != nil {

@@ -34,7 +34,8 @@ func (d *Dashboard) loadJobData(r *request) (data jobData, err error) {
 	if data.Of, err = d.loadScopeData(r, data.blockingScope().String()); err != nil {
 		return data, err
 	}
-	if data.Index = slices.IndexFunc(data.Of.Queue, func(w waitqueue.Waiter) bool { return w.ID == data.Job.Request }); data.Index < 0 {
+	data.Index = slices.IndexFunc(data.Of.Queue, func(w waitqueue.Waiter) bool { return w.ID == data.Job.Request })
+	if data.Index < 0 {
 		data.Index = len(data.Of.Queue)
 	}
 	return data, nil

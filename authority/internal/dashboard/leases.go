@@ -59,7 +59,8 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 		return view{File: &file{Type: "text/csv; charset=utf-8", Name: "leases.csv", Write: func(w io.Writer) error { return writeLeasesCSV(w, rows) }}}, nil
 	}
 	data.Overdue = len(filterRows(rows, func(h *overview.Held) bool { return h.State == overview.Overdue }))
-	if data.Rows, data.Pager = paginateRows(r, rows); len(rows) == 0 {
+	data.Rows, data.Pager = paginateRows(r, rows)
+	if len(rows) == 0 {
 		data.Similar = findSimilarScope(r.Board, q)
 	}
 	data.Usual, err = d.Overview.Usual(r.Context(), data.Rows)

@@ -146,7 +146,8 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 		w.Header().Set("Content-Security-Policy", contentSecurityPolicy+strings.Join(d.EmbedIn, " "))
 	}
 	f := frame{request: r, view: v}
-	if f.Solo = f.Solo || r.Secret == ""; !f.Solo {
+	f.Solo = f.Solo || r.Secret == ""
+	if !f.Solo {
 		f.Health, _ = d.Doctor.Latest(r.Person) // without a report, the footer has only the link
 		f.Site = d.Sites.Notice(r.Person)
 		f.Recovery = d.Operator.RecoveryState(r.Person)

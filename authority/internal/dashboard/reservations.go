@@ -96,7 +96,8 @@ func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	if data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3}); err != nil {
 		return v, err
 	}
-	if data.Preview, err = d.previewReservation(r, r.parseFreezeForm); data.Preview != nil {
+	data.Preview, err = d.previewReservation(r, r.parseFreezeForm)
+	if data.Preview != nil {
 		data.Preview.Kept = nil // it has only those that are waited for, and Held counts all
 	}
 	return v, err

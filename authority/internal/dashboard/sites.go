@@ -44,7 +44,8 @@ func (d *Dashboard) showSitesPage(r *request) (view, error) {
 		return cmp.Compare(domainSortRank(a), domainSortRank(b))
 	}))
 	v := view{Template: "sites", Nav: "sites", Shape: fmt.Sprint(len(all.Sites)), Data: data}
-	if data.Compared = r.Value("compare") != "" && len(all.Sites) > 0; data.Compared {
+	data.Compared = r.Value("compare") != "" && len(all.Sites) > 0
+	if data.Compared {
 		v.Shape = ""
 		data.Warnings, err = d.Sites.Warnings(r.Context(), r.Person)
 	}
@@ -405,7 +406,8 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 	if t.DownSince, err = r.parseTimeField("down_since", moment.Last); err != nil {
 		return view{}, err
 	}
-	switch t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver); {
+	t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
+	switch {
 	case err != nil:
 		return view{}, siteErrorToRefusal(err)
 	case len(t.Domains) == 0: // as when the form is sent again

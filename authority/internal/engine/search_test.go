@@ -118,7 +118,8 @@ func TestI11_ExhaustiveSearchFindsNoRecoveryThatLosesWhatWasTold(t *testing.T) {
 	var extend func(events []lostEvent)
 	extend = func(events []lostEvent) {
 		for members := 1; members <= 2; members++ {
-			if played++; playLostPart(t, members, events) {
+			played++
+			if playLostPart(t, members, events) {
 				recovered++
 			}
 		}

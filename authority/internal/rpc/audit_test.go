@@ -34,7 +34,8 @@ func (b *bench) listAuditActions(who string, r *pb.ListAuditRequest) (actions []
 		for _, e := range list.GetEntries() {
 			actions = append(actions, e.GetAction())
 		}
-		if r.PageToken = list.GetNextPageToken(); r.PageToken == "" {
+		r.PageToken = list.GetNextPageToken()
+		if r.PageToken == "" {
 			require.Len(b.t, actions, int(list.GetTotal()))
 			return actions
 		}

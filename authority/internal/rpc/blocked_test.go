@@ -38,7 +38,8 @@ func (b *bench) reopen(who string, r *pb.ReopenScopesRequest) (results []string)
 	got, err := pb.NewBlockedServiceClient(b.dialOperatorAPI(who)).ReopenScopes(b.t.Context(), r)
 	require.NoError(b.t, err)
 	for _, s := range got.GetScopes() {
-		if results = append(results, s.GetAnswer().GetReason()); s.GetOpen() {
+		results = append(results, s.GetAnswer().GetReason())
+		if s.GetOpen() {
 			results[len(results)-1] = "open"
 		}
 	}

@@ -33,7 +33,8 @@ func TestEveryFilterOfEveryReadRefusesWhatNoStoreTakes(t *testing.T) {
 				continue
 			}
 			in := dynamicpb.NewMessage(m.Input())
-			if bad := protoreflect.ValueOfString("a\x00b"); f.IsList() {
+			bad := protoreflect.ValueOfString("a\x00b")
+			if f.IsList() {
 				in.Mutable(f).List().Append(bad)
 			} else {
 				in.Set(f, bad)

@@ -22,7 +22,8 @@ func (d Dialect) Waiters(f store.WaiterFilter) List {
 
 func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor) Query {
 	from, where, order := ` FROM waiter w`, sqlCondition(isWaiting), `w.order_at, w.id`
-	if id := f.Scope.ID(); f.Ended && !f.AsOf.IsZero() {
+	id := f.Scope.ID()
+	if f.Ended && !f.AsOf.IsZero() {
 		where = allOf(anyOf(where, sqlCondition(`w.ended_at > ?`, d.Time(f.AsOf))), everWaitedForScope(f))
 	} else if !f.Scope.IsZero() {
 		from, where, order = fromQueueEntries, sqlCondition(inQueue+` AND p.scope_id = ?`, id[:]), `p.order_at, p.waiter`
@@ -35,7 +36,8 @@ func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor)
 
 func (d Dialect) endedRequestsQuery(f store.WaiterFilter, after *store.Cursor) Query {
 	from, where, order := ` FROM waiter w`, sqlCondition(`w.state <> 'waiting'`), `w.id`
-	if id := f.Scope.ID(); !f.Scope.IsZero() {
+	id := f.Scope.ID()
+	if !f.Scope.IsZero() {
 		from, where, order = fromQueueEntries, sqlCondition(`p.standing = 'past' AND p.scope_id = ?`, id[:]), `p.waiter`
 	}
 	if after != nil {
@@ -48,7 +50,8 @@ func (d Dialect) endedRequestsQuery(f store.WaiterFilter, after *store.Cursor) Q
 // CountWaiters returns the query for one number.
 func (d Dialect) CountWaiters(f store.WaiterFilter) Query {
 	from, where := ` FROM waiter w`, sqlCondition(isWaiting)
-	if id := f.Scope.ID(); f.Ended {
+	id := f.Scope.ID()
+	if f.Ended {
 		where = everWaitedForScope(f)
 	} else if !f.Scope.IsZero() {
 		from, where = fromQueueEntries, sqlCondition(inQueue+` AND p.scope_id = ?`, id[:])

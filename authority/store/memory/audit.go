@@ -136,7 +136,8 @@ func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous
 	err := s.runWrite(ctx, "AppendAuditLink", func(c *call) error {
 		head := c.audit.lastLink()
 		covers := l.Through == head.Through || c.audit.countUpTo(l.Through) > c.audit.countUpTo(l.Through-1)
-		if follows = covers && bytes.Equal(head.Hash, previous) && (head.Number == 0 || head.Number == l.Number-1); follows {
+		follows = covers && bytes.Equal(head.Hash, previous) && (head.Number == 0 || head.Number == l.Number-1)
+		if follows {
 			c.audit.links = append(c.audit.links, cloneLink(l))
 		}
 		return nil
@@ -175,7 +176,8 @@ func (s *Store) SwapWebhookCursor(ctx context.Context, next store.WebhookCursor)
 		n := c.audit.countUpTo(next.Through)
 		hasLine := n > 0 && c.audit.lines[n-1].Seq == next.Through && c.audit.lines[n-1].At.Equal(next.ThroughAt)
 		stored, ok := c.webhooks[next.Name]
-		if swapped = ok && stored.Version == next.Version && (stored.Through == next.Through || hasLine); swapped {
+		swapped = ok && stored.Version == next.Version && (stored.Through == next.Through || hasLine)
+		if swapped {
 			c.webhooks[next.Name] = store.WebhookCursor{Name: next.Name, Version: next.Version + 1, Through: next.Through, State: next.State}
 		}
 		return nil

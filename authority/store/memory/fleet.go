@@ -189,7 +189,8 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	var t store.JoinToken
 	err := s.runWrite(ctx, "SpendJoinToken", func(c *call) error {
-		if t, _ = c.tokens.get(hash); t.UsesLeft <= 0 || !t.ExpiresAt.After(c.now()) {
+		t, _ = c.tokens.get(hash)
+		if t.UsesLeft <= 0 || !t.ExpiresAt.After(c.now()) {
 			return store.ErrTokenRefused
 		}
 		t.UsesLeft--

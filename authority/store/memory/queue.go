@@ -92,7 +92,8 @@ func (r *records) deadlockCandidates(named []string) ([]waitqueue.Waiter, []leas
 	forEach(named, add)
 	for _, w := range r.waiting.rows {
 		before := len(lineageLeases)
-		if forEach(lease.Wholes(w.Lineage), add); len(lineageLeases) > before || w.AsksForSeveral() {
+		forEach(lease.Wholes(w.Lineage), add)
+		if len(lineageLeases) > before || w.AsksForSeveral() {
 			waiters = append(waiters, w)
 		}
 	}

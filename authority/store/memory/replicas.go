@@ -64,7 +64,8 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 	var st store.Standing
 	var mine replicaRow
 	err := s.runWrite(ctx, "Renew", func(c *call) (err error) {
-		if mine, st, err = c.lockAndCountCommit(inc.ID); mine.id != "" {
+		mine, st, err = c.lockAndCountCommit(inc.ID)
+		if mine.id != "" {
 			c.replicas.put(mine)
 		}
 		return err
@@ -290,7 +291,8 @@ func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commi
 			db.replicas.delete(r)
 		} else if st.Raised {
 			kept := *r
-			if kept.checkIn = ""; st.Switchover {
+			kept.checkIn = ""
+			if st.Switchover {
 				kept.commits += enlist.Skipped
 			}
 			db.replicas.put(kept)

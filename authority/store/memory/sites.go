@@ -41,7 +41,8 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 			return err
 		}
 		var st store.Standing
-		switch mine, st, err = c.lockAndCountCommit(s.own.Replica); {
+		mine, st, err = c.lockAndCountCommit(s.own.Replica)
+		switch {
 		case err != nil:
 			return err
 		case mine.id == "" && s.own.Replica != "":
@@ -53,7 +54,8 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 			return err
 		}
 		c.authority.sites.version, c.authority.sites.state = change.Version, change.State
-		if c.audit.add(change.Audit...); mine.id != "" {
+		c.audit.add(change.Audit...)
+		if mine.id != "" {
 			c.replicas.put(mine)
 		}
 		if c.cfg.SitesSaved != nil {
@@ -142,7 +144,10 @@ func (db *Database) putKey(rec idempotency.Record) {
 
 func (db *Database) markChanged(id [32]byte, s scope.Scope, lowered bool) {
 	row, _ := db.changes.get(id)
-	if row.id, row.scope, row.pending = id, s, true; lowered {
+	row.id = id
+	row.scope = s
+	row.pending = true
+	if lowered {
 		row.lowered = max(db.authority.replication.head, 1)
 	}
 	db.changes.put(row)

@@ -178,7 +178,8 @@ func newGroupIndex[K, G comparable, V any](t *table[K, V], order func(a, b *V) i
 func (ix *groupIndex[G, V]) replaceRow(old, row *V) {
 	if old != nil {
 		for _, g := range ix.groups(old) {
-			if ix.of[g] = removeSorted(ix.of[g], old, ix.order); len(ix.of[g]) == 0 {
+			ix.of[g] = removeSorted(ix.of[g], old, ix.order)
+			if len(ix.of[g]) == 0 {
 				delete(ix.of, g)
 			}
 		}

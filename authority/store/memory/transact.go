@@ -36,7 +36,8 @@ func (s *Store) TransactCounted(ctx context.Context, b store.Batch, decide func(
 		if err := c.decideAndCommit(b, l.out, decide); err != nil {
 			return err
 		}
-		if mine = l.mine; mine.id != "" {
+		mine = l.mine
+		if mine.id != "" {
 			c.replicas.put(mine)
 		}
 		return nil
@@ -54,7 +55,8 @@ func (c *call) decideAndCommit(b store.Batch, l store.Loaded, decide func(store.
 		return err
 	}
 	var changes store.Changes
-	if c.runUnlocked(func() { changes, err = decide(l) }); err != nil {
+	c.runUnlocked(func() { changes, err = decide(l) })
+	if err != nil {
 		return err
 	}
 	if err := c.runHook(Point{Step: StepCommit}, store.ErrOutcomeUnknown); err != nil {

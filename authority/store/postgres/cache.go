@@ -121,7 +121,8 @@ func (s *snapshot) addScopeState(id scope.ID, state *scopeState, named []string)
 		s.Leases[id] = state.leases
 	}
 	for i := range state.next {
-		if w := &state.next[i]; i < store.Heads {
+		w := &state.next[i]
+		if i < store.Heads {
 			s.Stand(id, *w, false)
 		} else if slices.Contains(named, w.ID) {
 			s.Know(*w)
@@ -355,7 +356,8 @@ func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide fun
 	if mine.commits, err = s.commitWithProof(ctx, sql, append(args, known.Domains)); err != nil {
 		return 0, err
 	}
-	if backoff.recordResult(mine.commits == 0); mine.commits == 0 {
+	backoff.recordResult(mine.commits == 0)
+	if mine.commits == 0 {
 		return 0, errCacheMiss
 	}
 	s.self.recordCommit(mine)

@@ -203,7 +203,8 @@ func maybeDiscardPlans(ctx context.Context, conn *pgx.Conn) error {
 	if !ok {
 		return nil
 	}
-	if l.loads++; l.loads < first || l.loads&(l.loads-1) != 0 && l.loads%seldom != 0 {
+	l.loads++
+	if l.loads < first || l.loads&(l.loads-1) != 0 && l.loads%seldom != 0 {
 		return nil
 	}
 	_, err := conn.Exec(ctx, `DISCARD PLANS`)

@@ -137,7 +137,8 @@ func (s *Store) runSecondLoadPipeline(ctx context.Context, conn *pgxpool.Conn, l
 	}
 	results := conn.SendBatch(ctx, p)
 	err := readSecondLoadPipeline(results, &l.Loaded, queues, cycles)
-	if closeErr := results.Close(); err == nil {
+	closeErr := results.Close()
+	if err == nil {
 		err = translateError(closeErr)
 	}
 	return err

@@ -171,7 +171,8 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 	}
 	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.ClockSteps, &e.Switchover,
 		&e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt, &e.Pausing, &e.ReclaimsIn, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
-	if closeErr := results.Close(); err == nil {
+	closeErr := results.Close()
+	if err == nil {
 		err = closeErr
 	}
 	return e, live, translateError(err)

@@ -171,7 +171,9 @@ func (o *replicaState) unlockMarker() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	lock := o.lock
-	if o.lock, o.lockName = nil, ""; lock == nil {
+	o.lock = nil
+	o.lockName = ""
+	if lock == nil {
 		return nil
 	}
 	return lock.Close()

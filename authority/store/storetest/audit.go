@@ -95,7 +95,8 @@ func (b *Bench) readAllAuditPages(t testing.TB, f store.AuditFilter) (out []stor
 	for after := (*store.AuditKey)(nil); ; after = new(out[len(out)-1].Key()) {
 		page, err := b.Store.FindAudit(t.Context(), f, after, 2)
 		require.NoError(t, err)
-		if out = append(out, page...); len(page) < 2 {
+		out = append(out, page...)
+		if len(page) < 2 {
 			return out
 		}
 	}

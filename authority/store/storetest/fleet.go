@@ -194,7 +194,8 @@ func testReadmittedNodeNeedsNewCertificate(t *testing.T, b *Bench) {
 	require.Empty(t, n.Refuses(old), "a restored node keeps its certificate")
 	for _, to := range []store.NodeState{store.NodeRemoved, store.NodeAdmitted} {
 		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "n1", Tenants: []string{"acme"}, From: n.State, To: to, By: "p", Reason: "r"}))
-		if n = b.loadOnlyNode(t, "n1"); to == store.NodeRemoved {
+		n = b.loadOnlyNode(t, "n1")
+		if to == store.NodeRemoved {
 			require.NotEmpty(t, n.Refuses(b.newCertificate("ca", 10)))
 		}
 	}

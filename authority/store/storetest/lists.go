@@ -59,7 +59,8 @@ func (b *Bench) setLeaseState(t testing.TB, l lease.Lease, state lease.State) le
 	if l.State == state {
 		return l
 	}
-	if l.State = state; state == lease.Ended {
+	l.State = state
+	if state == lease.Ended {
 		l.EndedAt, l.EndReason = b.Start.Now.Truncate(time.Microsecond), lease.Released
 	}
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(l.Scope), func(store.Loaded) (store.Changes, error) {
@@ -216,7 +217,8 @@ type changingList[T any] struct {
 func (c changingList[T]) requireEachRowPagedOnce(t *testing.T, asOf time.Time, withEnded bool) {
 	t.Helper()
 	for i := range 10 {
-		if row := c.add(); i%3 == 1 {
+		row := c.add()
+		if i%3 == 1 {
 			c.end(row, asOf)
 		}
 	}

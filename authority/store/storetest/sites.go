@@ -139,7 +139,9 @@ func (r *changeReader) readToEnd(t *testing.T) (all []store.ChangedRecord) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(page.Changes), r.limit)
 		require.Greater(t, page.Head, r.page.Head)
-		if all, r.page = append(all, page.Changes...), page; !page.More {
+		all = append(all, page.Changes...)
+		r.page = page
+		if !page.More {
 			return all
 		}
 	}

@@ -240,7 +240,8 @@ func (j *Job) exit() {
 	if s := j.stream; s != nil {
 		s.After(time.Millisecond, s.close)
 	}
-	if p := j.host.process; j.plan.Bound && !j.isAcquire() {
+	p := j.host.process
+	if j.plan.Bound && !j.isAcquire() {
 		p.After(time.Millisecond, func() { p.abandonAll(j.binding("")) })
 	}
 }

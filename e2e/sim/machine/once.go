@@ -119,7 +119,8 @@ func (a *attempt) reportOutcome() {
 func (m *Machine) callAuthority(serve func(context.Context, *connection) func()) {
 	p := m.process
 	p.After(0, func() {
-		if c := p.uplink.current; p.isServing() && p.uplink.isUsable() {
+		c := p.uplink.current
+		if p.isServing() && p.uplink.isUsable() {
 			c.toReplica(func(ctx context.Context) func() { return serve(ctx, c) })
 		}
 	})

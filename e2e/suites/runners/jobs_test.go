@@ -33,7 +33,8 @@ func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 				j := start(s.newJob(t), scope).awaitLog(holding)
 				s.requireHeld(t, scope)
 				end(j)
-				if succeeded := j.awaitExit(); name != "cancel" { // not every runner counts a cancel as a failure
+				succeeded := j.awaitExit()
+				if name != "cancel" { // not every runner counts a cancel as a failure
 					require.Equal(t, name == "success", succeeded)
 				}
 				s.requireFree(t, scope)

@@ -71,7 +71,8 @@ func (c *callers) scope(i int) scope.Scope {
 
 // nextClient returns the client for one more request.
 func (c *callers) nextClient() *client.Client {
-	if c.asked++; c.asked%perClient == 1 {
+	c.asked++
+	if c.asked%perClient == 1 {
 		fresh, err := client.Dial(c.sidecar.Socket)
 		require.NoError(c.b, err)
 		c.b.Cleanup(func() { fresh.Close() })

@@ -92,7 +92,8 @@ func TestTheAuthorityRecordsThatNoRequestOfARunWasFenced(t *testing.T) {
 	} {
 		s := "acme/environment:" + name
 		require.Regexp(t, c.prints, q.b.runAsJob(q.nodes[0], 0, "S="+s+"; "+c.script))
-		if explained := q.b.runAsOperator("concurrency", "explain", s); c.recorded {
+		explained := q.b.runAsOperator("concurrency", "explain", s)
+		if c.recorded {
 			require.Contains(t, explained, "released: "+unfenced)
 		} else {
 			require.NotContains(t, explained, unfenced)

@@ -86,7 +86,8 @@ func (g Grant) Covers(keys []guard.Key, m guard.Mark) error {
 		}
 		named = append(named, k.Slot)
 	}
-	if slices.Sort(named); !slices.Equal(named, g.Slots) {
+	slices.Sort(named)
+	if !slices.Equal(named, g.Slots) {
 		return fmt.Errorf("%w: it is for the slots %v of %s, and the write names %v", ErrOtherGrant, g.Slots, g.Scope, named)
 	}
 	if m.Epoch != g.Epoch || m.Lease != g.Lease {

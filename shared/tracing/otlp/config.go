@@ -75,7 +75,8 @@ func readHeaders(path string) (map[string]string, error) {
 	}
 	headers := map[string]string{}
 	for i, line := range strings.Split(string(text), "\n") {
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		name, value, ok := strings.Cut(strings.ReplaceAll(line, "\u00a0", " "), ":")

@@ -137,7 +137,8 @@ func (r *rival) goesOn(reserved, held map[saga.Place]string) bool {
 		delete(reserved, s.Place)
 		held[s.Place] = r.name
 	}
-	if r.at++; r.at == len(r.plan) {
+	r.at++
+	if r.at == len(r.plan) {
 		for _, s := range r.plan {
 			delete(held, s.Place)
 		}

@@ -30,7 +30,8 @@ func (closing) ListBlocked(_ context.Context, r *pb.ListBlockedRequest) (*pb.Lis
 		if r.GetScope() != "" && !scope.Match(r.GetScope(), name) {
 			continue
 		}
-		if list.Total++; list.Total <= r.GetLimit() {
+		list.Total++
+		if list.Total <= r.GetLimit() {
 			closure := &pb.Closure{Clean: i < 2, Since: timestamppb.New(since.Add(time.Duration(i) * 100 * time.Millisecond))}
 			list.Scopes = append(list.Scopes, &pb.ClosedState{Scope: name, Epoch: 8, Closure: closure})
 		}

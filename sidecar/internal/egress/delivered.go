@@ -37,7 +37,8 @@ func pollUntilDelivered(ctx context.Context, clk clock.Clock, provider syscall.C
 		if err != nil || left == 0 {
 			return err
 		}
-		if _ = clock.Wait(ctx, clk, pauses.NextBackOff()); ctx.Err() != nil {
+		_ = clock.Wait(ctx, clk, pauses.NextBackOff())
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -102,7 +102,8 @@ func (x Effects) Begin(permit *Permit, e effect.Effect, r RetryPolicy) (life *Ru
 	}
 	e.UnknownCause = cmp.Or(e.UnknownCause, effect.CauseOther)
 	life = &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}
-	if refused = life.beginUnderAllLeases(ctx); refused != nil {
+	refused = life.beginUnderAllLeases(ctx)
+	if refused != nil {
 		free()
 		permit.Done()
 		refused.Effect = e.ID

@@ -84,7 +84,8 @@ func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyReques
 	if err := checkLengths(textField{"lineage", out.Lineage, lease.MaxName}); err != nil {
 		return out, err
 	}
-	if out.Attempt = r.GetAttempt(); out.Attempt != "" {
+	out.Attempt = r.GetAttempt()
+	if out.Attempt != "" {
 		if _, err := ulid.ParseStrict(out.Attempt); err != nil {
 			return out, &inputError{"attempt", out.Attempt, "must be a ULID"}
 		}

@@ -42,7 +42,8 @@ func (c *acquireCalls) join(uid uint32, id string) (leave func(last func())) {
 	return func(last func()) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.running[name]--; c.running[name] == 0 {
+		c.running[name]--
+		if c.running[name] == 0 {
 			delete(c.running, name)
 			last() // before the next retry can attach
 		}

@@ -207,7 +207,8 @@ func dirOf(path string) string {
 // Serve handles requests until ctx ends.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	s.root = ctx
-	if err := s.watchRestored(ctx); ctx.Err() != nil {
+	err := s.watchRestored(ctx)
+	if ctx.Err() != nil {
 		return nil
 	} else if err != nil {
 		return err

@@ -211,7 +211,8 @@ func awaitGrantOrEnd(ctx context.Context, notices <-chan node.Notice, spans *acq
 				return last, nil
 			}
 			spans.observeNotice(n)
-			if last = n; n.State == ownership.Owned {
+			last = n
+			if n.State == ownership.Owned {
 				return n, nil
 			}
 		}

@@ -42,7 +42,8 @@ func (a *acquireSpans) observeNotice(n node.Notice) {
 	if a == nil || a.ended {
 		return
 	}
-	if a.last = n.Term; n.Successor != nil {
+	a.last = n.Term
+	if n.Successor != nil {
 		a.heldBy = n.Successor.Holder.String()
 	}
 	if n.State == ownership.Waiting && !a.waits {
@@ -62,7 +63,8 @@ func (a *acquireSpans) end() {
 	a.ended = true
 	facts := func() tracing.Facts {
 		f := termSpanFacts(a.last)
-		if f.HeldBy = a.heldBy; a.last.State == ownership.Waiting || a.last.State == ownership.Acquiring {
+		f.HeldBy = a.heldBy
+		if a.last.State == ownership.Waiting || a.last.State == ownership.Acquiring {
 			f.Result = "cancelled"
 		}
 		return f

@@ -121,7 +121,8 @@ func (l *Link) closeConn() {
 // SetSilent closes the connection and prevents a new one, or allows one again.
 func (l *Link) SetSilent(silent bool) {
 	l.update(func() {
-		if l.silent = silent; silent {
+		l.silent = silent
+		if silent {
 			l.closeConn()
 		}
 	})

@@ -158,7 +158,8 @@ func countFramesInMessage(frames []*pb.UpFrame) int {
 	}
 	size := 0
 	for i, f := range frames {
-		if size += proto.Size(f); i > 0 && (i == maxBatch || size > maxBytes) {
+		size += proto.Size(f)
+		if i > 0 && (i == maxBatch || size > maxBytes) {
 			return i
 		}
 	}

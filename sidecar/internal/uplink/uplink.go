@@ -148,7 +148,8 @@ func (u *Uplink) Run(ctx context.Context) error {
 			fast = 0
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
 		}
-		if down++; errors.Is(err, syscall.ECONNREFUSED) && down < len(u.cfg.Addresses) {
+		down++
+		if errors.Is(err, syscall.ECONNREFUSED) && down < len(u.cfg.Addresses) {
 			wait = firstPause // a replica that is down says nothing about the next one
 		} else {
 			down = 0

@@ -66,7 +66,8 @@ func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed
 	if p.command == nil {
 		return p.answer, false, p.err
 	}
-	if a, replayed, err = c.core.Do(ctx, *p.command); p.after != nil {
+	a, replayed, err = c.core.Do(ctx, *p.command)
+	if p.after != nil {
 		p.after(a, replayed, err)
 	}
 	if p.isRefusedAsNotKept(a) {

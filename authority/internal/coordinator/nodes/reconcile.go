@@ -149,7 +149,8 @@ func (c *Coordinator) listAndWatchBlocked(ctx context.Context, caller Caller, pu
 		if err != nil {
 			return nil, err
 		}
-		if more = len(page) == coordinator.MaxRows; more {
+		more = len(page) == coordinator.MaxRows
+		if more {
 			after = page[len(page)-1].Scope.ID()
 		}
 		found = append(found, slices.DeleteFunc(page, func(r lease.Record) bool { return r.State != lease.Blocked || !wants(r.Scope) })...)

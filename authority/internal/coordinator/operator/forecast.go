@@ -176,14 +176,16 @@ func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person,
 	}
 	r := lease.ForceReleaseRequest{Epoch: e, Actor: p.Principal(), Reason: previewText, AcceptUnreconciled: acceptUnreconciled}
 	results, err := f.Run(decide.ForceReleaseWithApproval(s, r, requests))
-	if out.NeedsApproval = err == nil && results[0].Answer.Reason == lease.SecondPersonNeeded; out.NeedsApproval {
+	out.NeedsApproval = err == nil && results[0].Answer.Reason == lease.SecondPersonNeeded
+	if out.NeedsApproval {
 		results, err = f.Run(decide.ForceRelease(s, r))
 	}
 	if err != nil {
 		return out, err
 	}
 	a := results[0].Answer
-	if f.noteIfRejected(a); a.Code == lease.IsDraining {
+	f.noteIfRejected(a)
+	if a.Code == lease.IsDraining {
 		unclean := f.cloneForecaster()
 		out.Within = c.ForecastEnd(f.policy(f.Scopes[s]), *a.Lease, f.Session(a.Lease.Session)).Sub(c.StoreNow())
 		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
@@ -259,7 +261,8 @@ func (c *Coordinator) ForecastResolveKey(ctx context.Context, p access.Person, a
 	for i, found := range findings {
 		records := idempotency.Case{Record: current(rec), Sessions: map[string]lease.Session{retrier.ID: retrier}}
 		found.Seen = cmp.Or(found.Seen, previewText)
-		if _, out[i] = idempotency.Resolve(f, policy, records, found.toResolveRequest(p, rec)); out[i].Code == idempotency.Resolved {
+		_, out[i] = idempotency.Resolve(f, policy, records, found.toResolveRequest(p, rec))
+		if out[i].Code == idempotency.Resolved {
 			records.Record = *out[i].Record
 			_, out[i] = idempotency.Begin(f, policy, records, retry)
 		}
@@ -289,7 +292,8 @@ func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, close
 		if err != nil {
 			return Forecast{}, err
 		}
-		if f.noteIfRejected(refusal); refusal.Code == "" {
+		f.noteIfRejected(refusal)
+		if refusal.Code == "" {
 			actions = append(actions, cmd.Action)
 		}
 	}

@@ -156,7 +156,8 @@ func (c *Coordinator) findAttemptWithRole(ctx context.Context, p access.Person, 
 	}
 	refusal := fmt.Errorf("attempt %s: %w: a newer attempt replaced it, it was deleted, or you cannot see its tenant", id, coordinator.ErrNotFound)
 	for _, rec := range found {
-		if refusal = checkRoleOrHide(p, role, access.WholeTenant(rec.Name.Tenant), refusal); refusal == nil {
+		refusal = checkRoleOrHide(p, role, access.WholeTenant(rec.Name.Tenant), refusal)
+		if refusal == nil {
 			return rec, nil
 		}
 	}

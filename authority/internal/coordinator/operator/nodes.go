@@ -136,7 +136,8 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 	of, inSession := coordinator.NodesByKey(known), make(map[string]bool, len(sessions))
 	for _, s := range sessions {
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
-		if inSession[key] = true; len(tenants) > 0 {
+		inSession[key] = true
+		if len(tenants) > 0 {
 			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.Alive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
 			row.LeasesEndAt = f.ForecastLeasesEnd(s)
 			row.Connected, row.Via = c.connectedReplica(row)

@@ -217,7 +217,8 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 	}
 	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}
 	found.NamesAllEffects = one.NamesAllEffects || len(r.Without) > 0 // Peer 0.5: its command sends only --without.
-	if found.Silent, err = silent.silentNodes(ctx, c.core, view.Record); len(found.Silent) > 0 {
+	found.Silent, err = silent.silentNodes(ctx, c.core, view.Record)
+	if len(found.Silent) > 0 {
 		found.Without, found.Reason = r.Without, "they are not waited for"
 	}
 	return id.WithAction(decide.Reopen(s, lease.ReopenRequest{

@@ -72,7 +72,8 @@ func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id st
 	if err != nil {
 		return Request{}, err
 	}
-	if r = ViewOf(p).redactRequest(r); len(r.Scopes) == 0 {
+	r = ViewOf(p).redactRequest(r)
+	if len(r.Scopes) == 0 {
 		return Request{}, fmt.Errorf("request %s: %w: no refusal, request or lease that you can see has this id. Refusals are kept for up to %d days, and the last %d of each node and scope",
 			id, coordinator.ErrNotFound, refusals.Longest/(24*time.Hour), store.RefusalsOfNode)
 	}
@@ -168,7 +169,8 @@ func (v View) redactRequest(r Request) Request {
 	if r.Detail != "" && (r.Hidden > 0 || r.Reason == lease.Deadlock && seen.Hides()) {
 		r.Detail = "the details can concern " + HiddenScope
 	}
-	if r.Picture = seen; !r.Scope.IsZero() && !v.Reads(r.Scope) {
+	r.Picture = seen
+	if !r.Scope.IsZero() && !v.Reads(r.Scope) {
 		r.Scope, r.Queued = scope.Scope{}, 0
 		if r.State == RequestWaiting {
 			r.Reason = lease.NoReason

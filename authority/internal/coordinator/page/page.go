@@ -53,7 +53,8 @@ func Slice[T, K any](l List, r Request, rows []T, key func(T) K, compare func(a,
 	start := 0
 	if after != nil {
 		var stayed bool
-		if start, stayed = slices.BinarySearchFunc(rows, *after, func(row T, k K) int { return compare(key(row), k) }); stayed {
+		start, stayed = slices.BinarySearchFunc(rows, *after, func(row T, k K) int { return compare(key(row), k) })
+		if stayed {
 			start++
 		}
 	}

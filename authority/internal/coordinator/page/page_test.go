@@ -32,7 +32,8 @@ func TestRowsThatStayAreReadOnce(t *testing.T) {
 			require.Equal(t, len(rows), got.Total)
 			require.LessOrEqual(t, len(got.Rows), r.Limit)
 			seen = append(seen, got.Rows...)
-			if r.Token = got.Next; r.Token == "" {
+			r.Token = got.Next
+			if r.Token == "" {
 				break
 			}
 		}

@@ -49,7 +49,8 @@ func depthNeeded(count int, quota *int) int {
 // settleExcess makes a ticket whose request has passed its quota an ordinary one.
 func (l *Limiter) settleExcess(t *Ticket, a lease.Answer, replayed bool) {
 	x := t.beyond
-	if l.undecided[x.operation] -= len(x.tenants); l.undecided[x.operation] == 0 {
+	l.undecided[x.operation] -= len(x.tenants)
+	if l.undecided[x.operation] == 0 {
 		delete(l.undecided, x.operation)
 	}
 	if t.pending != nil || replayed || (a.Code != lease.Acquired && a.Code != lease.Queued) {

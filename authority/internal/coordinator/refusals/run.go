@@ -23,7 +23,8 @@ func (r *Recorder) Run(ctx context.Context) {
 			r.runWithTimeout(ctx, writeTimeout, r.Prune)
 			prune.Reset(pruneEvery)
 		}
-		if pause = WriteEvery; !r.runWithTimeout(ctx, writeTimeout, r.Flush) {
+		pause = WriteEvery
+		if !r.runWithTimeout(ctx, writeTimeout, r.Flush) {
 			pause = writeRetryDelay
 			r.wakeWriter()
 		}
@@ -35,7 +36,8 @@ func (r *Recorder) Run(ctx context.Context) {
 func (r *Recorder) logDropsAndPrune(ctx context.Context) {
 	r.mu.Lock()
 	dropped, due := r.dropped, r.unpruned >= pruneAfter
-	if r.dropped = 0; due {
+	r.dropped = 0
+	if due {
 		r.unpruned = 0
 	}
 	r.mu.Unlock()

@@ -28,7 +28,8 @@ func (b *Board) addNodes(all []operator.NodeRow, p access.Person) {
 	for i := range all {
 		row := &all[i]
 		n := &Node{Name: row.Name, Row: row, Health: row.Health(b.Now)}
-		if n.Tenants = view.Tenants(row.Tenants); len(n.Tenants) == 0 && len(operator.Readable(p)) > 0 {
+		n.Tenants = view.Tenants(row.Tenants)
+		if len(n.Tenants) == 0 && len(operator.Readable(p)) > 0 {
 			continue
 		}
 		n.State = State(n.Health.Condition)

@@ -72,7 +72,8 @@ func (w *Watcher) Latest(ctx context.Context, p access.Person) (*Board, error) {
 	w.mu.Lock()
 	r := w.last
 	if age := w.lastReadAgeLocked(); r == nil || age >= r.pause {
-		if started := w.startReadLocked(); r == nil || age >= stalePauses*r.pause {
+		started := w.startReadLocked()
+		if r == nil || age >= stalePauses*r.pause {
 			r = started
 		}
 	}

@@ -105,7 +105,8 @@ func describeLabels(pool []*Device, wanted device.Selector) string {
 
 func joinDistinct(words []string) string {
 	slices.Sort(words)
-	switch words = slices.Compact(words); {
+	words = slices.Compact(words)
+	switch {
 	case len(words) == 0:
 		return "none"
 	case len(words) > maxListed:

@@ -96,7 +96,8 @@ func (l *Log) walkLinks(ctx context.Context, w *chain.Walk, lines int) (bool, er
 				return false, nil
 			}
 			before := w.Lines + w.Problems
-			if w.Check(link, r.next); r.err != nil {
+			w.Check(link, r.next)
+			if r.err != nil {
 				return false, fmt.Errorf("read the lines of link %d: %w", link.Number, r.err)
 			}
 			lines -= 1 + int(w.Lines+w.Problems-before)

@@ -20,7 +20,8 @@ func checkOrphanedReservations(f *facts) verdict {
 	alive := 0
 	for _, r := range f.Promises {
 		s, err := scope.Parse(r.On)
-		if r = r.At(f.Now); err != nil || r.Kind != reservation.Units || !r.State.Alive() {
+		r = r.At(f.Now)
+		if err != nil || r.Kind != reservation.Units || !r.State.Alive() {
 			continue
 		}
 		alive++

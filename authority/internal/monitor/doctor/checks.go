@@ -151,7 +151,8 @@ func formatCount(n int, noun string) string {
 
 // formatDuration returns a duration as exactly as a reader needs it: 12ms, 45s, 21m, 3h5m, 12 days.
 func formatDuration(d time.Duration) string {
-	switch d = d.Abs(); {
+	d = d.Abs()
+	switch {
 	case d < time.Second:
 		return max(d.Round(time.Millisecond), time.Millisecond).String()
 	case d < 2*time.Minute:

@@ -48,7 +48,8 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	}
 	var echo sync.WaitGroup
 	echo.Go(func() { this.Deaf, f.echoErr = d.probeNotifications(ctx, len(others) == 0) })
-	if d.readRecords(ctx, f); f.recordsErr == nil {
+	d.readRecords(ctx, f)
+	if f.recordsErr == nil {
 		d.readEpochs(ctx, f)
 		d.readQuarantines(ctx, f)
 		d.readAwaitedNodes(ctx, f)
@@ -218,7 +219,8 @@ func (d *Doctor) readDatabase(ctx context.Context, f *facts) {
 }
 
 func (d *Doctor) readKeys(ctx context.Context, f *facts) {
-	if f.keyStoreLatency, f.probeErr = d.measureLatency(ctx, d.core.Store.ProbeKeys); f.probeErr != nil {
+	f.keyStoreLatency, f.probeErr = d.measureLatency(ctx, d.core.Store.ProbeKeys)
+	if f.probeErr != nil {
 		f.keysErr = plainError("the idempotency store does not respond")
 		return
 	}
@@ -437,7 +439,8 @@ func (m *carriedState) fillTransactionAges(now boottime.Instant, open []store.Tr
 		if !known {
 			first = now
 		}
-		if seen[t] = first; open[i].Age == 0 {
+		seen[t] = first
+		if open[i].Age == 0 {
 			open[i].Age = now.Sub(first)
 		}
 	}

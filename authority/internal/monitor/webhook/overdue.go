@@ -99,7 +99,8 @@ func (s *Sender) updateWatchedLeases(ctx context.Context, held []lease.Lease) er
 			added[l.Scope] = append(added[l.Scope], l.ID)
 		}
 	}
-	if s.watched = kept; len(scopes) == 0 {
+	s.watched = kept
+	if len(scopes) == 0 {
 		return nil
 	}
 	latest, err := s.core.Store.LastLeases(ctx, scopes, 2*coordinator.UsualOf)

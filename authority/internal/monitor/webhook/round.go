@@ -82,7 +82,8 @@ func (s *Sender) claimNext(ctx context.Context, to Endpoint) (round, error) {
 func (s *Sender) skipBacklog(ctx context.Context, to Endpoint, r *round) error {
 	until := r.cursor.Now.Add(-resumeWindow)
 	last, err := s.core.Store.FindAudit(ctx, store.AuditFilter{Until: until}, nil, 1)
-	if r.more = true; err == nil && len(last) > 0 && last[0].Seq > r.cursor.Through {
+	r.more = true
+	if err == nil && len(last) > 0 && last[0].Seq > r.cursor.Through {
 		r.cursor.moveTo(last[0])
 		s.cfg.Log.Warn("a webhook was unused for more than a day, and skips old events", zap.String("webhook", to.name), zap.Time("until", until))
 	}

@@ -139,7 +139,8 @@ func (s *Sender) repeatStep(ctx context.Context, every time.Duration, log *zap.L
 		if err != nil && !failing && ctx.Err() == nil {
 			log.Warn("webhooks wait for the store", zap.Error(err))
 		}
-		if failing = err != nil; failing {
+		failing = err != nil
+		if failing {
 			_ = clock.Wait(ctx, s.core.Clock, max(every, storeRetryDelay)) // the loop checks ctx
 		} else if !more {
 			_ = clock.Wait(ctx, s.core.Clock, every)

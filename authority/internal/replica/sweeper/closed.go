@@ -25,7 +25,8 @@ func (w *closedScopePager) nextPage(ctx context.Context) (page []lease.Record, l
 	if page, err = w.store.ClosedAfter(ctx, nil, w.after, w.size); err != nil {
 		return nil, false, fmt.Errorf("list closed scopes: %w", err)
 	}
-	if w.after = (scope.ID{}); len(page) == w.size {
+	w.after = (scope.ID{})
+	if len(page) == w.size {
 		w.after = page[len(page)-1].Scope.ID()
 	}
 	return page, len(page) < w.size, nil

@@ -34,7 +34,8 @@ func block(ctx context.Context, t *testing.T, s fullstore.Store) (scopes []scope
 	require.NoError(t, s.Transact(ctx, store.Batch{Scopes: scopes}, func(l store.Loaded) (c store.Changes, _ error) {
 		for i, sc := range scopes {
 			rec := l.Scopes[sc.ID()]
-			if rec.State = lease.Blocked; i == len(scopes)-1 {
+			rec.State = lease.Blocked
+			if i == len(scopes)-1 {
 				rec.Forgotten, rec.ForgottenAt = true, l.Now.Add(-time.Hour)
 			}
 			c.Scopes = append(c.Scopes, rec)

@@ -396,7 +396,8 @@ func (s *pendingConns) add(c net.Conn) bool {
 	if s.closed {
 		return false
 	}
-	if s.conns = append(s.conns, c); len(s.conns) > maxPendingConns {
+	s.conns = append(s.conns, c)
+	if len(s.conns) > maxPendingConns {
 		s.conns[0].Close()
 		s.conns = slices.Delete(s.conns, 0, 1)
 	}

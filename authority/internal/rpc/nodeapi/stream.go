@@ -91,7 +91,8 @@ func (s *stream) flushAndFinish(why error, wrote <-chan error) error {
 	s.mu.Unlock()
 	s.inFlight.Wait()
 	s.responses.Close()
-	if err := <-wrote; why == nil {
+	err := <-wrote
+	if why == nil {
 		return err
 	}
 	return why
@@ -231,7 +232,8 @@ func (s *stream) newResponder(ctx context.Context, f *pb.UpFrame) func(answer *p
 	traced := s.startSpan(ctx, f)
 	return func(answer *pb.DownFrame) {
 		defer s.inFlight.Done()
-		if traced(answer); answer != nil {
+		traced(answer)
+		if answer != nil {
 			answer.Seq = f.GetSeq()
 			s.responses.Put(answer)
 		}

@@ -127,7 +127,8 @@ func runOrReplay[Q commandRequest, R proto.Message](ctx context.Context, c *oper
 	var errServe error // is a status already
 	encoded, a, err := c.RunAdminCall(ctx, p, operator.AdminCall{CommandID: id, Method: method, Request: request, Run: func(ctx context.Context) ([]byte, error) {
 		var response R
-		if response, errServe = serve(ctx, r); errServe != nil {
+		response, errServe = serve(ctx, r)
+		if errServe != nil {
 			return nil, errServe
 		}
 		return proto.Marshal(response)

@@ -53,7 +53,8 @@ func newAddressBook(t *providerTable, r *hostResolver, c clock.Clock) *addressBo
 
 func listResolvableHosts(providers []Provider) (hosts []string) {
 	for _, p := range providers {
-		if host, _ := p.splitTarget(); p.hasResolvableHost() {
+		host, _ := p.splitTarget()
+		if p.hasResolvableHost() {
 			hosts = append(hosts, host)
 		}
 	}

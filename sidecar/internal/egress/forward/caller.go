@@ -55,7 +55,9 @@ func (c connectedCaller) reject(w destination, why *gate.Refusal, _ error) {
 func (f *Forwarder) serveConn(c socketConn, w destination) {
 	if w.targets != nil && !w.isConnect { // else the request has been read
 		asked, to, refused := w.readConnectRequest(c.(tcpConn), f.cfg.Clock.Now().Add(headTimeout+f.cfg.MaxPause))
-		if c, w = asked, to; refused != nil {
+		c = asked
+		w = to
+		if refused != nil {
 			f.recordAndReject(connectedCaller{c}, w, refused)
 			return
 		}

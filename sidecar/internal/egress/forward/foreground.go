@@ -138,7 +138,8 @@ func (p *foreground) beginEffect() (isForeground bool, err error) {
 		c.f.effects.Refuse(p.newEffect(name), refused)
 		return false, refused
 	}
-	if p.life, _, refused = c.f.effects.Begin(permit, p.newEffect(name), egress.RetryPolicy{}); refused != nil {
+	p.life, _, refused = c.f.effects.Begin(permit, p.newEffect(name), egress.RetryPolicy{})
+	if refused != nil {
 		return false, refused
 	}
 	return true, nil

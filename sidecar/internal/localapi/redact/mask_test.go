@@ -24,7 +24,8 @@ const (
 
 // underRunner lets this process count as GitHub's runner, or as a task of Azure's agent.
 func underRunner(p Process) Process {
-	if p.runner, _ = readProcessNameAndParent(os.Getpid()); p.isAzureJob() {
+	p.runner, _ = readProcessNameAndParent(os.Getpid())
+	if p.isAzureJob() {
 		p.runner, _ = readProcessNameAndParent(os.Getppid())
 	}
 	return p

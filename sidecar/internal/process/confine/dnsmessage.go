@@ -58,7 +58,8 @@ func (m dnsMessage) readAddresses(p *dnsmessage.Parser, next func() (dnsmessage.
 		if err != nil {
 			return
 		}
-		if host := hostOf(record.Name); address.IsValid() {
+		host := hostOf(record.Name)
+		if address.IsValid() {
 			m.addresses[host] = append(m.addresses[host], address)
 		}
 	}

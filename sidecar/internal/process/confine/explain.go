@@ -128,7 +128,8 @@ func (e *explainer) sayOnce(kind, destination, text string) {
 	if seen[destination] || len(seen) > maxExplained {
 		return
 	}
-	if seen[destination] = true; len(seen) > maxExplained {
+	seen[destination] = true
+	if len(seen) > maxExplained {
 		text = fmt.Sprintf("more than %d %s; the others are not shown", maxExplained, kind)
 	}
 	e.say("%s", plaintext.Visible(text)) // the owner of a zone chooses its names

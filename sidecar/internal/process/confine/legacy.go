@@ -87,7 +87,8 @@ func (n *Network) connectThroughOlderSidecar(a attempt, r jobnet.ConnectRequest,
 	}
 	var sidecar *net.TCPConn
 	if len(r.Names) <= 1 || len(hosts) == 1 { // else only the greeting tells the names apart
-		if sidecar = n.requestTunnel(n.ctx, hosts[0], a.to.Port()); sidecar == nil {
+		sidecar = n.requestTunnel(n.ctx, hosts[0], a.to.Port())
+		if sidecar == nil {
 			n.handshaker.refuse(a)
 			return
 		}

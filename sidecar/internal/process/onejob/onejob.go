@@ -108,7 +108,8 @@ func (w *jobWatch) findProcess() {
 	}
 	before := w.pidFileErr
 	var pid int
-	switch pid, w.pidFileErr = readPID(w.PIDFile); {
+	pid, w.pidFileErr = readPID(w.PIDFile)
+	switch {
 	case w.pidFileErr == nil:
 		w.runs = w.Follow(pid)
 		w.Log.Info("the job has started", zap.Int("pid", pid))

@@ -51,7 +51,8 @@ func runInner(args []string, spec supervise.Spec) (code int, err error) {
 		return ExitNotStarted, fmt.Errorf("%w: pid %q and descriptor %q must be numbers", ErrUsage, args[0], args[1])
 	}
 	spec.Args, spec.Files, spec.Keep = args[2:], StandardFiles(), uintptr(keep)
-	switch code, err = supervise.Inner(outer, spec); {
+	code, err = supervise.Inner(outer, spec)
+	switch {
 	case errors.Is(err, supervise.ErrOrphaned):
 		return ExitNotStarted, nil
 	case err != nil:

@@ -65,7 +65,8 @@ func (s *Watchdog) Watch(name any, until Deadline) (stop func()) {
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if w.users--; w.users == 0 {
+		w.users--
+		if w.users == 0 {
 			delete(s.watched, name)
 			s.armLocked()
 		}

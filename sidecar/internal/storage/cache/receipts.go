@@ -69,7 +69,8 @@ func (c *Cache) mergeReceipts() error {
 		}
 	}
 	c.receipts.Store(b.receipts)
-	if c.copied = b.receipts; slices.ContainsFunc(*b.receipts, copied.lacks) {
+	c.copied = b.receipts
+	if slices.ContainsFunc(*b.receipts, copied.lacks) {
 		c.copied = nil
 	}
 	storeErr := c.commit(c.db, func(tx *bbolt.Tx) error { return errors.Join(clearBucket(tx, bucketReceipts), b.applyEdits(tx)) })

@@ -129,7 +129,8 @@ func TestAnErrorIsFinal(t *testing.T) {
 		l, d := onDisk(t, pageBytes)
 		steps := 0
 		d.step = func() error {
-			if steps++; steps == failing+1 {
+			steps++
+			if steps == failing+1 {
 				return syscall.EIO
 			}
 			return nil

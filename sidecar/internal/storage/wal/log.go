@@ -93,7 +93,8 @@ func (l *Log) Append(records ...[]byte) error {
 	for _, r := range records {
 		l.buffer = end.appendRecord(l.buffer, r)
 	}
-	if l.err = l.writeToRing(l.buffer, l.end.offset%l.header.size); l.err == nil {
+	l.err = l.writeToRing(l.buffer, l.end.offset%l.header.size)
+	if l.err == nil {
 		l.end = end
 	}
 	return l.err
@@ -151,7 +152,8 @@ func (l *Log) syncWith(datasync func() error) error {
 		return l.err
 	}
 	err := datasync()
-	if l.err = cmp.Or(l.err, err); l.err != nil {
+	l.err = cmp.Or(l.err, err)
+	if l.err != nil {
 		return l.err
 	}
 	l.header.synced = records // only now: the disk may write the header before the records

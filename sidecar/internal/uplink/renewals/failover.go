@@ -16,7 +16,8 @@ func (m *Monitor) recordGeneration(g epoch.Generation) (raised bool) {
 		if !p.provisional {
 			continue
 		}
-		if p.provisional = false; raised {
+		p.provisional = false
+		if raised {
 			p.cause = nodehealth.Failover
 			m.urgentChanges++
 		}

@@ -94,7 +94,8 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 	if m.open != nil && certain {
 		m.endUncertainPeriod(now)
 	}
-	if m.trust = next; certain {
+	m.trust = next
+	if certain {
 		m.failedOver = false
 		m.lost = localDelays{due: next.UncertainAt.Add(m.cfg.Budget.Interval - m.cfg.Budget.UncertainAfter)}
 	}
@@ -102,13 +103,15 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 
 func (m *Monitor) endUncertainPeriod(now boottime.Instant) {
 	p := *m.open
-	if p.end = now; p.cause == "" {
+	p.end = now
+	if p.cause == "" {
 		p.cause = m.lost.likelyCause(now)
 	}
 	if p.cause == nodehealth.Unreachable && m.failedOver {
 		p.cause = nodehealth.Failover
 	}
-	if p.provisional = p.cause == nodehealth.Unreachable; !p.provisional {
+	p.provisional = p.cause == nodehealth.Unreachable
+	if !p.provisional {
 		m.periods.WithLabelValues(string(p.cause)).Inc()
 	}
 	m.past = append(m.past[max(len(m.past)+1-nodehealth.MaxPeriods, 0):], p)

@@ -82,7 +82,8 @@ func (k Key) NewWalk(from Position, lapsed time.Time) *Walk {
 
 // Report adds a problem.
 func (w *Walk) Report(kind Kind, line int64, format string, args ...any) {
-	if w.Problems++; len(w.Found) < MaxProblems {
+	w.Problems++
+	if len(w.Found) < MaxProblems {
 		w.Found = append(w.Found, Problem{Kind: kind, Line: line, Detail: fmt.Sprintf(format, args...)})
 	}
 }

@@ -76,7 +76,9 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 			setProtoField(all, "total", page.GetTotal())
 			setProtoField(all, "next_page_token", page.GetNextPageToken())
 		}
-		if read, token = rowsOf(all).Len(), page.GetNextPageToken(); token == "" || p.Limit > 0 && read >= int(p.Limit) {
+		read = rowsOf(all).Len()
+		token = page.GetNextPageToken()
+		if token == "" || p.Limit > 0 && read >= int(p.Limit) {
 			return all, nil
 		}
 	}
@@ -85,7 +87,8 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 // PrintList prints what ReadPages has returned, and says on standard error when rows are missing.
 func (a *App) PrintList(p Pages, list Page, rows func(*show.Grid)) error {
 	var missing string
-	if read := rowsOf(list).Len(); isUnpagedResponse(list) {
+	read := rowsOf(list).Len()
+	if isUnpagedResponse(list) {
 		missing = applyLimitToUnpaged(p, list)
 	} else if next := list.GetNextPageToken(); next != "" {
 		missing = fmt.Sprintf("%s of %s; --limit 0 prints all, and --page-token %s the next ones", formatThousands(read), formatThousands(int(list.GetTotal())), next)

@@ -10,7 +10,9 @@ import (
 
 // findSocket sets the socket for a command without --socket.
 func (a *App) findSocket(p places.Places) {
-	if a.Socket, a.unfound = p.Socket(""), nil; a.Socket == "" {
+	a.Socket = p.Socket("")
+	a.unfound = nil
+	if a.Socket == "" {
 		a.Socket, a.unfound = places.UnitSocket, &p
 	}
 }

@@ -31,7 +31,8 @@ func readFiles(arguments []string) ([]plan.File, error) {
 			}
 		}
 		for _, name := range found {
-			if name = filepath.Clean(name); !slices.Contains(names, name) {
+			name = filepath.Clean(name)
+			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 			if len(names) > maxFiles {

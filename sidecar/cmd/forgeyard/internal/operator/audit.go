@@ -175,7 +175,8 @@ func verifyAllPages(ctx context.Context, c pb.AuditServiceClient, r *pb.VerifyAu
 		}
 		problems = append(problems, v.GetProblems()...)
 		problems = problems[:min(len(problems), maxShownProblems)]
-		if r.PageToken = v.GetNextPageToken(); r.PageToken == "" {
+		r.PageToken = v.GetNextPageToken()
+		if r.PageToken == "" {
 			v.Problems = problems
 			return v, nil
 		}

@@ -17,7 +17,8 @@ type Grid struct{ Lines []string }
 func (g *Grid) Row(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, c := range cells {
-		if texts[i] = plaintext.Visible(fmt.Sprint(c)); texts[i] == "" {
+		texts[i] = plaintext.Visible(fmt.Sprint(c))
+		if texts[i] == "" {
 			texts[i] = "-"
 		}
 	}

@@ -105,7 +105,8 @@ func writeCopyTimes(g *show.Grid, from string, domains []*pb.Domain) {
 		patterns[until] = append(patterns[until], d.GetPattern())
 	}
 	for _, until := range times {
-		if in := strings.Join(patterns[until], ", "); until == "" {
+		in := strings.Join(patterns[until], ", ")
+		if until == "" {
 			g.Line("No freezes, drains, ordinals or idempotency keys were copied from %s for %s.", from, in)
 		} else {
 			g.Line("Freezes, drains, ordinals and idempotency keys of %s were copied up to %s for %s. Later ones are not known here.", from, until, in)

@@ -155,7 +155,8 @@ func (w *GraceWait) AwaitConfirmation(ctx context.Context, c *client.Client, h *
 		defer stop()
 		state := ownership.Uncertain
 		_ = c.Follow(following, h.GetHoldKey(), func(e client.Event) { // it fails only with its context
-			if state = e.State; state != ownership.Uncertain {
+			state = e.State
+			if state != ownership.Uncertain {
 				stop()
 			}
 		})

@@ -88,7 +88,8 @@ func (t Timeline) mustKillNow() bool {
 func (t Timeline) sigtermTime() boottime.Instant {
 	at := t.Hold.KillAt
 	if t.Grace.Given && t.Hold.Deadline != 0 {
-		if at = t.Hold.Deadline.Add(-t.Grace.Time); at.Before(t.Hold.KillAt) {
+		at = t.Hold.Deadline.Add(-t.Grace.Time)
+		if at.Before(t.Hold.KillAt) {
 			at = min(max(at, t.Hold.UncertainAt), t.Hold.KillAt)
 		}
 	}
@@ -225,7 +226,8 @@ func (w *Watcher) updateGracePause(now boottime.Instant) {
 	if !p.isActive() || p.seen && !frozen {
 		p.since = now
 	}
-	if p.seen = frozen; !frozen {
+	p.seen = frozen
+	if !frozen {
 		w.Group.Freeze()
 		return
 	}

@@ -120,7 +120,8 @@ func (w *Watcher) UpdateHold(e client.Event) {
 	if e.State == ownership.Releasing && w.Hold.Awaited { // another process has released the hold, and waits for the command
 		w.Timeline.killNow = true
 	}
-	if last := w.Timeline.Hold; e.Deadline == 0 {
+	last := w.Timeline.Hold
+	if e.Deadline == 0 {
 		e.UncertainAt, e.KillAt, e.Deadline = last.UncertainAt, last.KillAt, last.Deadline
 		e.EndsAt, e.EndsWhy, e.GraceUntil = last.EndsAt, last.EndsWhy, last.GraceUntil
 	}

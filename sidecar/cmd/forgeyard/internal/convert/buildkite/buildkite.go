@@ -206,7 +206,8 @@ func parseValue(text string) plan.Value {
 	escaped := false
 	v := plan.SplitAtExpressions(text, func(rest string) int {
 		was := escaped
-		switch escaped = !was && (strings.HasPrefix(rest, "$$") || strings.HasPrefix(rest, `\$`)); {
+		escaped = !was && (strings.HasPrefix(rest, "$$") || strings.HasPrefix(rest, `\$`))
+		switch {
 		case was || escaped:
 			return 0
 		case strings.HasPrefix(rest, "${"):
@@ -230,7 +231,8 @@ func bracesLength(text string) int {
 		case '{':
 			depth++
 		case '}':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		}

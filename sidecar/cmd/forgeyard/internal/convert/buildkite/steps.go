@@ -125,12 +125,14 @@ func (l pipeline) runsAfter(s, first step) bool {
 	open, seen := []step{s}, map[*yamltree.Node]bool{}
 	for visits := 0; len(open) > 0; {
 		next := open[0]
-		if open = open[1:]; next.Node == first.Node || next.hasWaitSince(first) {
+		open = open[1:]
+		if next.Node == first.Node || next.hasWaitSince(first) {
 			return true
 		}
 		for _, need := range slices.Concat(next.Get("depends_on").List(), next.group.Get("depends_on").List()) {
 			needed := l.byKey[cmp.Or(need.Get("step"), need).Text()]
-			if visits += 1 + len(needed); visits > maxVisits {
+			visits += 1 + len(needed)
+			if visits > maxVisits {
 				return false
 			}
 			for _, other := range needed {

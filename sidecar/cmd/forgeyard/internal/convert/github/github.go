@@ -126,7 +126,8 @@ func readConcurrencyLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, err
 	}
 	group := setting
 	if setting.IsMap() {
-		if group = setting.Get("group"); group == nil {
+		group = setting.Get("group")
+		if group == nil {
 			return nil, setting.At.Errorf("concurrency: must have a group")
 		}
 	}

@@ -53,7 +53,8 @@ func (c *pipelineConfig) resolveValue(name string, path ...string) *yamltree.Nod
 
 // countWork counts the last lookup and the items of its result.
 func (c *pipelineConfig) countWork(n *yamltree.Node) {
-	if c.work += 1 + c.lookups + len(n.List()); c.work > maxWork && c.err == nil {
+	c.work += 1 + c.lookups + len(n.List())
+	if c.work > maxWork && c.err == nil {
 		c.err = c.topLevelValue(c.names[0]).At.Errorf("the jobs have more than %d values when `extends` and `!reference` are expanded", maxWork)
 	}
 }
@@ -61,7 +62,8 @@ func (c *pipelineConfig) countWork(n *yamltree.Node) {
 func (c *pipelineConfig) findInheritedValue(name string, path []string) *yamltree.Node {
 	var parents *yamltree.Node
 	for _, entry := range slices.Backward(c.entries[name]) {
-		if c.lookups += 1 + len(entry.Get("extends").List()); c.lookups > maxLookups && c.err == nil {
+		c.lookups += 1 + len(entry.Get("extends").List())
+		if c.lookups > maxLookups && c.err == nil {
 			c.err = entry.At.Errorf("%.100s: `extends` and `!reference` form a circle, or lead to too many templates", name)
 		}
 		if c.err != nil {

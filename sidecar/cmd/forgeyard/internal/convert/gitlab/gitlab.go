@@ -64,7 +64,8 @@ func (r *reader) readJobs() error {
 	for _, name := range r.jobNames() {
 		if group := r.resolveValue(name, "resource_group"); group.Exists() {
 			used[group.At] = true
-			if r.jobsByGroup[group.Text()]++; r.resolveValue(name, "parallel").Exists() {
+			r.jobsByGroup[group.Text()]++
+			if r.resolveValue(name, "parallel").Exists() {
 				r.jobsByGroup[group.Text()]++
 			}
 		}

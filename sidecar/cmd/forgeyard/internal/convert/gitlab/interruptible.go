@@ -85,7 +85,8 @@ func (c *pipelineConfig) findProtectors(uninterruptible []string, jobs map[strin
 		open[name] = stage(name)
 	}
 	for _, protector := range uninterruptible {
-		if c.work += len(open); len(open) == 0 || c.err != nil {
+		c.work += len(open)
+		if len(open) == 0 || c.err != nil {
 			break
 		}
 		needed, firstOpenStage := c.listNeededJobs(protector, stage)

@@ -66,7 +66,8 @@ func (l *lexer) skipLine() {
 // readTokensUntil returns the tokens up to the closing bracket, or up to the end of the file if end is 0.
 func (l *lexer) readTokensUntil(end byte) ([]token, error) {
 	opened := l.at
-	if l.depth++; l.depth > maxDepth {
+	l.depth++
+	if l.depth > maxDepth {
 		return nil, opened.Errorf("brackets and strings are nested more than %d deep", maxDepth)
 	}
 	defer func() { l.depth-- }()

@@ -119,7 +119,8 @@ func (s *pools) inferLabelCapacity(p *plan.Plan, w *plan.Want) {
 	if w.Type != "label" || !w.Parts[0].IsLiteral() || s.inferredCapacity[label] == 0 {
 		return
 	}
-	if w.Capacity = s.inferredCapacity[label]; s.locksOfAll[labelAt{label, w.At}] {
+	w.Capacity = s.inferredCapacity[label]
+	if s.locksOfAll[labelAt{label, w.At}] {
 		w.Units = w.Capacity
 	}
 	p.Notef(w.At, "none of the files declares the label, so a capacity of %d is assumed; add the file of configuration as code to the arguments", w.Capacity)

@@ -117,7 +117,8 @@ func sequentialOrder(members []Member) []Member {
 		m := members[ready[0]]
 		out, ready = append(out, m), nil
 		for _, i := range next[m.ID] {
-			if waits[i]--; waits[i] == 0 {
+			waits[i]--
+			if waits[i] == 0 {
 				ready = append(ready, i)
 			}
 		}

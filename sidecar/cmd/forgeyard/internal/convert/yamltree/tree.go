@@ -175,7 +175,8 @@ func (n *Node) FirstTexts() []string {
 	const limit = 100 // many jobs can inherit one large value
 	var out []string
 	for item := range n.All() {
-		if out = append(out, item.Text()); len(out) == limit {
+		out = append(out, item.Text())
+		if len(out) == limit {
 			break
 		}
 	}

@@ -129,7 +129,8 @@ func findHoldInEnv(a *cli.App, scope string) (key, acquired string, _ error) {
 	case key != "":
 		return key, "", nil
 	}
-	if scope = a.Env(prefix+"SCOPE", ""); wrap.AcquiredLeases(a.Process)[scope] != "" {
+	scope = a.Env(prefix+"SCOPE", "")
+	if wrap.AcquiredLeases(a.Process)[scope] != "" {
 		return "", scope, nil
 	}
 	return "", "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, with the variables of `forgeyard acquire`, or with FORGEYARD_HOLD_KEY set to the key of a hold")

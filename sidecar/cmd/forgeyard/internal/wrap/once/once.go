@@ -126,7 +126,8 @@ func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Sig
 		FindSocket: o.app.FindSocketAgain,
 	}
 	err := follower.Do(ctx, o.app.Socket, func(ctx context.Context, socket string) (err error) {
-		if o.app.Socket = socket; clients[socket] == nil {
+		o.app.Socket = socket
+		if clients[socket] == nil {
 			c, err := client.Dial(socket)
 			if err != nil {
 				return err

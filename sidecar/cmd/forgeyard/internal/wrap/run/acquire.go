@@ -332,7 +332,8 @@ func (e extension) extendHolds(ctx context.Context, c *client.Client, parts []cl
 		longest := d
 		for _, h := range e[p.Lease()] {
 			left := h.GetDetachedFor().AsDuration()
-			if longest = max(longest, left); left >= d {
+			longest = max(longest, left)
+			if left >= d {
 				continue
 			}
 			if err := c.Extend(ctx, h.GetHoldKey(), d); err != nil {

@@ -141,7 +141,8 @@ func newCheckOutput(evidence *pb.Evidence) *checkOutput {
 func (o *checkOutput) Write(p []byte) (int, error) {
 	o.text = appendToTail(o.text, p)
 	for part := range bytes.Lines(p) {
-		if o.line = appendToTail(o.line, part); bytes.HasSuffix(part, []byte("\n")) {
+		o.line = appendToTail(o.line, part)
+		if bytes.HasSuffix(part, []byte("\n")) {
 			o.parseLine()
 		}
 	}
@@ -149,7 +150,8 @@ func (o *checkOutput) Write(p []byte) (int, error) {
 }
 
 func appendToTail(tail, p []byte) []byte {
-	if tail = append(tail, p...); len(tail) > 2*maxCheckOutput {
+	tail = append(tail, p...)
+	if len(tail) > 2*maxCheckOutput {
 		return bytes.Clone(tail[len(tail)-maxCheckOutput:])
 	}
 	return tail

@@ -155,7 +155,8 @@ func (p *waitProgress) printWaitLine(what string) {
 	}
 	p.position = p.event.Place.Position
 	if p.group == nil && !p.live {
-		if p.group = p.log.Begin(line, p.clock.Now()); p.group != nil {
+		p.group = p.log.Begin(line, p.clock.Now())
+		if p.group != nil {
 			return
 		}
 	}

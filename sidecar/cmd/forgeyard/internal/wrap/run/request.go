@@ -112,7 +112,8 @@ func (f *runFlags) commandOptions() []client.Option {
 
 // parseScopes reads the scopes with the flags of each.
 func (f *runFlags) parseScopes(a *scopeRequest) error {
-	if a.selectors = f.selectors; len(a.selectors) > 0 {
+	a.selectors = f.selectors
+	if len(a.selectors) > 0 {
 		return f.checkDeviceFlags()
 	}
 	if len(f.scopes) == 0 || f.scopes[0].scope == "" {
