@@ -60,7 +60,19 @@ func broken() map[string][]string {
 			"cited.go:3: cites", "cited.go:4: cites", "cited.go:5: cites", "cited.go:6: cites", "cited.go:8: cites FC-99", "cited.go:9: cites FC-98",
 			"cited.go:9: cites Trap 7", "cited.go:10: cites the design without a number", "config.yaml:2: cites", "docs/internals/rules/time.md:6: cites FC-97",
 		},
+		"heads": {"heads.go:4: ", "heads.go:6: ", "heads.go:8: ", "heads.go:10: ", "heads.go:12: "},
+		"releases": {
+			"releases.go:3: is for a peer of 0.1", "releases.go:5: does not name", "releases.go:7: does not name", "client.py:1: is for a peer of 0.2",
+		},
 		"size": {"shared/lease/long.go: 604 lines", "Long has 87 lines"},
+	}
+}
+
+// innocent lists what no rule may find in testdata/broken.
+func innocent() []string {
+	return []string{
+		"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13", "prose.go:24", "prose.go:25", "prose.go:33", "legacy.go",
+		"heads.go:17", "heads.go:19", "heads.go:21", "heads.go:23", "releases.go:9", "releases.go:11", "releases.go:13", "releases.go:16",
 	}
 }
 
@@ -77,8 +89,8 @@ func TestEachRuleFindsWhatBreaksIt(t *testing.T) {
 			for _, place := range want[rule.Name] {
 				require.Contains(t, found, place)
 			}
-			for _, innocent := range []string{"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13", "prose.go:24", "prose.go:25", "prose.go:33", "legacy.go"} {
-				require.NotContains(t, found, innocent)
+			for _, place := range innocent() {
+				require.NotContains(t, found, place)
 			}
 		})
 	}

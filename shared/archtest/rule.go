@@ -25,6 +25,8 @@ func Rules() []Rule {
 		{"shared-folders", "each folder of shared is public for ever; new code belongs in one that exists, or in an internal one", checkNoNewSharedFolder},
 		{"docs", "each package says what it guarantees", checkPackageDocs},
 		{"citations", "a comment that cites a rule sends its reader there", checkCitations},
+		{"heads", "a reader takes the head of an if for its condition, and misses a step that stands there", checkNoStepInHeads},
+		{"releases", "code for an old release can be deleted only if it says which release it is for", checkOldReleasesAreNamed},
 		{"size", "the tail of long files and functions is where nobody reads", checkFileAndFunctionSizes},
 	}
 }

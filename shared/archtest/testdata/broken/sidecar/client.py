@@ -1,0 +1,1 @@
+# Peer 0.2: it rejects the field.
