@@ -23,7 +23,7 @@ type command struct {
 	Own, Shared []commandFlag // Shared also apply to its subcommands
 }
 
-type commandFlag struct{ Syntax, Meaning string }
+type commandFlag struct{ Name, Syntax, Meaning string }
 
 // CheckProgram checks the man page of a program and its section of commands.md, or writes them.
 // root is the folder of the module. Two programs must not update at the same time.
@@ -44,7 +44,7 @@ func CheckProgram(t *testing.T, root string, program *cobra.Command, update bool
 		_, section, _ := strings.Cut(string(old), heading)
 		section, _, _ = strings.Cut(section, "\n## ")
 		if name == program.Name() {
-			section = renderTemplate(t, "program", commands)
+			section = renderTemplate(t, "program", listEntries(commands))
 		}
 		page += heading + section
 	}
@@ -123,5 +123,5 @@ func describeFlag(f *pflag.Flag) commandFlag {
 	case cmdline.ShownDefault(f) != "":
 		meaning += " (default `" + f.DefValue + "`)"
 	}
-	return commandFlag{Syntax: syntax, Meaning: meaning}
+	return commandFlag{Name: f.Name, Syntax: syntax, Meaning: meaning}
 }

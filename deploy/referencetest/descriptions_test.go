@@ -32,8 +32,8 @@ func TestAKeyNeedsADescription(t *testing.T) {
 	module, _ = writeSource(t, "type example struct{\n// Devices are kinds; of boards; one of: a, b; default: all.\nDevices []string\n}")
 	file, err := readKeys(module, example{})
 	require.NoError(t, err)
-	want := keyRow{Path: "devices", Type: "list of `a`, `b`", Default: "all", Variable: "X_DEVICES", Meaning: "kinds; of boards"}
-	require.Equal(t, []keyRow{want}, buildTables(file, "X")[0].Rows)
+	want := keyRow{Path: "devices", Type: "list of `a`, `b`", Default: "all", Meaning: "kinds; of boards"}
+	require.Equal(t, []keyRow{want}, buildTables(file)[0].Rows)
 }
 
 func TestACodeNeedsADescription(t *testing.T) {
@@ -65,9 +65,28 @@ func TestACommandWithTwoPathsIsDescribedOnce(t *testing.T) {
 	program := newCommand("program", "Do it", newCommand("leases", "List"), newCommand("admin", "Manage", newCommand("leases", "List")))
 	commands, err := listCommands(program)
 	require.NoError(t, err)
-	page := renderTemplate(t, "program", commands)
+	page := renderTemplate(t, "program", listEntries(commands))
 	require.Contains(t, page, "### program leases\n")
 	require.NotContains(t, page, "program admin leases")
+}
+
+func TestFlagsOfTwoCommandsAreDescribedOnce(t *testing.T) {
+	t.Parallel()
+	acquire := newCommand("acquire", "Acquire")
+	run := newCommand("run", "Run")
+	for _, name := range []string{"by", "link", "wait"} {
+		acquire.Flags().Bool(name, false, "the same")
+		run.Flags().Bool(name, false, "the same")
+	}
+	acquire.Flags().Bool("keep", false, "after the release")
+	run.Flags().Bool("keep", false, "after the command")
+	run.Flags().Bool("confine", false, "only here")
+	commands, err := listCommands(newCommand("program", "Do it", acquire, run))
+	require.NoError(t, err)
+
+	page := renderTemplate(t, "program", listEntries(commands))
+	require.Contains(t, page, "Acquire.\n\n- `--keep`: after the release\n\nAs in [`program run`](#program-run): `--by`, `--link`, `--wait`.\n")
+	require.Contains(t, page, "Run.\n\n- `--by`: the same\n")
 }
 
 func TestHelpTextsStayLiteral(t *testing.T) {

@@ -12,5 +12,5 @@
 //	; default: TEXT   the default, if DefaultConfig does not have it
 //	; required        instead of a default
 //
-// Not guaranteed: that a clause is true. Only types, variables and the other defaults come from the code.
+// Not guaranteed: that a clause is true. Only types and the other defaults come from the code.
 package referencetest

@@ -6,8 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/forgeyard/concurrency/shared/conffile"
 )
 
 // keyTable lists the keys of a file, or those of each entry of a list in it.
@@ -17,23 +15,16 @@ type keyTable struct {
 	entry reflect.Type
 }
 
-type keyRow struct{ Path, Type, Default, Variable, Meaning string }
-
-// HasVariables reports whether the environment can set any key of the table.
-func (t keyTable) HasVariables() bool {
-	return slices.ContainsFunc(t.Rows, func(r keyRow) bool { return r.Variable != "" })
-}
+type keyRow struct{ Path, Type, Default, Meaning string }
 
 // fileTables are the tables of one file.
 type fileTables struct {
-	tables    []*keyTable
-	file      *key
-	envPrefix string   // empty: the file has no variables
-	omitted   []string // sections that have tables of their own
+	tables  []*keyTable
+	omitted []string // sections that have tables of their own
 }
 
-func buildTables(file *key, envPrefix string, omitted ...string) []*keyTable {
-	f := &fileTables{tables: []*keyTable{{}}, file: file, envPrefix: envPrefix, omitted: omitted}
+func buildTables(file *key, omitted ...string) []*keyTable {
+	f := &fileTables{tables: []*keyTable{{}}, omitted: omitted}
 	f.addRows(f.tables[0], file, "")
 	return f.tables
 }
@@ -45,8 +36,6 @@ func (f *fileTables) addRows(table *keyTable, section *key, prefix string) {
 		fullPath := path
 		if len(table.Paths) > 0 {
 			fullPath = table.Paths[0] + "." + path
-		} else {
-			row.Variable = f.findVariable(path)
 		}
 		table.Rows = append(table.Rows, row)
 		switch {
@@ -68,19 +57,6 @@ func (f *fileTables) addEntryTable(entry *key, path string) {
 		f.tables = append(f.tables, table)
 	}
 	f.addRows(table, entry, "") // in both cases, for the paths of the lists in it
-}
-
-// findVariable returns the environment variable of a key, if the loader accepts one.
-func (f *fileTables) findVariable(path string) string {
-	if f.envPrefix == "" {
-		return ""
-	}
-	name := f.envPrefix + "_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
-	// 0 is a valid string, duration, boolean, integer and list.
-	if conffile.Load(reflect.New(f.file.goType).Interface(), conffile.Sources{EnvPrefix: f.envPrefix, Environ: []string{name + "=0"}}) != nil {
-		return ""
-	}
-	return name
 }
 
 func (k *key) describeType() string {

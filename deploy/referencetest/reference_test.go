@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority"
+	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -43,11 +44,26 @@ func TestGeneratedReferenceOfKeys(t *testing.T) {
 		files[name] = file
 	}
 	checkFile(t, root+"/docs/reference/configuration.md", renderTemplate(t, "configuration.tmpl", map[string][]*keyTable{
-		"authority": buildTables(files["authority"], authority.EnvPrefix, "policy"),
-		"policy":    buildTables(files["policy"], ""),
-		"sidecar":   buildTables(files["sidecar"], sidecar.EnvPrefix),
-		"operator":  buildTables(files["operator"], ""),
+		"authority": buildTables(files["authority"], "policy"),
+		"policy":    buildTables(files["policy"]),
+		"sidecar":   buildTables(files["sidecar"]),
+		"operator":  buildTables(files["operator"]),
 	}), *update)
+	checkVariables(t, files["authority"], authority.EnvPrefix)
+	checkVariables(t, files["sidecar"], sidecar.EnvPrefix)
+}
+
+// checkVariables checks that the loader accepts the variables that the introduction of the page promises.
+func checkVariables(t *testing.T, file *key, prefix string) {
+	for _, row := range buildTables(file, "policy")[0].Rows {
+		if strings.Contains(row.Type, typeSection) {
+			continue
+		}
+		name := prefix + "_" + strings.ToUpper(strings.ReplaceAll(row.Path, ".", "_"))
+		// 0 is a valid string, duration, boolean, integer and list.
+		sources := conffile.Sources{EnvPrefix: prefix, Environ: []string{name + "=0"}}
+		require.NoError(t, conffile.Load(reflect.New(file.goType).Interface(), sources), name)
+	}
 }
 
 func schemaPath(name string) string { return root + "/deploy/config/" + name + ".schema.json" }
