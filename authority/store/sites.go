@@ -93,6 +93,9 @@ type Replication interface {
 	// ChangesAfter lists at most limit records with a position above after, in that order. A record
 	// gets a new position whenever a transaction changes the ordinal of a scope, or writes an
 	// idempotency record with an outcome. Its cost does not depend on the records at lower positions.
+	//
+	// A change must never get a position that a reader has already passed, or the reader would miss it.
+	// So the stores of this module only flag a row when they write it, and assign its position here.
 	ChangesAfter(ctx context.Context, after int64, limit int) (ChangePage, error)
 
 	// ReadCopies returns the text that SaveCopies has stored last. Both results are empty before that.

@@ -1,4 +1,4 @@
-# docs/ci.md explains this action, and docs/guides/pipelines.md its inputs.
+# docs/ci.md explains this action, and docs/guides/pipelines.md its limits.
 name: Forgeyard lease
 description: Lock scopes until the job ends. To fence a run step too, start its command with forgeyard run --confine
 inputs:

@@ -85,7 +85,7 @@ func TestFlagsOfTwoCommandsAreDescribedOnce(t *testing.T) {
 	require.NoError(t, err)
 
 	page := renderTemplate(t, "program", listEntries(commands))
-	require.Contains(t, page, "Acquire.\n\n- `--keep`: after the release\n\nAs in [`program run`](#program-run): `--by`, `--link`, `--wait`.\n")
+	require.Contains(t, page, "Acquire.\n\n- `--keep`: after the release\n\nFlags as in [`program run`](#program-run): `--by`, `--link`, `--wait`.\n")
 	require.Contains(t, page, "Run.\n\n- `--by`: the same\n")
 }
 

@@ -61,7 +61,8 @@ type LeaseLookup interface {
 	LeasesOn(ctx context.Context, scopes []scope.Scope) ([]lease.Lease, error)
 }
 
-// NodeDecisionWriter writes again the decisions about nodes that a data loss has lost.
+// NodeDecisionWriter writes again the decisions about nodes that a data loss has lost. Without it, the
+// certificates from before a lost removal are accepted again, if a later decision has replaced that removal.
 type NodeDecisionWriter interface {
 	// PutNodeDecision writes the decision of after, with its original times, and the audit line. It fails
 	// with store.ErrConflict unless the node still has the decision of before.
