@@ -48,6 +48,7 @@ func everyMutant() []mutant {
 		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(),
+		placeGuards(),
 		endingGuards(),
 		lateWriterGuards(),
 		checklistGuards(),

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 )
 
 // startSidecar is how a user starts a sidecar of their own.
@@ -29,23 +28,7 @@ func SidecarAdvice(socket string) string {
 	return "start a sidecar with " + startSidecar
 }
 
-func isSocketOfUnit(socket string) bool { return socket == UnitSocket && isUnitSetUp("/") }
-
-// unitFiles exist only on a machine that uses the packaged unit. The unit file and sidecar.yaml
-// do not show that: the package installs both, also for those who only try `forgeyard dev`.
-var unitFiles = []string{
-	filepath.Dir(UnitSocket),
-	"/etc/forgeyard/join.token",
-	"/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
-}
-
-// isUnitSetUp reports whether the machine below root has one of unitFiles.
-func isUnitSetUp(root string) bool {
-	return slices.ContainsFunc(unitFiles, func(path string) bool {
-		_, err := os.Lstat(filepath.Join(root, path))
-		return err == nil
-	})
-}
+func isSocketOfUnit(socket string) bool { return socket == UnitSocket && Of(nil).isUnitSetUp() }
 
 func describeNoSidecar(socket string, err error, isOfUnit bool) string {
 	text := "no sidecar responds (--socket or FORGEYARD_SOCKET names it): " + err.Error()

@@ -3,7 +3,6 @@ package places
 import (
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,11 +16,12 @@ func TestAMachineWithTheUnitIsNotSentToDev(t *testing.T) {
 		"etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service": true,
 		"etc/forgeyard/sidecar.yaml":                                           false,
 		"etc/forgeyard/join.token":                                             true,
-		"run/forgeyard-sidecar":                                                true,
+		"var/lib/forgeyard-sidecar":                                            false,
+		"etc/systemd/system/forgeyard-sidecar.service.d":                       true,
+		"run/forgeyard-sidecar":                                                false, // the image has it
+		"run/forgeyard-sidecar/local.sock":                                     true,
 	} {
-		root := t.TempDir()
-		require.NoError(t, os.MkdirAll(filepath.Join(root, path), 0o700))
-		text := describeNoSidecar(UnitSocket, fs.ErrNotExist, isUnitSetUp(root))
+		text := describeNoSidecar(UnitSocket, fs.ErrNotExist, on(nil, "/"+path).isUnitSetUp())
 		if setUp {
 			require.Contains(t, text, "`systemctl status forgeyard-sidecar`", path)
 			require.NotContains(t, text, "`forgeyard dev`", path)
@@ -36,7 +36,7 @@ func TestPythonClient_LooksForTheSameUnitFiles(t *testing.T) {
 	t.Parallel()
 	source, err := os.ReadFile("../../sidecar/client/python/forgeyard.py")
 	require.NoError(t, err)
-	_, rest, _ := strings.Cut(string(source), "unit_files = [")
+	_, rest, _ := strings.Cut(string(source), "_UNIT_FILES = [")
 	list, _, _ := strings.Cut(rest, "]")
 	var files []string
 	for item := range strings.FieldsSeq(list) {

@@ -80,7 +80,7 @@ func FindDev(dir string) (DevAuthority, error) {
 	if err := json.Unmarshal(text, &a); err != nil {
 		return a, fmt.Errorf("find dev authority: read %s: %w", filepath.Join(dir, ReadyFile), err)
 	}
-	if len(a.Tenants) == 0 { // one that does not write them yet
+	if len(a.Tenants) == 0 { // Data 0.1: its file has no tenants
 		a.Tenants = []string{DevTenant}
 	}
 	conn, err := net.DialTimeout("tcp", a.Ops, dialTimeout)

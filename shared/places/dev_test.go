@@ -29,7 +29,7 @@ func TestFindDevFindsOneThatServes(t *testing.T) {
 	a, err := places.FindDev(dir)
 	require.NoError(t, err)
 	require.Equal(t, "127.0.0.1:1", a.Nodes)
-	require.Equal(t, []string{places.DevTenant}, a.Tenants, "an older one does not write them")
+	require.Equal(t, []string{places.DevTenant}, a.Tenants, "release 0.1 does not write them")
 
 	l.Close()
 	_, err = places.FindDev(dir)

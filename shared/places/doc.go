@@ -5,7 +5,8 @@
 // Guarantees: every program and the Go library find the same sidecar
 // (TestSocketIsTheFirstPlaceThatIsThere), with XDG_RUNTIME_DIR and without
 // (TestWhatIsPublishedIsFoundFromEveryTerminal); a sidecar that is published never
-// replaces the socket of another one (TestPublishLeavesWhatBelongsToAnother).
+// replaces the socket of another one (TestPublishLeavesWhatBelongsToAnother); beside a team, a dev
+// authority and its sidecar are used only by name (TestPlaces_ChooseOneInstallation).
 //
 // Not guaranteed: that something listens at a path. A socket stays behind when its
 // sidecar is killed.

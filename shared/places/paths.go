@@ -1,7 +1,6 @@
 package places
 
 import (
-	"cmp"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -16,7 +15,7 @@ const (
 // The paths of an installation for the whole machine.
 const (
 	UnitSocket   = "/run/forgeyard-sidecar/local.sock" // of the packaged unit
-	StatusSocket = "/run/forgeyard/sidecar.sock"       // where `forgeyard-sidecar status` has always looked
+	StatusSocket = "/run/forgeyard/sidecar.sock"       // of a pod, and the default of `forgeyard-sidecar status`
 	SystemConfig = "/etc/forgeyard/operator.yaml"      // address, ca and token_file of the authority
 )
 
@@ -28,24 +27,31 @@ var ErrNoHome = errors.New("neither XDG_STATE_HOME nor HOME is set to an absolut
 
 // Places are the default paths of the user whose environment it is. Use Of.
 type Places struct {
-	environ []string
-	usable  func(path string, mode uint32) bool
+	environ  []string
+	usable   func(path string, mode uint32) bool
+	mayExist func(path string) bool
 }
 
 // Of returns the paths for an environment, in the form of os.Environ.
 func Of(environ []string) Places {
-	return Places{environ: environ, usable: canAccess}
+	return Places{environ: environ, usable: canAccess, mayExist: mayFileExist}
 }
 
 // Socket returns the socket of this machine's sidecar: what FORGEYARD_SOCKET names,
 // or else the first that is there and that this user may connect to, of the packaged
-// unit's and the user's own. When there is none it returns otherwise.
+// unit's and the user's own. When there is none it returns otherwise. It skips a dev
+// sidecar if the machine's unit is set up, or if the user has a team's operator file.
 func (p Places) Socket(otherwise string) string {
 	if named := p.getenv(SocketVariable); named != "" {
 		return named
 	}
-	for _, path := range append([]string{UnitSocket, StatusSocket}, p.userSocketPaths()...) {
+	for _, path := range []string{UnitSocket, StatusSocket} {
 		if p.usable(path, mayWrite) {
+			return path
+		}
+	}
+	for _, path := range p.userSocketPaths() {
+		if p.usable(path, mayWrite) && !p.isHiddenDevSocket(path) {
 			return path
 		}
 	}
@@ -66,26 +72,26 @@ func (p Places) userSocketPaths() []string {
 }
 
 // OperatorConfig returns the file that says how operators reach the authority: what
-// FORGEYARD_CONFIG names, or else the first that is there and readable, of
-// UserConfig, SystemConfig and the dev authority's. It is empty when there is none.
+// FORGEYARD_CONFIG names, or else the first that is readable of UserConfig and
+// SystemConfig. It is the file of the user's dev authority if FORGEYARD_SOCKET names
+// its sidecar, or if there is no other installation. It is empty when there is none.
 func (p Places) OperatorConfig() string {
 	if named := p.getenv(ConfigVariable); named != "" {
 		return named
 	}
-	var candidates []string
-	if home := cmp.Or(p.absDirFromEnv("HOME"), p.absDirFromEnv("USERPROFILE")); home != "" { // Windows has the latter
-		candidates = append(candidates, filepath.Join(home, UserConfig))
+	dev, err := p.Dev()
+	if err != nil {
+		return p.findTeamConfig()
 	}
-	candidates = append(candidates, SystemConfig)
-	if dir, err := p.Dev(); err == nil {
-		candidates = append(candidates, filepath.Join(dir, OperatorFile))
+	isDevNamed := authorityDirOf(p.getenv(SocketVariable)) == dev
+	if p.hasTeam() && !isDevNamed {
+		return p.findTeamConfig()
 	}
-	for _, path := range candidates {
-		if p.usable(path, mayRead) {
-			return path
-		}
+	config := filepath.Join(dev, OperatorFile)
+	if !p.usable(config, mayRead) {
+		return ""
 	}
-	return ""
+	return config
 }
 
 // Dev returns the directory of the user's dev authority. It fails with ErrNoHome.

@@ -9,7 +9,8 @@ import (
 
 // on is a machine with these files.
 func on(environ []string, files ...string) Places {
-	return Places{environ: environ, usable: func(path string, _ uint32) bool { return slices.Contains(files, path) }}
+	exists := func(path string) bool { return slices.Contains(files, path) }
+	return Places{environ: environ, mayExist: exists, usable: func(path string, _ uint32) bool { return exists(path) }}
 }
 
 func TestSocketIsTheFirstPlaceThatIsThere(t *testing.T) {
@@ -26,7 +27,7 @@ func TestSocketIsTheFirstPlaceThatIsThere(t *testing.T) {
 		"named":              {append([]string{"FORGEYARD_SOCKET=/s"}, ann...), []string{UnitSocket, runtime}, "/s"},
 		"named as nothing":   {append([]string{"FORGEYARD_SOCKET="}, ann...), []string{UnitSocket}, UnitSocket},
 		"unit":               {ann, []string{state, runtime, StatusSocket, UnitSocket}, UnitSocket},
-		"of a former status": {ann, []string{state, runtime, StatusSocket}, StatusSocket},
+		"of a pod":           {ann, []string{state, runtime, StatusSocket}, StatusSocket},
 		"own":                {ann, []string{state, runtime}, runtime},
 		"own in a container": {[]string{"HOME=/home/ann"}, []string{runtime, state}, state},
 		"relative directory": {[]string{"HOME=/home/ann", "XDG_STATE_HOME=state"}, []string{state}, state},

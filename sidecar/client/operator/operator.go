@@ -29,6 +29,7 @@ type Authority struct {
 // Connect prepares a client for the authority that a file names. It connects
 // with the first call. An empty name means the file that the forgeyard command uses:
 // that of FORGEYARD_CONFIG, ~/.forgeyard.yaml, that of this machine, or that of the user's dev authority.
+// Beside a team, the last one counts only if FORGEYARD_SOCKET names its sidecar.
 func Connect(file string) (*Authority, error) {
 	if file == "" {
 		file = places.Of(os.Environ()).OperatorConfig()

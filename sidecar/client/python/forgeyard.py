@@ -45,6 +45,12 @@ __all__ = ["BusyError", "Error", "Hold", "LostError", "RefusedError", "Supersede
 __tracebackhide__ = True  # pytest prints the arguments of each frame, and some contain the hold key
 
 _UNIT_SOCKET = "/run/forgeyard-sidecar/local.sock"
+_UNIT_FILES = [
+    "/run/forgeyard-sidecar/local.sock",
+    "/etc/forgeyard/join.token",
+    "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
+    "/etc/systemd/system/forgeyard-sidecar.service.d",
+]
 
 # All times are seconds.
 _RETRY_PAUSE = 0.1
@@ -126,23 +132,51 @@ def _find_socket() -> str:
     state = os.environ.get("XDG_STATE_HOME", "")
     if not os.path.isabs(state):
         state = os.path.join(os.environ.get("HOME", ""), ".local/state")
-    paths = [
-        _UNIT_SOCKET,
-        "/run/forgeyard/sidecar.sock",
-        os.path.join(os.environ.get("XDG_RUNTIME_DIR", ""), "forgeyard/sidecar.sock"),
-        os.path.join(state, "forgeyard/sidecar.sock"),
-    ]
-    return next((path for path in paths if os.path.isabs(path) and os.access(path, os.W_OK)), paths[0])
+    for path in (_UNIT_SOCKET, "/run/forgeyard/sidecar.sock"):
+        if os.access(path, os.W_OK):
+            return path
+    for folder in (os.environ.get("XDG_RUNTIME_DIR", ""), state):
+        path = os.path.join(folder, "forgeyard/sidecar.sock")
+        if os.path.isabs(path) and os.access(path, os.W_OK) and not _is_hidden_dev_socket(path):
+            return path
+    return _UNIT_SOCKET
+
+
+def _is_hidden_dev_socket(path: str) -> bool:
+    """Report whether path leads to a dev sidecar beside a team. That would grant the team's scopes a second time."""
+    sidecar_dir = os.path.dirname(os.path.realpath(path))
+    return _is_dev_dir(os.path.dirname(sidecar_dir)) and _has_team()
+
+
+def _has_team() -> bool:
+    if _is_unit_set_up():
+        return True
+    if named := os.environ.get("FORGEYARD_CONFIG"):
+        return not _is_dev_dir(os.path.dirname(named))
+    configs = [os.path.join(os.environ.get("HOME", ""), ".forgeyard.yaml"), "/etc/forgeyard/operator.yaml"]
+    return any(os.path.isabs(config) and os.access(config, os.R_OK) for config in configs)
+
+
+def _is_dev_dir(folder: str) -> bool:
+    return os.access(os.path.join(folder, "addresses.json"), os.R_OK)
+
+
+def _is_unit_set_up() -> bool:
+    return any(_may_exist(file) for file in _UNIT_FILES)
+
+
+def _may_exist(path: str) -> bool:
+    """Report whether path exists, or is in a directory that is closed to this user."""
+    try:
+        os.lstat(path)
+    except OSError as error:
+        return isinstance(error, PermissionError)
+    return True
 
 
 def _advise_on_sidecar(path: str) -> str:
     """Return the next step when no sidecar responds at path, as the command forgeyard does."""
-    unit_files = [
-        "/run/forgeyard-sidecar",
-        "/etc/forgeyard/join.token",
-        "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
-    ]
-    if path == _UNIT_SOCKET and any(os.path.lexists(file) for file in unit_files):
+    if path == _UNIT_SOCKET and _is_unit_set_up():
         return "See `systemctl status forgeyard-sidecar`"
     return "Start one with `forgeyard dev`, or set FORGEYARD_SOCKET"
 

@@ -75,7 +75,9 @@ func (a *App) Prepare(c *cobra.Command, args []string) error {
 		return err
 	}
 	if !c.Flags().Changed("socket") {
-		a.findSocket(places.Of(a.Environ))
+		// --config can name a team, and then no dev sidecar is found. The first value of a variable counts.
+		environ := append([]string{places.ConfigVariable + "=" + a.Config}, a.Environ...)
+		a.findSocket(places.Of(environ))
 	}
 	a.outage = outagePolicyOf(c, args)
 	if err := a.applySiteFlag(c); err != nil {

@@ -17,7 +17,7 @@ func newNoConfigError(systemConfig string) error {
 	if _, err := os.ReadFile(systemConfig); errors.Is(err, fs.ErrPermission) {
 		return places.Foreign(err, "name a file of your own with --config")
 	}
-	return fmt.Errorf("%w. There is neither %s nor a dev authority of yours, which `forgeyard dev` starts", errNoConfig, systemConfig)
+	return fmt.Errorf("%w. There is no %s either. For a trial without a team, start `forgeyard dev` and follow what it prints", errNoConfig, systemConfig)
 }
 
 // LacksCredentials reports whether err says that this user has no operator's file, or cannot read it or

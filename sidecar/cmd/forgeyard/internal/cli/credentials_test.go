@@ -16,7 +16,7 @@ func TestAnUnreadableOperatorFileIsNotCalledMissing(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "operator.yaml")
 	missing := newNoConfigError(file)
-	require.ErrorContains(t, missing, "There is neither "+file)
+	require.ErrorContains(t, missing, "There is no "+file)
 	require.True(t, LacksCredentials(missing))
 
 	require.NoError(t, os.WriteFile(file, nil, 0))

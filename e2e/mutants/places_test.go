@@ -1,0 +1,21 @@
+package mutants_test
+
+import "testing"
+
+// placeGuards keep a command from using an installation that its user did not mean.
+func placeGuards() []mutant {
+	const (
+		paths  = "shared/places/paths.go"
+		choice = "./shared/places -run=TestPlaces_ChooseOneInstallation"
+	)
+	return []mutant{
+		{"a dev sidecar does not stand in for a team", paths, " && !p.isHiddenDevSocket(path)", "", choice},
+		{"a dev authority does not stand in for a team", paths, "if p.hasTeam() && !isDevNamed {", "if false && !isDevNamed {", choice},
+		{"a dev sidecar is not linked beside a team", "shared/places/publish.go", "if p.isHiddenDevSocket(socket) {", "if false {",
+			"./shared/places -run=TestPublish_LinksNoDevSidecar"},
+	}
+}
+
+func TestEveryMutantOfPlacesIsKilled(t *testing.T) {
+	build(t, placeGuards()).killAll(t, placeGuards())
+}
