@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/places"
@@ -264,6 +265,18 @@ func TestDev_SaysWhyItCannotStart(t *testing.T) {
 	}
 	require.NoFileExists(t, filepath.Join(n.devDir(), places.ReadyFile), "the authority was stopped again")
 	n.openTerminal(alone + "/" + dev) // the daemons are in PATH
+}
+
+func TestDev_KeepsItsLogOffATerminalAndShowsAFailure(t *testing.T) {
+	t.Parallel()
+	n := newNewcomer(t)
+	sh := n.openShell()
+	const cause = `--provider "plans": must read NAME=URL`
+	sh.pasteBlock("! forgeyard dev --provider plans\n", "..."+cause+"...")
+	log := filepath.Join(n.devDir(), "dev.log")
+	require.Contains(t, poll.ReadText(log), cause)
+	sh.pasteBlock("forgeyard dev &\n", "Warnings are logged to "+log+".")
+	sh.pasteBlock("kill %%; wait\n", "")
 }
 
 func TestDev_WarnsWhereConfinementIsNotAllowed(t *testing.T) {

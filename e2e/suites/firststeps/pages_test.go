@@ -51,6 +51,7 @@ func TestTheTutorialRunsAsPrinted(t *testing.T) {
 	tutorial := readPage(t, "docs/tutorial.md")
 	sh.pastePage(tutorial, 8)
 	require.Equal(t, 2, strings.Count(sh.readScreen(), "web1 is deployed\n"), "the old job does not deploy")
+	require.NotContains(t, sh.readScreen(), "WARN", "the log of the daemons goes to a file")
 
 	sh.pasteBlock("forgeyard dev &\n", "The dashboard is at ...")
 	sh.pastePage(readPage(t, "docs/blocked-scopes.md"), 3)

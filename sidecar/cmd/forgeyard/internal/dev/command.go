@@ -27,7 +27,10 @@ connections of a job under ` + "`forgeyard run --confine`" + `.
 
 Records, ports and the dashboard's token are kept across restarts, in forgeyard/dev
 under $XDG_STATE_HOME or ~/.local/state. To start afresh, stop the command and delete
-that directory.
+that directory. On a terminal, warnings go to dev.log there, and else to standard error.
+
+If this machine or user belongs to a team, other commands use this authority and sidecar
+only after the export line that it prints.
 
 Ctrl-C stops the sidecar, and then the authority. The sidecar first waits up to 25 s
 for open connections and writes. A second Ctrl-C ends that wait.
@@ -73,7 +76,7 @@ func runDev(ctx context.Context, a *cli.App, providers []string) error {
 	if err != nil {
 		return err
 	}
-	lock, err := lockDirectory(s.dir)
+	lock, err := s.lockDirectory()
 	if err != nil {
 		return err
 	}
@@ -87,7 +90,7 @@ func runDev(ctx context.Context, a *cli.App, providers []string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprint(a.Out, formatGreeting(places.Of(a.Environ), s.dir, authority))
+		fmt.Fprint(a.Out, s.formatGreeting(authority))
 		if confineErr != nil {
 			a.Say("a run with --confine will fail here: %v", confineErr)
 		}
@@ -118,7 +121,13 @@ func newStack(a *cli.App, providers []string) (*stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stack{app: a, dir: dir, authority: authority, sidecar: sidecar}, nil
+	s := &stack{app: a, dir: dir, authority: authority, sidecar: sidecar}
+	if cli.IsTerminal(a.Err) { // a script that redirects the log still gets it
+		s.log = &logFile{path: filepath.Join(dir, logName)}
+		authority.logToFile(s.log)
+		sidecar.logToFile(s.log)
+	}
+	return s, nil
 }
 
 // removeDaemonSettings returns the environment without what is meant for another installation. With
@@ -133,21 +142,22 @@ func removeDaemonSettings(a *cli.App) []string {
 	return cli.Without(cli.Without(a.Environ, cli.OwnPrefix), sdnotify.SocketVariable+"=")
 }
 
-func lockDirectory(dir string) (*filelock.Lock, error) {
+func (s *stack) lockDirectory() (*filelock.Lock, error) {
 	var lock *filelock.Lock
-	err := os.MkdirAll(dir, 0o700)
+	err := os.MkdirAll(s.dir, 0o700)
 	if err == nil {
-		lock, err = filelock.Acquire(filepath.Join(dir, lockFile))
+		lock, err = filelock.Acquire(filepath.Join(s.dir, lockFile))
 	}
 	if !errors.Is(err, filelock.ErrHeld) {
 		return lock, places.Foreign(err, "set XDG_STATE_HOME to a directory of your own")
 	}
 	const running = "`forgeyard dev` runs already"
-	const advice = "Use that one, or stop it first"
-	if authority, err := places.FindDev(dir); err == nil {
-		return nil, fmt.Errorf("%s, with its dashboard at https://%s. %s", running, authority.People, advice)
+	authority, err := places.FindDev(s.dir)
+	if err != nil {
+		return nil, errors.New(running + ". Use that one, or stop it first")
 	}
-	return nil, fmt.Errorf("%s. %s", running, advice)
+	return nil, fmt.Errorf("%s, with its dashboard at https://%s. Stop it first, or use it after this line: %s",
+		running, authority.People, s.formatExport(authority))
 }
 
 // checkNoDaemonRuns rejects a daemon that was started by itself. Ctrl-C could not stop it, and
@@ -163,9 +173,15 @@ func checkNoDaemonRuns(dir string) error {
 	return nil
 }
 
-// formatGreeting says what to do next. found has the paths at which the user's other commands look.
-func formatGreeting(found places.Places, dir string, authority places.DevAuthority) string {
-	socket := places.DevSocket(dir)
+// formatExport returns the line after which a shell's commands use this stack.
+func (s *stack) formatExport(authority places.DevAuthority) string {
+	return places.CommandLine("export", places.SocketVariable+"="+places.DevSocket(s.dir), places.ConfigVariable+"="+authority.OperatorConfig)
+}
+
+// formatGreeting says what to do next.
+func (s *stack) formatGreeting(authority places.DevAuthority) string {
+	found := places.Of(s.app.Environ)
+	socket := places.DevSocket(s.dir)
 	findsSidecar := places.IsSameFile(found.Socket(""), socket)
 	findsAuthority := places.IsSameFile(found.OperatorConfig(), authority.OperatorConfig)
 
@@ -176,15 +192,18 @@ func formatGreeting(found places.Places, dir string, authority places.DevAuthori
 	run = append(run, places.FirstRunArguments(places.DevTenant)...)
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "Forgeyard is ready, with its files in %s.\n", dir)
+	fmt.Fprintf(&b, "Forgeyard is ready, with its files in %s.\n", s.dir)
 	fmt.Fprintf(&b, "Run your script under a lease, in another terminal:\n\n  %s\n\n", places.CommandLine(run...))
 	if !findsSidecar || !findsAuthority {
 		b.WriteString("Careful: other `forgeyard` commands do not reach this authority and sidecar by themselves,\n")
 		b.WriteString("and may act on another installation. Run this first, in each terminal:\n\n")
-		fmt.Fprintf(&b, "  %s\n\n", places.CommandLine("export", places.SocketVariable+"="+socket, places.ConfigVariable+"="+authority.OperatorConfig))
+		fmt.Fprintf(&b, "  %s\n\n", s.formatExport(authority))
 	}
 	fmt.Fprintf(&b, "The dashboard is at https://%s. Your browser will warn of its certificate.\n", authority.People)
 	fmt.Fprintf(&b, "Sign in with the token in %s.\n", authority.AdminTokenFile)
+	if s.log != nil {
+		fmt.Fprintf(&b, "Warnings are logged to %s.\n", s.log.path)
+	}
 	b.WriteString("Ctrl-C stops the authority and the sidecar.\n")
 	return b.String()
 }

@@ -11,13 +11,18 @@ import (
 	"runtime"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 )
 
+// outputTimeout bounds the wait for the output of a daemon that has ended. Its children may keep the pipe open.
+const outputTimeout = 10 * time.Second
+
 // daemon is a child that runs the dev command of its program.
 type daemon struct {
 	cmd *exec.Cmd
+	log *daemonLog // nil if the child writes to the standard error of this process
 
 	// ready is closed at the first byte on the child's standard output. Both dev commands write
 	// there only once they serve, in every release. NOTIFY_SOCKET would make the sidecar
@@ -51,9 +56,16 @@ func newDaemon(program string, args, environ []string, log io.Writer) (*daemon, 
 	d.cmd.Env = environ
 	d.cmd.Stdout = notifyingWriter(sync.OnceFunc(func() { close(d.ready) }))
 	d.cmd.Stderr = log
+	d.cmd.WaitDelay = outputTimeout
 	// In a session of its own the child gets no signal from the terminal, so this process decides the order.
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM}
 	return d, nil
+}
+
+// logToFile must be called before startProcess.
+func (d *daemon) logToFile(file *logFile) {
+	d.log = &daemonLog{file: file}
+	d.cmd.Stderr = d.log
 }
 
 // notifyingWriter is called at each write, and discards the text.
@@ -97,4 +109,11 @@ func (d *daemon) stopProcess(hurry <-chan os.Signal) {
 // describeExit says how the child has ended. Call it after exited is closed.
 func (d *daemon) describeExit() string {
 	return fmt.Sprintf("%s has ended (%s)", filepath.Base(d.cmd.Path), d.cmd.ProcessState)
+}
+
+// showLastLines prints the end of a log that went to a file. Call it after exited is closed.
+func (d *daemon) showLastLines(to io.Writer) {
+	if d.log != nil && len(d.log.tail) > 0 {
+		fmt.Fprintln(to, d.log.lastLines())
+	}
 }

@@ -26,6 +26,7 @@ type stack struct {
 	app                *cli.App
 	dir                string // of the dev authority
 	authority, sidecar *daemon
+	log                *logFile // nil if the daemons log to standard error
 
 	interrupts chan os.Signal // SIGINT and SIGTERM
 	hangups    chan os.Signal // apart from those: a terminal that closes sends two, which is no reason to hurry
@@ -63,9 +64,9 @@ func (s *stack) runDaemons(ctx context.Context, onReady func() error) error {
 	}
 	select {
 	case <-s.authority.exited:
-		return newExitedError(s.authority)
+		return s.reportExit(s.authority)
 	case <-s.sidecar.exited:
-		return newExitedError(s.sidecar)
+		return s.reportExit(s.sidecar)
 	case <-s.interrupts:
 	case <-s.hangups:
 	}
@@ -77,16 +78,18 @@ func (s *stack) awaitReady(d *daemon) error {
 	case <-d.ready:
 		return nil
 	case <-d.exited:
+		d.showLastLines(s.app.Err)
 		return fmt.Errorf("%s before it was ready, so nothing is left running. Its message is above", d.describeExit())
 	case <-s.authority.exited:
-		return newExitedError(s.authority)
+		return s.reportExit(s.authority)
 	case <-s.interrupts:
 	case <-s.hangups:
 	}
 	return errStopRequested
 }
 
-func newExitedError(d *daemon) error {
+func (s *stack) reportExit(d *daemon) error {
+	d.showLastLines(s.app.Err)
 	return fmt.Errorf("%s, so the other daemon was stopped too. Start both again with `forgeyard dev`", d.describeExit())
 }
 
@@ -100,6 +103,7 @@ func (s *stack) stopDaemons(ctx context.Context) error {
 	for _, d := range []*daemon{s.sidecar, s.authority} {
 		d.stopProcess(s.interrupts)
 		if !d.cmd.ProcessState.Success() {
+			d.showLastLines(s.app.Err)
 			failures = append(failures, errors.New(d.describeExit()))
 		}
 	}
