@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -40,11 +41,23 @@ func (s Sources) IsEmpty() bool {
 }
 
 // OrInstalled adds the file of the package to sources that are empty, if it exists, and says so in notices.
+// It never mixes that file with variables, which may describe another installation. Nor does it replace
+// an empty --config, which comes from a script whose variable is not set.
 func (s Sources) OrInstalled(path string, notices io.Writer) Sources {
-	if _, err := os.Stat(path); err == nil && s.IsEmpty() {
-		fmt.Fprintln(notices, "Checking", path)
-		s.Path = path
+	hasFlag := s.Flags != nil && s.Flags.Changed("config")
+	if s.Path != "" || hasFlag {
+		return s
 	}
+	_, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) { // Load reports any other error
+		return s
+	}
+	if !s.IsEmpty() {
+		fmt.Fprintf(notices, "Not using %s, because a variable %s_* is set. To use both, name the file with -c.\n", path, s.EnvPrefix)
+		return s
+	}
+	fmt.Fprintln(notices, "Using", path)
+	s.Path = path
 	return s
 }
 

@@ -24,23 +24,35 @@ func withConfigOrDevDir(l *configLoader, cmd *cobra.Command, do func(cmd *cobra.
 	dir := ""
 	cmd.Args = cmdline.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg, err := l.load(cmd)
+		cfg, err := loadConfigOrDevDir(l, cmd, dir)
 		if err != nil {
 			return err
-		}
-		switch {
-		case dir != "":
-			if err := authority.CompleteDev(dir, &cfg); err != nil {
-				return err
-			}
-		case l.path == "":
-			return errors.New("--config: must name the configuration, or --data-dir the directory of a dev authority")
 		}
 		return do(cmd, cfg)
 	}
 	l.addFlags(cmd)
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a dev authority, instead of --config")
 	return cmd
+}
+
+func loadConfigOrDevDir(l *configLoader, cmd *cobra.Command, dir string) (authority.Config, error) {
+	if dir != "" {
+		cfg, err := l.load(cmd)
+		if err != nil {
+			return cfg, err
+		}
+		err = authority.CompleteDev(dir, &cfg)
+		return cfg, err
+	}
+	errUnnamed := errors.New("--config: must name the configuration, or --data-dir the directory of a dev authority")
+	if cmd.Flags().Changed("data-dir") && l.path == "" { // an empty value does not mean the installed CA
+		return authority.Config{}, errUnnamed
+	}
+	cfg, err := l.loadRequired(cmd)
+	if l.path == "" {
+		return cfg, errUnnamed
+	}
+	return cfg, err
 }
 
 func printCA(cmd *cobra.Command, status authority.CAStatus, now time.Time) {

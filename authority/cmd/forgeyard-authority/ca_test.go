@@ -143,7 +143,7 @@ func TestRotationWorksOnAConfigurationAndNamesWhatItNeeds(t *testing.T) {
 	path, with := configured(t)
 	_, err := ca(t, "rotate", "--config", path)
 	require.ErrorContains(t, err, "tls.node_ca_key")
-	_, err = ca(t, "rotate")
+	_, err = ca(t, "rotate", "--config=")
 	require.ErrorContains(t, err, "--config: must name the configuration")
 
 	dir := filepath.Dir(path)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -39,7 +40,7 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 			"A setting without effect fails the check, unless systemd runs it as a part of a unit.",
 		Example: "  forgeyard-authority check-config -c authority.yaml --scope acme/environment:prod --operation rollback",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := l.loadToCheck(cmd, packagedConfig, query)
+			cfg, err := l.loadToCheck(cmd, query)
 			if err != nil {
 				return err
 			}
@@ -69,15 +70,20 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 	return cmd
 }
 
-// loadToCheck falls back to the installed file if no configuration is given.
-func (l *configLoader) loadToCheck(cmd *cobra.Command, installed string, query policyQuery) (authority.Config, error) {
-	given := l.configSources(cmd)
-	if given.IsEmpty() && len(query.scopes) > 0 { // the default policies need no file, and any user can ask about them
-		fmt.Fprintln(cmd.ErrOrStderr(), "These are the default policies. To see yours, name the configuration with -c.")
-		return l.load(cmd)
+// loadToCheck lets any user ask about a scope. One who has no configuration gets the default policies.
+func (l *configLoader) loadToCheck(cmd *cobra.Command, query policyQuery) (authority.Config, error) {
+	cfg, err := l.loadRequired(cmd)
+	cannotReadInstalled := errors.Is(err, fs.ErrPermission) && !cmd.Flags().Changed("config")
+	hasNoConfig := errors.Is(err, errNoConfig) || cannotReadInstalled
+	if !hasNoConfig || len(query.scopes) == 0 {
+		return cfg, err
 	}
-	l.path = given.OrInstalled(installed, cmd.ErrOrStderr()).Path
-	return l.loadRequired(cmd)
+	if cannotReadInstalled {
+		fmt.Fprintln(cmd.ErrOrStderr(), err)
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "These are the default policies. To see yours, name a configuration that you can read with -c.")
+	l.path = ""
+	return l.load(cmd)
 }
 
 // checkConfig rejects a configuration that is not valid, and then one with settings that have no effect.

@@ -99,16 +99,25 @@ func TestCheckConfigRejectsAnUnlistedScope(t *testing.T) {
 	require.ErrorContains(t, err, "did you mean acme/environment:prod?")
 }
 
-func TestCheckConfig_FallsBackToTheInstalledFile(t *testing.T) {
+func TestLoadRequired_FallsBackToTheInstalledFile(t *testing.T) {
 	t.Parallel()
 	dir, _ := initialised(t)
-	load := func(installed string) (authority.Config, error) {
-		l := &configLoader{}
-		return l.loadToCheck(newCheckConfigCommand(l), installed, policyQuery{})
+	load := func(l *configLoader, args ...string) (authority.Config, error) {
+		cmd := newMigrateCommand(l)
+		require.NoError(t, cmd.ParseFlags(args))
+		return l.loadRequired(cmd)
 	}
-	cfg, err := load(dir + "/authority.yaml")
+	installed := dir + "/authority.yaml"
+	cfg, err := load(&configLoader{installed: installed})
 	require.NoError(t, err)
 	require.Equal(t, dir+"/ca.pem", cfg.TLS.CA)
-	_, err = load(dir + "/none.yaml")
-	require.ErrorContains(t, err, "no configuration: name a file with -c")
+
+	_, err = load(&configLoader{installed: dir + "/none.yaml"})
+	require.ErrorIs(t, err, errNoConfig)
+	_, err = load(&configLoader{installed: installed}, "--config=")
+	require.ErrorIs(t, err, errNoConfig, "the variable of a script is not set")
+
+	cfg, err = load(&configLoader{installed: installed, environ: []string{"FORGEYARD_AUTHORITY_STORE_PATH=/other.db"}})
+	require.NoError(t, err)
+	require.Empty(t, cfg.TLS.CA, "variables may describe another authority")
 }

@@ -34,8 +34,10 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 
 func newRootCommand(environ []string) *cobra.Command {
 	root := cmdline.NewParentCommand("forgeyard-authority", "The server that grants leases and fencing tokens to sidecars")
+	root.Long = root.Short + ".\n\n" +
+		"Without -c and without variables, every command but dev reads " + packagedConfig + "."
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(authority.Software)
-	l := &configLoader{environ: environ}
+	l := &configLoader{environ: environ, installed: packagedConfig}
 	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newAddUserCommand(environ), newCheckConfigCommand(l), newMigrateCommand(l))
 	cmdline.AddCommandGroup(root, "Run", newServeCommand(l), newDevCommand(l))
 	cmdline.AddCommandGroup(root, "Maintain", newBackupCommand(l), newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
@@ -45,8 +47,9 @@ func newRootCommand(environ []string) *cobra.Command {
 
 // configLoader reads the configuration for a subcommand.
 type configLoader struct {
-	environ []string
-	path    string
+	environ   []string
+	installed string // the file for a command without -c
+	path      string
 
 	ineffective conffile.Problems // values without effect in the files that were read last
 }
@@ -61,12 +64,16 @@ func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
 	return l.loadOverDefaults(authority.DefaultConfig(), cmd)
 }
 
-// loadRequired is load for commands that the defaults cannot satisfy. One hint is clearer than an
-// error for each required key.
+var errNoConfig = errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard dev`")
+
+// loadRequired is load for commands that the defaults cannot satisfy. It falls back to the installed
+// file. Without that, one hint is clearer than an error for each required key.
 func (l *configLoader) loadRequired(cmd *cobra.Command) (authority.Config, error) {
-	if l.configSources(cmd).IsEmpty() {
-		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard dev`")
+	sources := l.configSources(cmd).OrInstalled(l.installed, cmd.ErrOrStderr())
+	if sources.IsEmpty() {
+		return authority.Config{}, errNoConfig
 	}
+	l.path = sources.Path
 	return l.load(cmd)
 }
 

@@ -20,7 +20,7 @@ import (
 func TestServeWithoutAConfigurationSaysHowToGetOne(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"serve", "migrate"} {
-		err := run(t.Context(), []string{command}, nil, io.Discard)
+		err := run(t.Context(), []string{command, "--config="}, nil, io.Discard)
 		require.ErrorContains(t, err, "no configuration: name a file with -c")
 		require.NotContains(t, err.Error(), "\n")
 		require.Equal(t, 1, cmdline.ExitCode(err))

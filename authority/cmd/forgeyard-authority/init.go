@@ -31,6 +31,15 @@ const (
 	packagedUser   = "forgeyard-authority"
 )
 
+// formerRecordsWarning takes the data directory and that of the configuration.
+const formerRecordsWarning = `
+Warning: %[1]s has the records of a former authority, and this one will use them.
+Its keys are new, so every node must join again, and forgeyard doctor will report a broken audit chain.
+To keep the former authority, restore %[2]s from your backup.
+To start empty, move %[1]s and the new files in %[2]s away, and repeat this command.
+With Postgres, that needs an empty database too.
+`
+
 // initOptions are init's flags.
 type initOptions struct {
 	dir, data, store, admin, user, site string
@@ -82,6 +91,9 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 	fmt.Fprintf(out, "The authority is set up in %s.\nIts certificate is valid for %s.\n", want.Dir, want.Hosts)
 	if o.reopenAfter > 0 {
 		fmt.Fprintf(out, "An environment that a cancel has blocked reopens after %s. Remote work that lasts longer can overlap with the next job.\n", o.reopenAfter)
+	}
+	if want.HasRecords() {
+		fmt.Fprintf(out, formerRecordsWarning, want.DataDir, want.Dir)
 	}
 	o.printNextSteps(out, want)
 	return nil

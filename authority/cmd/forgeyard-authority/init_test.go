@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"os"
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -234,4 +236,19 @@ func TestInit_WritesReopenAfterForEnvironments(t *testing.T) {
 	require.NoError(t, run(t.Context(), append(again, "1m"), nil, &out))
 	require.Contains(t, out.String(), "--reopen-after was ignored")
 	require.ErrorContains(t, run(t.Context(), append(again, "-1m"), nil, &out), "--reopen-after: -1m0s: must be 0s to 24h")
+}
+
+func TestInit_WarnsOfTheRecordsOfAFormerAuthority(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	initialise := func(dir string) string {
+		var out strings.Builder
+		require.NoError(t, run(t.Context(), []string{"init", "--dir", dir, "--data-dir", data, "--user", strconv.Itoa(os.Geteuid())}, nil, &out))
+		return out.String()
+	}
+	first := t.TempDir()
+	require.NotContains(t, initialise(first), "Warning")
+	require.NoError(t, run(t.Context(), []string{"migrate", "-c", first + "/authority.yaml"}, nil, io.Discard))
+	require.NotContains(t, initialise(first), "Warning", "they are its own")
+	require.Contains(t, initialise(t.TempDir()), "Warning: "+data+" has the records of a former authority")
 }

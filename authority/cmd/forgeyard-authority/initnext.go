@@ -47,8 +47,9 @@ func (o initOptions) describeIgnoredFlags(want setup.Options, cfg authority.Conf
 	config := want.In(setup.ConfigFile)
 	var out []string
 	if hosts, err := authority.ServerHosts(cfg.TLS); given("host") && (err != nil || !hosts.Contain(want.Hosts)) {
-		out = append(out, fmt.Sprintf("--host was ignored. To add names to the server certificate: %s",
-			places.CommandLine("forgeyard-authority", "ca", "renew-server", "-c", config, "--host", strings.Join(o.hosts, ","))))
+		renew := append([]string{"forgeyard-authority", "ca", "renew-server"}, configFlag(want)...)
+		renew = append(renew, "--host", strings.Join(o.hosts, ","))
+		out = append(out, "--host was ignored. To add names to the server certificate: "+places.CommandLine(renew...))
 	}
 	if given("site") && cfg.Site.Name == "" && o.site != "" {
 		out = append(out, "--site was ignored. To make this authority a site: "+places.CommandLine("forgeyard-authority", "site-key", want.In(setup.SiteKeyFile)))
@@ -71,6 +72,14 @@ func (o initOptions) isReopenRule(r policy.Rule) bool {
 	return r.Match == setup.Environments && r.ReopenAfter != nil && *r.ReopenAfter == o.reopenAfter
 }
 
+// configFlag returns the words that name the configuration. The installed one needs none.
+func configFlag(made setup.Options) []string {
+	if made.Dir == packagedDir {
+		return nil
+	}
+	return []string{"-c", made.In(setup.ConfigFile)}
+}
+
 func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	var as []string
 	note := ""
@@ -84,13 +93,12 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 		}
 	}
 	command := func(name string) {
-		fmt.Fprintf(out, "  %s%s\n", places.CommandLine(append(slices.Clone(as), "forgeyard-authority", name, "-c", made.In(setup.ConfigFile))...), note)
+		words := slices.Concat(as, []string{"forgeyard-authority", name}, configFlag(made))
+		fmt.Fprintf(out, "  %s%s\n", places.CommandLine(words...), note)
 	}
 	fmt.Fprint(out, "\nNext:\n")
 	addUser := []string{"forgeyard-authority", "add-user", "NAME", "--role", "read,force_release", "--tenant", "acme"}
-	if made.Dir != packagedDir {
-		addUser = append(addUser, "-c", made.In(setup.ConfigFile))
-	}
+	addUser = append(addUser, configFlag(made)...)
 	fmt.Fprintf(out, "  %s   # for each operator\n", places.CommandLine(addUser...))
 	if made.StoreURL != "" {
 		command("migrate")

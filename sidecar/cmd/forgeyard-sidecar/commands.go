@@ -76,9 +76,9 @@ func loadConfigOver(defaults sidecar.Config, sources conffile.Sources) (loadedCo
 	return cfg, err
 }
 
-// loadConfigToCheck falls back to the installed file if no configuration is given.
-func loadConfigToCheck(cmd *cobra.Command, environ []string, installed string) (loadedConfig, error) {
-	return loadConfig(configSources(cmd, environ).OrInstalled(installed, cmd.ErrOrStderr()))
+// findConfig is configSources for every command but dev. It falls back to the installed file.
+func findConfig(cmd *cobra.Command, environ []string, installed string) conffile.Sources {
+	return configSources(cmd, environ).OrInstalled(installed, cmd.ErrOrStderr())
 }
 
 func addConfigFlags(cmd *cobra.Command) *cobra.Command {
@@ -91,6 +91,7 @@ func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 func newRunCommand(environ []string) *cobra.Command {
 	return addConfigFlags(&cobra.Command{Use: "run", Aliases: []string{"serve"}, Short: "Run the sidecar until SIGTERM, or until the end of one job", Args: cmdline.NoArgs,
 		Long: "Run the sidecar until SIGTERM, or until the end of one job.\n\n" +
+			"Without -c and without variables, it reads " + packagedConfig + ".\n\n" +
 			"On SIGHUP the sidecar reloads its configuration. New leases get its providers and reset\n" +
 			"hooks, and live leases keep theirs. An invalid file changes nothing. Other changes need\n" +
 			"a restart.\n\n" +
@@ -99,7 +100,8 @@ func newRunCommand(environ []string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
-			load := func() (loadedConfig, error) { return loadConfig(configSources(cmd, environ)) }
+			sources := findConfig(cmd, environ, packagedConfig)
+			load := func() (loadedConfig, error) { return loadConfig(sources) }
 			cfg, err := load()
 			if err != nil {
 				return err
@@ -214,7 +216,7 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 			"A setting without effect fails the check, unless systemd runs it as a part of a unit.",
 		Example: `  forgeyard-sidecar check-config -c sidecar.yaml --explain "PUT kubernetes /api/v1/namespaces/x/configmaps/y"`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := loadConfigToCheck(cmd, environ, packagedConfig)
+			cfg, err := loadConfig(findConfig(cmd, environ, packagedConfig))
 			if err != nil {
 				return err
 			}

@@ -159,7 +159,7 @@ func TestInitWritesNothingAfterAMistake(t *testing.T) {
 
 func TestRunWithoutAConfigurationNamesInit(t *testing.T) {
 	t.Parallel()
-	require.ErrorContains(t, runCLI(t.Context(), []string{"run"}, nil, io.Discard), "no configuration: name a file with -c, create one with `forgeyard-sidecar init`")
+	require.ErrorContains(t, runCLI(t.Context(), []string{"run", "--config="}, nil, io.Discard), "no configuration: name a file with -c, create one with `forgeyard-sidecar init`")
 	require.ErrorContains(t, runCLI(t.Context(), []string{"run"}, []string{"FORGEYARD_SIDECAR_NODE=n1"}, io.Discard), "data_dir", "variables are a configuration too")
 }
 
@@ -169,15 +169,15 @@ func TestInitDoesNotPrintATokenThatIsGivenAsAnArgument(t *testing.T) {
 	require.EqualError(t, err, "`forgeyard-sidecar init` takes no argument: pass the join token on standard input")
 }
 
-func TestCheckConfig_FallsBackToTheInstalledFile(t *testing.T) {
+func TestFindConfig_FallsBackToTheInstalledFile(t *testing.T) {
 	t.Parallel()
 	dir := dirWithCA(t)
-	_, err := loadConfigToCheck(newCheckConfigCommand(nil), nil, dir+"/sidecar.yaml")
+	_, err := loadConfig(findConfig(newRunCommand(nil), nil, dir+"/sidecar.yaml"))
 	require.ErrorIs(t, err, errNoConfig)
 
 	_, err = runInit(t, "token", "--dir", dir, "--ports", "8400,8401")
 	require.NoError(t, err)
-	cfg, err := loadConfigToCheck(newCheckConfigCommand(nil), nil, dir+"/sidecar.yaml")
+	cfg, err := loadConfig(findConfig(newRunCommand(nil), nil, dir+"/sidecar.yaml"))
 	require.NoError(t, err)
 	require.Equal(t, []string{"localhost:8400"}, cfg.Authority.Addresses)
 	require.Equal(t, "localhost:8401", cfg.Authority.PeopleAddress)

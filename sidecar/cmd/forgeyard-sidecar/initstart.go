@@ -39,8 +39,8 @@ func checkCanStart() error {
 		return errors.New("--start needs root. Nothing was changed: run the line as root, or put sudo before forgeyard-sidecar")
 	}
 	if _, err := os.Stat(systemdDir); err != nil {
-		return errors.New("--start needs systemd, which does not run on this machine. Nothing was changed: leave out --start and --user, and then run:\n  " +
-			places.CommandLine("forgeyard-sidecar", "run", "-c", packagedConfig))
+		return errors.New("--start needs systemd, which does not run on this machine. Nothing was changed: leave out --start and --user, and then run:\n" +
+			"  forgeyard-sidecar run")
 	}
 	return nil
 }
@@ -71,6 +71,7 @@ func (o initOptions) joinAndStart(ctx context.Context, out io.Writer, want setup
 		if node, err = want.Enrol(ctx); err != nil {
 			return fmt.Errorf("the node has not joined, and nothing was changed: %w\n%s", err, newLineAdvice)
 		}
+		warnOfFormerNode(out, want)
 	}
 	if err := o.installAndStart(ctx, want, node); err != nil {
 		return fmt.Errorf("node %s has enrolled, but its sidecar does not run: %w\nRemove the cause, and join again. %s", want.Node, err, newLineAdvice)
@@ -79,6 +80,15 @@ func (o initOptions) joinAndStart(ctx context.Context, out io.Writer, want setup
 		fmt.Fprintln(out, "The configuration of an earlier init is replaced, and so are its providers.")
 	}
 	return o.reportJoin(ctx, out, want, node.Tenants)
+}
+
+func warnOfFormerNode(out io.Writer, want setup.Options) {
+	former := want.FindFormerNode()
+	if former == "" {
+		return
+	}
+	fmt.Fprintf(out, "Warning: this machine was node %s. As %s it cannot report on the leases of that node, so their scopes may stay blocked.\n"+
+		"To find them, run `forgeyard blocked`.\n", former, want.Node)
 }
 
 func (o initOptions) installAndStart(ctx context.Context, want setup.Options, node setup.Identity) error {

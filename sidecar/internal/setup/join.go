@@ -100,6 +100,15 @@ func verifyByFingerprint(chain []*x509.Certificate, host, fingerprint string) (*
 	return root, nil
 }
 
+// FindFormerNode returns the name of another node whose data is in DataDir, or nothing.
+func (o Options) FindFormerNode() string {
+	chain, err := identity.LoadCertificates(credential.CertificatePath(o.DataDir))
+	if err != nil || chain[0].Subject.CommonName == o.Node {
+		return ""
+	}
+	return chain[0].Subject.CommonName
+}
+
 // Identity is what a node gets by enrolling.
 type Identity struct {
 	Tenants []string

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/setup"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )
 
 func issueServer(t *testing.T, address string) (*identity.CA, tls.Certificate) {
@@ -94,4 +95,21 @@ func TestWrite_ReplacesOnlyAnUneditedConfiguration(t *testing.T) {
 		require.NoError(t, os.WriteFile(second.In(setup.ConfigFile), []byte(edited), 0o600))
 		require.ErrorIs(t, setup.Write(second), setup.ErrExists)
 	}
+}
+
+func TestFindFormerNode_NamesOnlyAnotherNode(t *testing.T) {
+	t.Parallel()
+	o := setup.Options{DataDir: t.TempDir(), Node: "runner-2"}
+	require.Empty(t, o.FindFormerNode())
+
+	ca, _ := issueServer(t, "127.0.0.1")
+	_, request, err := identity.NewNodeKey("runner-1")
+	require.NoError(t, err)
+	chain, err := ca.IssueNode(request, identity.Node{Name: "runner-1", Tenants: []string{"acme"}}, time.Now(), time.Hour)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(credential.CertificatePath(o.DataDir), identity.EncodeCertificates(chain), 0o600))
+	require.Equal(t, "runner-1", o.FindFormerNode())
+
+	o.Node = "runner-1"
+	require.Empty(t, o.FindFormerNode())
 }

@@ -39,6 +39,17 @@ type Owner struct{ UID, GID int }
 // In returns the path of a file in Dir.
 func (o Options) In(name string) string { return filepath.Join(o.Dir, name) }
 
+// HasRecords reports whether DataDir has a store or a restore marker file. Make creates neither.
+func (o Options) HasRecords() bool {
+	for _, dir := range []string{"store", "memory"} {
+		files, _ := os.ReadDir(filepath.Join(o.DataDir, dir)) // a missing directory has none
+		if len(files) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // ExistsError says which files are there already.
 type ExistsError struct {
 	Dir   string

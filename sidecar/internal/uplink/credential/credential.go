@@ -81,7 +81,10 @@ func Open(ctx context.Context, cfg Config, enrol Issuer) (*Credential, error) {
 
 func (c *Credential) hasConfiguredCertificate() bool { return c.cfg.CertificateFile != "" }
 
-func (c *Credential) certificatePath() string { return filepath.Join(c.cfg.Dir, "node.pem") }
+func (c *Credential) certificatePath() string { return CertificatePath(c.cfg.Dir) }
+
+// CertificatePath returns the file in Config.Dir with the certificate of the node.
+func CertificatePath(dir string) string { return filepath.Join(dir, "node.pem") }
 
 func (c *Credential) rootsPath() string { return RootsPath(c.cfg.Dir) }
 
