@@ -37,6 +37,9 @@ func Straighten(root *cobra.Command, args []string) ([]string, error) {
 		if strings.HasPrefix(name, "--") && strings.ContainsRune(name, '\u00a0') {
 			return nil, fmt.Errorf("%q has a no-break space, at which the shell does not split words: type a plain space there", word)
 		}
+		if err := checkSingleDash(cmd, name); err != nil {
+			return nil, err
+		}
 		if !joined && takesValue(cmd, name) && i+1 < len(args) {
 			i++
 			value = args[i]
@@ -107,6 +110,16 @@ func lookupFlag(cmd *cobra.Command, in func(*pflag.FlagSet) *pflag.Flag) *pflag.
 		f = in(cmd.PersistentFlags())
 	}
 	return f
+}
+
+// checkSingleDash rejects a long flag with one dash. The parser would read -confine as -c onfine.
+func checkSingleDash(cmd *cobra.Command, option string) error {
+	name := strings.TrimPrefix(option, "-")
+	f := lookupFlag(cmd, func(set *pflag.FlagSet) *pflag.Flag { return set.Lookup(name) })
+	if f == nil || len(name) == 1 {
+		return nil
+	}
+	return fmt.Errorf("%s needs two dashes: write --%s", option, name)
 }
 
 // checkQuotes refuses a value that begins with a typographic quote which a later argument closes.

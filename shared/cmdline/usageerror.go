@@ -25,7 +25,9 @@ func (e *usageError) Unwrap() error { return e.error }
 func Usagef(format string, args ...any) error { return &usageError{error: fmt.Errorf(format, args...)} }
 
 // StrictUsage makes the usage errors of a command and its subcommands exit with 2. Without it they
-// exit with 1, which scripts may expect of the commands of earlier releases.
+// exit with 1.
+//
+// Caller 0.5: its scripts expect 1 of the commands that it had.
 func StrictUsage(c *cobra.Command) *cobra.Command {
 	if c.Annotations == nil {
 		c.Annotations = map[string]string{}

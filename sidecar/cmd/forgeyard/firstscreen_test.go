@@ -24,3 +24,18 @@ func TestHelp_FirstScreenHasExamplesAndCommonFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestHelp_BeginsWithFiveCommands(t *testing.T) {
+	t.Parallel()
+	beginning, _, _ := strings.Cut(outputOf(t, "--help"), "Usage:")
+	var names []string
+	for line := range strings.Lines(beginning) {
+		if strings.HasPrefix(line, "  ") {
+			names = append(names, strings.Fields(line)[0])
+		}
+	}
+	require.Equal(t, []string{"dev", "run", "explain", "force-release", "reopen"}, names)
+	for _, name := range names {
+		require.Contains(t, outputOf(t, name, "--help"), "forgeyard "+name)
+	}
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,4 +29,15 @@ func TestACommandGetsItsOwnFlags(t *testing.T) {
 		"once --key gpg-key --help",
 		"dashes --scope x",
 	}, p.printed())
+}
+
+func TestRun_WarnsOfConfineAfterTheCommand(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	for command, isWarned := range map[string]bool{"echo --confine": true, "echo forgeyard run --confine": false} {
+		p := startRun(t, s.Socket, nil, strings.Fields(command)...)
+		code, line := p.end()
+		require.Zero(t, code, line)
+		require.Equal(t, isWarned, strings.Contains(p.stderr(), "the job is not confined"), command)
+	}
 }

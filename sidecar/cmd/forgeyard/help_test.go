@@ -18,3 +18,17 @@ func TestOnlyAnUnknownFlagGetsTheHintAboutTheCommand(t *testing.T) {
 	require.ErrorContains(t, err, "must be a duration with a unit")
 	require.NotContains(t, err.Error(), hint)
 }
+
+func TestAWrongGuessNamesTheRightWord(t *testing.T) {
+	t.Parallel()
+	for want, args := range map[string][]string{
+		"write --scope":           {"run", "-scope", prod, "--", "true"},
+		"write --confine":         {"run", "-confine", "--scope", prod, "--", "true"},
+		"write --output":          {"leases", "-output=json"},
+		"forgeyard force-release": {"release", prod},
+	} {
+		err := runCLI(t.Context(), args, cli.Process{})
+		require.ErrorContains(t, err, want)
+		require.Equal(t, cli.ExitUsage, cli.CodeOf(err), want)
+	}
+}

@@ -17,6 +17,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/sites"
 )
 
+// firstCommands begins the help, because the full list is long and in alphabetical order.
+const firstCommands = `Start with these five commands:
+
+  dev            Try Forgeyard on this machine
+  run            Run a command while holding a scope
+  explain        Show who holds a scope, or why it is blocked
+  force-release  Take a scope away from a job that hangs
+  reopen         Open a blocked scope after you have checked it`
+
 // runCLI is the program without the process around it.
 func runCLI(ctx context.Context, args []string, p cli.Process) error {
 	root := newRootCommand(&cli.App{Process: p}, args...)
@@ -33,13 +42,14 @@ func runCLI(ctx context.Context, args []string, p cli.Process) error {
 // sidecar, it leaves out those for users, because `forgeyard run` starts this program three times.
 func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root := cli.NewParentCommand("forgeyard", "Run jobs under leases, and inspect and manage those leases")
+	root.Long = root.Short + ".\n\n" + firstCommands
 	root.Example = "  forgeyard dev\n" +
 		"  forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh\n" +
 		"  forgeyard explain acme/environment:prod"
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()
 	f.StringVarP(&a.Config, "config", "c", a.Env(places.ConfigVariable, ""),
-		"operator's file, as forgeyard-authority add-user writes it. Without the flag: FORGEYARD_CONFIG, then ~/"+places.UserConfig+", then "+places.SystemConfig+", then your dev authority")
+		"operator's file, as forgeyard-authority add-user writes it. Without the flag: FORGEYARD_CONFIG, then ~/"+places.UserConfig+", then "+places.SystemConfig+", then your dev authority, unless this machine has joined a team")
 	f.StringVar(&a.Socket, "socket", a.Env(cli.SocketVariable, places.UnitSocket),
 		"socket of this machine's sidecar. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then your own sidecar")
 	f.StringVar(&a.Site, "site", "", "`name` of an entry under sites in the --config file; only that site is contacted")

@@ -90,7 +90,7 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 		r.lineage = r.app.Env(wrap.LineageVariable, "")
 	}
 	if r.lineage == "" {
-		return &cli.ExitError{Code: cli.ExitUsage, Text: "--lineage: must be given, because " + wrap.LineageVariable + " of `forgeyard acquire` is not set"}
+		return r.newNoLineageError()
 	}
 	r.cancelledAt = readCancelTimes(r.app)
 	if !r.succeeded {
@@ -106,6 +106,15 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: "the release is not confirmed: " + wrap.DescribeUnreachable(r.app.Socket, err) + r.alsoTried}
 	}
 	return err
+}
+
+// newNoLineageError also serves an operator, whose first guess for a held scope is this command.
+func (r *releaseRun) newNoLineageError() error {
+	text := "--lineage: must be given, because " + wrap.LineageVariable + " of `forgeyard acquire` is not set"
+	if len(r.scopes) > 0 {
+		text += ". To take a scope away from another job, use `forgeyard force-release`"
+	}
+	return &cli.ExitError{Code: cli.ExitUsage, Text: text}
 }
 
 func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {

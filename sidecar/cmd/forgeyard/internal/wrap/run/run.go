@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +46,9 @@ func NewCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return finishInvalidArguments(f, err)
 			}
+			if !cmd.Flags().Changed("confine") && hasMisplacedConfine(args) {
+				a.Say("--confine stands after the command, so it goes to %s, and the job is not confined. Write it before the command", args[0])
+			}
 			return r.acquireRunRelease(cmd.Context())
 		},
 	}
@@ -52,6 +56,13 @@ func NewCommand(a *cli.App) *cobra.Command {
 	listAsCommon(cmd.Flags(), "scope", "any", "wait", "confine")
 	wrap.EndFlagsAtCommand(cmd)
 	return cmd
+}
+
+// hasMisplacedConfine reports whether a command gets --confine, and is no inner run that knows that flag.
+func hasMisplacedConfine(command []string) bool {
+	at := slices.Index(command, "--confine")
+	isOurs := func(word string) bool { return strings.HasPrefix(filepath.Base(word), "forgeyard") }
+	return at > 0 && !slices.ContainsFunc(command[:at], isOurs)
 }
 
 // scopeRun is one run: a checked request and its command.
