@@ -29,7 +29,7 @@ func LoadStatic(c Config) []Static { return []Static{loadServer(c), loadLongestV
 func loadServer(c Config) Static {
 	out := Static{
 		Field:   "tls.certificate",
-		Command: "forgeyard-authority ca renew-server -c /etc/forgeyard/authority.yaml",
+		Command: "forgeyard-authority ca renew-server",
 		file:    c.Certificate,
 		metric:  "server",
 		remedy:  "No client can connect. Replace it, for example with `forgeyard-authority ca renew-server`",
@@ -46,7 +46,7 @@ func loadServer(c Config) Static {
 func loadLongestValidCA(c Config) Static {
 	out := Static{
 		Field:   "tls.ca",
-		Command: "forgeyard-authority ca rotate -c /etc/forgeyard/authority.yaml",
+		Command: "forgeyard-authority ca rotate",
 		file:    c.CA,
 		metric:  "ca",
 		remedy: "No node can connect. Make another CA with `forgeyard-authority ca rotate`, " +

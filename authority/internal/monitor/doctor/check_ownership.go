@@ -61,7 +61,7 @@ func checkConcurrentLeases(f *facts, v *verdict, s scope.Scope, leases []lease.L
 }
 
 func checkEpochs(f *facts) verdict {
-	const raise = "forgeyard-authority recover" + configFlag + ` --reason "an epoch fell"`
+	const raise = `forgeyard-authority recover --reason "an epoch fell"`
 	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Checked %s and the history of %s.", formatCount(len(f.Leases), "lease"), formatCount(f.epochsRead, "scope"))}
 	reported := map[scope.Scope]bool{}
 	fell := func(s scope.Scope, stored, issued epoch.Epoch) {

@@ -114,7 +114,7 @@ func checkDomainRestoreMarker(f *facts) verdict {
 	switch err := f.sites.restoreMarkerErr; {
 	case errors.Is(err, domaincache.ErrNoMarker):
 		v.addFinding(Warning, "Replica %s has no restore marker file for the domains. %s", f.peers[0].Name, effect).
-			setAdvice("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config"+configFlag)
+			setAdvice("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config")
 	case err != nil:
 		v.addFinding(Warning, "Replica %s could not write its restore marker file for the domains. %s", f.peers[0].Name, effect).withCause(err).
 			setAdvice("Make its directory writable, and restart the replica.", restartCommand)

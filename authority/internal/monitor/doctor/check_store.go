@@ -27,7 +27,7 @@ func checkStore(f *facts) verdict {
 		v.addFinding(Critical, "The store rejects writes, because its disk is full.").setAdvice("Free space on the machine of the store.", "df -h")
 	case f.storeErr != nil:
 		v.addFinding(Critical, "The store does not respond.").withCause(f.storeErr).
-			setAdvice("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config"+configFlag)
+			setAdvice("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config")
 	case f.silent:
 		v.addFinding(Critical, "The store responds to reads, but has committed no write for %s.", formatDuration(h.Silent)).withCause(h.Failure).
 			setAdvice("Read the log of the replica. A commit may wait for a lock, for the disk or for a synchronous standby.", authorityLog)

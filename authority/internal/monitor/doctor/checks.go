@@ -134,7 +134,6 @@ func (f *finding) setAdvice(advice, command string) { f.Advice, f.Command = advi
 // The commands that several checks name.
 const (
 	cliPrefix      = "forgeyard "
-	configFlag     = " -c /etc/forgeyard/authority.yaml"
 	restartCommand = "systemctl restart forgeyard-authority"
 )
 
