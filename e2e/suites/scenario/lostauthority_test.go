@@ -143,6 +143,9 @@ func (d *lostStore) runShell(line string) (string, error) {
 		"-C / ", "-C "+d.opts.Dir+" ", "/var/backups", d.opts.Dir, "/etc/forgeyard", d.path("authority"), " etc/forgeyard", " authority",
 		"/var/lib/forgeyard-authority", d.path("state"), "forgeyard-authority:", strconv.Itoa(os.Getuid()),
 	).Replace(line)
+	if strings.HasPrefix(line, "forgeyard-authority ") { // it would find the installed configuration
+		line += " -c " + d.path("authority/authority.yaml")
+	}
 	cmd := exec.CommandContext(d.t.Context(), "sh", "-c", line)
 	cmd.Dir = d.opts.Dir
 	cmd.Env = append(os.Environ(), "PATH="+d.opts.Bin+":"+os.Getenv("PATH"), "FORGEYARD_CONFIG="+d.authority.OperatorConfig)
