@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"unsafe"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -18,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/seccomptest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -65,15 +65,9 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 
 // forbidNamespaces gives the test and what it starts a seccomp filter like that of a container.
 func forbidNamespaces(t *testing.T) {
-	runtime.LockOSThread() // for good: the thread ends with the test
-	const load, equals, has, result = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ, unix.BPF_JMP | unix.BPF_JSET, unix.BPF_RET
-	filter := []unix.SockFilter{
-		{Code: load, K: 0}, {Code: equals, K: unix.SYS_CLONE, Jf: 3},
-		{Code: load, K: 16}, {Code: has, K: unix.CLONE_NEWNET | unix.CLONE_NEWUSER, Jf: 1}, // the first argument
-		{Code: result, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)}, {Code: result, K: unix.SECCOMP_RET_ALLOW},
+	for _, flag := range []uint32{unix.CLONE_NEWNET, unix.CLONE_NEWUSER} {
+		require.NoError(t, seccomptest.Deny(seccomptest.Call{Number: unix.SYS_CLONE, Mask: flag, Value: flag}, unix.EPERM))
 	}
-	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})))
-	require.Zero(t, errno)
 }
 
 func TestConfineRefusesBeforeItWaits(t *testing.T) {

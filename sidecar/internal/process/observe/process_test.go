@@ -8,13 +8,13 @@ import (
 	"os/exec"
 	"runtime"
 	"testing"
-	"unsafe"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/seccomptest"
 )
 
 // startChild starts a process that lives until the end of the test, and waits until it runs.
@@ -51,24 +51,6 @@ func runOnOwnThread(f func() error) error {
 	return <-done
 }
 
-// denyPidfdOpen lets the call fail on this thread.
-func denyPidfdOpen(with unix.Errno) error {
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: unix.SYS_PIDFD_OPEN},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(with)},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
-	}
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return err
-	}
-	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if _, _, errno := unix.RawSyscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
-		return errno
-	}
-	return nil
-}
-
 func TestState_NeedsProofOfTheEnd(t *testing.T) {
 	t.Parallel()
 	cmd, p := startChild(t)
@@ -100,7 +82,7 @@ func TestWithoutPidfd_AProcessIsAwaitedAndKilled(t *testing.T) {
 		var state observe.State
 		var openErr, earlyErr, killErr error
 		require.NoError(t, runOnOwnThread(func() error {
-			if err := denyPidfdOpen(errno); err != nil {
+			if err := seccomptest.Deny(seccomptest.Call{Number: unix.SYS_PIDFD_OPEN}, errno); err != nil {
 				return err
 			}
 			_, openErr = unix.PidfdOpen(p.PID, 0)
