@@ -61,7 +61,7 @@ func (c *conversation) noteSent(data []byte, now boottime.Instant) {
 	if c.isSilentUntil(now) {
 		c.plainBytes = 0
 	}
-	largestRecord, plainBytes := c.sent.scan(data)
+	largestRecord, plainBytes := c.sent.scanRecords(data)
 	c.plainBytes += plainBytes
 	isShort := max(largestRecord, c.plainBytes) <= maxControlBytes
 	if c.hasResponse && (c.isSSH || isShort) {
@@ -93,7 +93,7 @@ func (c *conversation) noteSSHSent(sent []byte) {
 // noteReceived takes data of the provider. The closing messages of TLS are no response.
 func (c *conversation) noteReceived(data []byte, hasCallerClosed bool, now boottime.Instant) {
 	earlierDataBytes := c.received.dataBytes
-	largestRecord, plainBytes := c.received.scan(data)
+	largestRecord, plainBytes := c.received.scanRecords(data)
 	isCallerLeaving := hasCallerClosed || c.sent.endsWithAlert
 	if isCallerLeaving && plainBytes == 0 && largestRecord <= maxControlBytes {
 		return

@@ -31,18 +31,18 @@ func newProviderTable(providers []Provider) *providerTable {
 		address, isTCP := strings.CutPrefix(p.URL, "tcp://")
 		switch {
 		case p.isForConnect():
-			t.add(p)
+			t.addProvider(p)
 		case !isTCP || p.Take != nil:
 		case placeholder.MatchString(address):
 			t.addTemplated(p, address)
 		default:
-			t.add(p.withOneAddress(address))
+			t.addProvider(p.withOneAddress(address))
 		}
 	}
 	return t
 }
 
-func (t *providerTable) add(p Provider) {
+func (t *providerTable) addProvider(p Provider) {
 	t.all = append(t.all, p)
 	host, port := p.splitTarget()
 	if t.byHost[host] == nil {

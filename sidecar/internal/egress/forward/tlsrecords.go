@@ -22,8 +22,8 @@ type recordScanner struct {
 	isPlain       bool   // what has come in this turn is no TLS
 }
 
-// scan returns the size of the largest record of which data has a part, and how many bytes belong to no record.
-func (s *recordScanner) scan(data []byte) (largestRecord, plainBytes int) {
+// scanRecords returns the size of the largest record of which data has a part, and how many bytes belong to no record.
+func (s *recordScanner) scanRecords(data []byte) (largestRecord, plainBytes int) {
 	for len(data) > 0 && !s.isPlain {
 		if s.missing > 0 {
 			n := min(s.missing, len(data))

@@ -133,7 +133,7 @@ func TestTrap12_TheFenceComesBefore100Continue(t *testing.T) {
 	conn, err := net.Dial("tcp", b.addr)
 	require.NoError(t, err)
 	defer conn.Close()
-	require.NoError(t, conn.SetDeadline(time.Now().Add(10*time.Second)))
+	require.NoError(t, conn.SetDeadline(time.Now().Add(patience)))
 	in := bufio.NewReader(conn)
 	fmt.Fprint(conn, head)
 	line, err := in.ReadString('\n')

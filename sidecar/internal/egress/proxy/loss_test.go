@@ -73,7 +73,7 @@ func TestFC65_AtTheLossEveryConnectionOfTheHoldIsClosed(t *testing.T) {
 		select {
 		case path := <-ended:
 			closed = append(closed, path)
-		case <-time.After(10 * time.Second):
+		case <-time.After(patience):
 			require.FailNow(t, "a connection outlived the hold", "closed: %v", closed)
 		}
 	}

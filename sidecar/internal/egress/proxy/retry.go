@@ -32,7 +32,7 @@ func (p *Proxy) retryPolicy(r *http.Request, c call, e *effect.Effect, permit *e
 	}
 	out.Replays = token.Replays
 	if account := hashHeaders(r.Header, token.Account); account != "" {
-		// An earlier version recorded the key without its account. That record decides, and
+		// Data 0.1: it recorded the key without its account. That record decides, and
 		// nothing is sent for it: the account may be another one.
 		_, isRecordedWithoutAccount := p.cfg.Journal.Find(permit.Term().Scope.String(), e.Provider, e.Key)
 		if isRecordedWithoutAccount {
@@ -193,7 +193,7 @@ func hashStableHeaders(r *http.Request) string {
 	return r.Host + " " + hashHeaders(r.Header, names)
 }
 
-func (u *unsettledAttempts) add(id requestIdentity, e effect.Effect, r *http.Request) {
+func (u *unsettledAttempts) addAttempt(id requestIdentity, e effect.Effect, r *http.Request) {
 	a := attempt{e, hashStableHeaders(r)}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -255,7 +255,7 @@ func (s *mutation) settleEarlierAttempts() {
 	id := requestIdentity{e.Lease, digest}
 	switch {
 	case s.state == effect.Unknown && !s.life.Summarized:
-		p.unsettled.add(id, e, s.incoming)
+		p.unsettled.addAttempt(id, e, s.incoming)
 	case s.state == effect.Succeeded:
 		for _, earlier := range p.unsettled.takeMatching(id, s.incoming) {
 			p.settleByRetry(earlier, effect.Succeeded, "the same request succeeded as effect "+e.ID)

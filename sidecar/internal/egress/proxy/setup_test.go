@@ -37,6 +37,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
+// patience bounds a wait that must succeed, also on a machine that freezes.
+const patience = time.Minute
+
 // bench is one proxy with a real gate, a real journal and one hold.
 type bench struct {
 	t       testing.TB
@@ -208,7 +211,7 @@ func (b *bench) sendRaw(request string) (*http.Response, string) {
 	conn, err := net.Dial("tcp", b.addr)
 	require.NoError(b.t, err)
 	defer conn.Close()
-	require.NoError(b.t, conn.SetDeadline(time.Now().Add(10*time.Second)))
+	require.NoError(b.t, conn.SetDeadline(time.Now().Add(patience)))
 	_, err = conn.Write([]byte(request))
 	require.NoError(b.t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)

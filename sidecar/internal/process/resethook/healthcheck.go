@@ -93,7 +93,7 @@ func (h *healthChecker) checkBatch(ctx context.Context, batch []lease.Record) {
 	granted := make([]epoch.Epoch, len(batch))
 	for i, r := range batch {
 		checks.Go(func() error {
-			if h.schedule.Err() == nil && h.taken.add(r.Scope) {
+			if h.schedule.Err() == nil && h.taken.addScope(r.Scope) {
 				defer h.taken.remove(r.Scope)
 				granted[i] = h.acquireAndReset(ctx, h.keeper, node.Ask{Scope: r.Scope, Expected: &r.Epoch})
 			}

@@ -60,7 +60,7 @@ func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error
 			stopChecks = startChecks(ctx, &running, authority, healthChecker{Runner: c, hooks: *hooks, keeper: k, taken: taken})
 		}
 		for _, s := range c.listDirtyScopes(ctx, authority) {
-			if taken.add(s) {
+			if taken.addScope(s) {
 				running.Go(func() {
 					defer taken.remove(s)
 					c.acquireAndReset(ctx, k, node.Ask{Scope: s})
@@ -148,8 +148,8 @@ type scopeSet struct {
 
 func newScopeSet() *scopeSet { return &scopeSet{has: map[scope.Scope]bool{}} }
 
-// add reports whether s is new.
-func (t *scopeSet) add(s scope.Scope) bool {
+// addScope reports whether s is new.
+func (t *scopeSet) addScope(s scope.Scope) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.has[s] {

@@ -101,7 +101,7 @@ func TestAClientThatTrustsTheCAConnects(t *testing.T) {
 	var serials []string
 	for range 2 {
 		here, there := net.Pipe()
-		require.NoError(t, there.SetDeadline(time.Now().Add(10*time.Second)))
+		require.NoError(t, there.SetDeadline(time.Now().Add(time.Minute)))
 		go tls.Server(here, a.TLS("a.test")).Handshake()
 		c := tls.Client(there, &tls.Config{RootCAs: roots, ServerName: "a.test"})
 		require.NoError(t, c.Handshake())
