@@ -78,11 +78,12 @@ func (s *Sidecar) listenForJob(key ownership.Key, offer joblisten.Offer) error {
 // unanswered, and the run asks the next process.
 func (s *Sidecar) serveJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest) {
 	s.awaitReady()
-	if r.WatchesPorts {
+	if r.WatchPorts != nil {
 		s.ports.ServeRun(run, uid, r.HoldKeys)
 		return
 	}
-	if isConnection := r.To.IsValid() || len(r.SocketPaths) > 0; isConnection && !s.entrance.Enter() {
+	isConnection := r.Dial != nil || r.DialSocket != nil
+	if isConnection && !s.entrance.Enter() {
 		return
 	}
 	s.forward.ServeJob(run, uid, r)

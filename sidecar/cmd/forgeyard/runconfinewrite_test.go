@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,18 +31,20 @@ func needOwnNamespaces(t *testing.T) {
 	}
 }
 
-// requireFencedWrites runs a confined job that writes to the real address of a provider. It writes once as the
-// holder, and once more when it is told of a force release.
-func requireFencedWrites(t *testing.T, opts sidecartest.Options) {
+// The job writes to the real address of a provider: once as the holder, and once more when it is told of a force
+// release. `make test` runs this test by its name.
+func TestConfineLetsOnlyTheHolderWrite(t *testing.T) {
+	t.Parallel()
 	needOwnNamespaces(t)
 	writes := make(chan string, mostLines)
 	plans := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		writes <- r.Method + " " + r.URL.Path + " " + r.Header.Get("Fencing-Token")
 	}))
 	t.Cleanup(plans.Close)
-	opts.Budget = sidecartest.LostAfter(time.Minute, patience) // the job has time for its stale write
-	opts.Providers = []sidecar.ProviderConfig{{Name: "plans", URL: plans.URL}}
-	s := sidecartest.Start(t, opts)
+	s := sidecartest.Start(t, sidecartest.Options{
+		Budget:    sidecartest.LostAfter(time.Minute, patience), // the job has time for its stale write
+		Providers: []sidecar.ProviderConfig{{Name: "plans", URL: plans.URL}},
+	})
 
 	p := startRun(t, s.Socket, []string{"--confine"}, "bash", "-c", `
 		put() { curl -sSf --noproxy '*' -X PUT -d v41 "$0/$1" && echo "$1 landed" || echo "$1 failed"; }
@@ -61,26 +62,19 @@ func requireFencedWrites(t *testing.T, opts sidecartest.Options) {
 	require.Contains(t, p.stderr(), "error: 412", "the gate has refused it")
 }
 
-// `make test` runs this one by its name.
-func TestConfineLetsOnlyTheHolderWrite(t *testing.T) {
+func TestConfineRefusesASidecarThatTakesNoConnections(t *testing.T) {
 	t.Parallel()
-	requireFencedWrites(t, sidecartest.Options{})
-}
-
-// Peer 0.4: it does not know the request with which a run passes on a connection.
-func TestConfineFencesThroughAnOlderSidecar(t *testing.T) {
-	t.Parallel()
-	var hasRefused atomic.Bool
-	makeOlder := func(l net.Listener) net.Listener { return olderListener{l, &hasRefused} }
-	requireFencedWrites(t, sidecartest.Options{WrapLocal: makeOlder})
-	require.True(t, hasRefused.Load())
+	needOwnNamespaces(t)
+	s := sidecartest.Start(t, sidecartest.Options{WrapLocal: func(l net.Listener) net.Listener { return olderListener{l} }})
+	started := t.TempDir() + "/started"
+	code, line := startRun(t, s.Socket, []string{"--confine"}, "touch", started).end()
+	require.Equal(t, cli.ExitRefused, code, line)
+	require.Contains(t, line, "the command was not started: the sidecar is too old for this command. Upgrade the sidecar")
+	require.NoFileExists(t, started)
 }
 
 // olderListener responds with 404 to the requests for jobnet.ConnectPath.
-type olderListener struct {
-	net.Listener
-	hasRefused *atomic.Bool
-}
+type olderListener struct{ net.Listener }
 
 func (l olderListener) Accept() (net.Conn, error) {
 	for {
@@ -92,7 +86,6 @@ func (l olderListener) Accept() (net.Conn, error) {
 		if !strings.HasPrefix(request, "POST "+jobnet.ConnectPath+" ") {
 			return c, nil
 		}
-		l.hasRefused.Store(true)
 		_, _ = io.CopyN(io.Discard, c, int64(len(request))) // unread data would turn the close into a reset
 		_, _ = io.WriteString(c, "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
 		c.Close()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"net"
 	"path/filepath"
 	"testing"
@@ -114,6 +115,15 @@ func serveStill(t *testing.T) (string, stillSidecar) {
 	return serveLocal(t, still), still
 }
 
+// acceptsWork lets a run register its command.
+type acceptsWork struct {
+	pb.UnimplementedHoldServiceServer
+}
+
+func (acceptsWork) Work(context.Context, *pb.WorkRequest) (*pb.WorkResponse, error) {
+	return &pb.WorkResponse{}, nil
+}
+
 // serveLocal serves a sidecar of a test, and returns its socket.
 func serveLocal(t *testing.T, sidecar pb.LocalServiceServer) string {
 	t.Helper()
@@ -122,6 +132,7 @@ func serveLocal(t *testing.T, sidecar pb.LocalServiceServer) string {
 	require.NoError(t, err)
 	srv := grpc.NewServer()
 	pb.RegisterLocalServiceServer(srv, sidecar)
+	pb.RegisterHoldServiceServer(srv, acceptsWork{})
 	go func() { _ = srv.Serve(l) }() // ends with Stop
 	t.Cleanup(srv.Stop)
 	return socket
@@ -144,7 +155,6 @@ func TestFC25_SidecarThatStandsStillMeansFreezeTermAndKillByOurOwnClock(t *testi
 	socket, still := serveStill(t)
 	p := startRun(t, socket, []string{"--freeze-on-uncertain"}, stubborn()...)
 	p.pids()
-	require.Contains(t, p.hear(p.errs), "the sidecar is older than this program. If this run is killed, the scope reopens at once", "it has no HoldService")
 	close(still.last)
 	require.Equal(t, frozenLine, p.hear(p.errs))
 	require.Equal(t, "heard TERM", p.hear(p.lines))

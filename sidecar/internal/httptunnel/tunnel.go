@@ -80,7 +80,7 @@ func Through(proxy *url.URL, dial DialFunc) DialFunc {
 		}
 		ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 		defer cancel()
-		response, err := Request(ctx, c, address, buildLoginHeader(proxy.User))
+		response, err := requestTunnel(ctx, c, address, buildLoginHeader(proxy.User))
 		if err != nil {
 			c.Close()
 			return nil, &Error{Proxy: proxyAddress, Target: address, Err: err}
@@ -105,8 +105,8 @@ func buildLoginHeader(user *url.Userinfo) http.Header {
 // maxResponseBytes bounds the response of a proxy, with the body of a refusal.
 const maxResponseBytes = 16 << 10
 
-// Request sends CONNECT, and reads the head of the response. It closes c if ctx ends before that.
-func Request(ctx context.Context, c net.Conn, target string, header http.Header) (*http.Response, error) {
+// requestTunnel sends CONNECT, and reads the head of the response. It closes c if ctx ends before that.
+func requestTunnel(ctx context.Context, c net.Conn, target string, header http.Header) (*http.Response, error) {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	response, err := sendConnect(c, target, header)
 	if !stop() {

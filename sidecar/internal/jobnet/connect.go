@@ -2,11 +2,12 @@ package jobnet
 
 import (
 	"net/netip"
+	"os"
 	"time"
 )
 
 // This file has the messages by which the run of a confined job asks the sidecar for a connection. The run
-// sends a ConnectRequest, and then reads responses until the sidecar closes the stream.
+// sends a ConnectRequest, and then reads responses until the sidecar closes the stream. codec.go has their encoding.
 
 // The words of the upgrade on the local socket.
 const (
@@ -14,36 +15,75 @@ const (
 	ConnectProtocol = "forgeyard-connect"
 )
 
-// MaxNames bounds the names of a ConnectRequest.
+// MaxNames bounds the names of a DialRequest.
 const MaxNames = 64
 
 // IdleTime is how long a connection that stays open must have carried nothing, before a release may pass it.
 const IdleTime = 250 * time.Millisecond
 
-// ConnectRequest is a connection that a confined job has begun. With Lookup or ListsSockets it is a question.
+// ConnectRequest is the first message of a stream.
 type ConnectRequest struct {
-	HoldKeys  []string `json:"hold_keys"`         // of the run, in the order of its scopes
-	Namespace uint64   `json:"network_namespace"` // of the run, as Namespace returns it
+	HoldKeys  []string // of the run, in the order of its scopes
+	Namespace uint64   // of the run, as Namespace returns it
 
-	To    netip.AddrPort `json:"to,omitzero"`
-	Names []Name         `json:"names,omitempty"` // that lead to the address, the likeliest first
-	// IsPlaceholder says that the address only stands for the first name.
-	IsPlaceholder bool `json:"is_placeholder,omitempty"`
-	// IsNeighbour says that the run reaches the address without a router.
-	IsNeighbour bool `json:"is_neighbour,omitempty"`
-
-	// Lookup is a name that the run cannot resolve. The one response has Addresses, IsProxied or neither.
-	Lookup string `json:"lookup,omitempty"`
-
-	// ListsSockets asks where the unix:// providers are, of all scopes. The one response has SocketPatterns and
-	// HasConnectProvider.
-	ListsSockets bool `json:"lists_sockets,omitempty"`
-	// WatchesPorts asks for a response with Ports now, and for one more whenever they may have changed. The run
-	// acknowledges each with an empty RunMessage. Set ListsSockets too, so that an older sidecar responds once.
-	WatchesPorts bool `json:"watches_ports,omitempty"`
-	// SocketPaths are set in place of To. They match such patterns, and all lead to the socket that the job has dialled.
-	SocketPaths []string `json:"socket_paths,omitempty"`
+	// Exactly one of these is set.
+	Dial          *DialRequest
+	DialSocket    *DialSocketRequest
+	Lookup        *LookupRequest
+	ListProviders *ListProvidersRequest
+	WatchPorts    *WatchPortsRequest
 }
+
+// DialRequest is a TCP connection that the job has begun. The sidecar sends a ConnectResponse for each step.
+type DialRequest struct {
+	To    netip.AddrPort
+	Names []Name // that lead to the address, the likeliest first
+	// IsPlaceholder says that the address only stands for the first name.
+	IsPlaceholder bool
+	// IsNeighbour says that the run reaches the address without a router.
+	IsNeighbour bool
+}
+
+// DialSocketRequest is a connection that the job has made to a unix socket. The sidecar sends a ConnectResponse for
+// each step.
+type DialSocketRequest struct {
+	// Paths match the SocketPatterns, and all lead to that socket. There is at least one.
+	Paths []string
+}
+
+// LookupRequest asks for a name that the run cannot resolve. The sidecar sends one LookupResponse.
+type LookupRequest struct {
+	Name string // is not empty
+}
+
+// LookupResponse is empty if the sidecar does not know the name either.
+type LookupResponse struct {
+	Addresses []netip.Addr `json:"addresses,omitempty"`
+	IsProxied bool         `json:"is_proxied,omitempty"` // an HTTP proxy resolves the name
+}
+
+// ListProvidersRequest asks for one ProvidersResponse.
+type ListProvidersRequest struct{}
+
+// ProvidersResponse is what a run must know before it sets up the namespace of its job.
+type ProvidersResponse struct {
+	// SocketPatterns say where the unix:// providers of all scopes are. They are for filepath.Glob.
+	SocketPatterns []string `json:"socket_patterns,omitempty"`
+	// HasConnectProvider says that a lease of the job may use a connect:// provider. Peer 0.5: it never says so.
+	HasConnectProvider bool `json:"has_connect_provider,omitempty"`
+}
+
+// WatchPortsRequest asks for a PortsResponse now, and for one more whenever the ports may have changed. The run
+// responds to each with a PortsAcknowledgement.
+type WatchPortsRequest struct{}
+
+// PortsResponse has no Ports if the sidecar has rejected the request.
+type PortsResponse struct {
+	Ports *PortList `json:"ports,omitempty"`
+}
+
+// PortsAcknowledgement says that the covers of the job match the last PortsResponse.
+type PortsAcknowledgement struct{}
 
 // Name is a host that the job may mean by an address.
 type Name struct {
@@ -86,21 +126,12 @@ const (
 	Rejected           ConnectStep = "rejected"
 )
 
-// ConnectResponse is a message of the sidecar.
+// ConnectResponse is a step of a connection. The sidecar also rejects any other request with one.
 type ConnectResponse struct {
-	Step   ConnectStep `json:"step,omitempty"`
-	Target string      `json:"target,omitempty"` // host:port or a path, as the sidecar understands it
-	Text   string      `json:"text,omitempty"`   // for users: how it is fenced, or why it has failed
-
-	Addresses []netip.Addr `json:"addresses,omitempty"`  // that the sidecar finds for the name of a Lookup
-	IsProxied bool         `json:"is_proxied,omitempty"` // an HTTP proxy resolves that name
-
-	SocketPatterns []string `json:"socket_patterns,omitempty"` // for filepath.Glob
-	Container      string   `json:"container,omitempty"`       // its id
-	// HasConnectProvider says that a lease of the job may use a connect:// provider. Peer 0.5: it never says so.
-	HasConnectProvider bool `json:"has_connect_provider,omitempty"`
-
-	Ports *PortList `json:"ports,omitempty"`
+	Step      ConnectStep `json:"step,omitempty"`
+	Target    string      `json:"target,omitempty"`    // host:port or a path, as the sidecar understands it
+	Text      string      `json:"text,omitempty"`      // for users: how it is fenced, or why it has failed
+	Container string      `json:"container,omitempty"` // its id
 }
 
 // PortList has the paths in the labels of devices. The run resolves them, because the sidecar may see another /dev.
@@ -110,11 +141,18 @@ type PortList struct {
 	Own     []string            `json:"own,omitempty"` // of the devices that the job holds
 }
 
-// RunMessage is what the run sends after its request.
+// RunMessage is what a run sends during a connection. Exactly one field is set.
 type RunMessage struct {
-	// Flush asks the sidecar to end the stream, or to send Drained, as soon as the provider has all that the job
-	// has sent.
-	Flush bool `json:"flush,omitempty"`
-	// Failure says why the run has no socket for NeedsSocket. Each other message comes with a socket.
-	Failure string `json:"failure,omitempty"`
+	Flush  *FlushRequest
+	Socket *SocketResponse
+}
+
+// FlushRequest asks the sidecar to end the stream, or to send Drained, as soon as the provider has all that the job
+// has sent.
+type FlushRequest struct{}
+
+// SocketResponse is the run's response to NeedsSocket or Connected.
+type SocketResponse struct {
+	File    *os.File // nil if it was lost, or after a failure
+	Failure string   // why the run has no socket
 }

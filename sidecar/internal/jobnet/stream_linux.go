@@ -20,8 +20,8 @@ import (
 const maxLine = 1 << 20
 
 var (
-	// ErrOlderSidecar says that the sidecar does not know the path of a request.
-	ErrOlderSidecar = errors.New("the sidecar is too old for this request")
+	// ErrOlderSidecar says that the sidecar does not know the path of a request. A retry does not help.
+	ErrOlderSidecar = errors.New("the sidecar is too old for this command. Upgrade the sidecar, and restart it")
 
 	errLongLine = fmt.Errorf("a message has more than %d bytes", maxLine)
 )
@@ -136,8 +136,30 @@ func (s *Stream) SendSocket(socket Socket) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(s, "}\n") // the rest of an empty RunMessage
+	_, err = io.WriteString(s, "}\n") // the rest of an empty encodedRunMessage
 	return err
+}
+
+// SendSocketFailure tells the sidecar why the run has no socket for NeedsSocket.
+func (s *Stream) SendSocketFailure(cause error) error {
+	return s.Send(encodedRunMessage{Failure: cause.Error()})
+}
+
+// SendFlush sends a FlushRequest.
+func (s *Stream) SendFlush() error { return s.Send(encodedRunMessage{Flush: true}) }
+
+// ReceiveRunMessage reads what SendSocket, SendSocketFailure or SendFlush has sent.
+func (s *Stream) ReceiveRunMessage() (RunMessage, error) {
+	var e encodedRunMessage
+	socket, err := s.ReceiveWithSocket(&e)
+	if err != nil {
+		return RunMessage{}, err
+	}
+	if e.Flush {
+		socket.Close()
+		return RunMessage{Flush: &FlushRequest{}}, nil
+	}
+	return RunMessage{Socket: &SocketResponse{File: socket, Failure: e.Failure}}, nil
 }
 
 func (s *Stream) readLine() ([]byte, error) {

@@ -30,19 +30,19 @@ func newStreamPair(t *testing.T) (ends [2]*jobnet.Stream) {
 func TestStream_GivesEachSocketToItsOwnMessage(t *testing.T) {
 	t.Parallel()
 	ends := newStreamPair(t)
-	require.NoError(t, ends[0].Send(jobnet.RunMessage{Flush: true}))
+	require.NoError(t, ends[0].SendFlush())
 	for range 2 {
 		socket, err := jobnet.NewTCPSocket(netip.IPv4Unspecified())
 		require.NoError(t, err)
 		require.NoError(t, ends[0].SendSocket(socket))
 	}
 	for _, isFlush := range []bool{true, false, false} {
-		var message jobnet.RunMessage
-		socket, err := ends[1].ReceiveWithSocket(&message)
+		message, err := ends[1].ReceiveRunMessage()
 		require.NoError(t, err)
-		require.Equal(t, isFlush, message.Flush)
-		require.Equal(t, isFlush, socket == nil)
-		socket.Close()
+		require.Equal(t, isFlush, message.Flush != nil)
+		if !isFlush {
+			require.NoError(t, message.Socket.File.Close())
+		}
 	}
 }
 
@@ -65,7 +65,7 @@ func FuzzStream(f *testing.F) {
 		lines := bytes.Split(data, []byte("\n"))
 		carryingLine := bytes.Count(data[:carrier], []byte("\n"))
 		for i, line := range lines[:len(lines)-1] {
-			var want, got jobnet.RunMessage
+			var want, got struct{ Flush bool }
 			wantErr := json.Unmarshal(line, &want)
 			socket, err := ends[1].ReceiveWithSocket(&got)
 			socket.Close()
@@ -73,7 +73,7 @@ func FuzzStream(f *testing.F) {
 			require.Equal(t, want, got)
 			require.Equal(t, i == carryingLine && err == nil, socket != nil, "line %d", i)
 		}
-		require.Equal(t, io.EOF, ends[1].Receive(&jobnet.RunMessage{}))
+		require.Equal(t, io.EOF, ends[1].Receive(new(any)))
 	})
 }
 

@@ -115,7 +115,7 @@ type Config struct {
 	PreparePorts func(ctx context.Context, t ownership.Term, callerPID int) string
 	// ListenForJob listens on a socket of a job in another network namespace, as long as its hold is known.
 	ListenForJob func(ownership.Key, joblisten.Offer) error
-	// ServeJob serves a connection that a confined job of the user uid has begun.
+	// ServeJob serves a request of the run of a confined job. uid is its user.
 	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
 
 	KeptReleases *KeptReleases

@@ -74,8 +74,8 @@ func (n *fakeNames) loadProdBesideAll() {
 // CONNECT request must get the same.
 func (n *fakeNames) dial(address string) string {
 	n.t.Helper()
-	request := jobnet.ConnectRequest{To: netip.MustParseAddrPort(address)}
-	target, refused := n.forwarder.newJobTarget(n.t.Context(), []ownership.Term{staging(n.t)}, request)
+	request := jobnet.DialRequest{To: netip.MustParseAddrPort(address)}
+	target, refused := n.forwarder.newJobTarget(n.t.Context(), []ownership.Term{staging(n.t)}, request, 0)
 	require.Nil(n.t, refused)
 	confined := target.chooseByGreeting("", nil)
 

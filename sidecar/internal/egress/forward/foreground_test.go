@@ -1,6 +1,7 @@
 package forward_test
 
 import (
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -116,7 +117,7 @@ func TestForeground_GoesOnWithoutItsClientWhileTheLeaseLasts(t *testing.T) {
 	r, job := b.attach(attachRequest)
 	r.expect(jobnet.ContainerBegins)
 	job.Close()
-	require.NoError(t, r.Send(jobnet.RunMessage{Flush: true}))
+	require.NoError(t, r.SendFlush())
 	r.expect(jobnet.Drained)
 	require.True(t, b.engine.IsRunning(containerID))
 	b.engine.Exit(containerID)
@@ -189,7 +190,7 @@ func TestForeground_IsNotAttachedIfItCannotBeFollowed(t *testing.T) {
 	b := setupEngine(t)
 	r, job := b.sendRequest(attachRequest)
 	r.expect(jobnet.NeedsSocket)
-	require.NoError(t, r.Send(jobnet.RunMessage{Failure: "too many open files"}))
+	require.NoError(t, r.SendSocketFailure(errors.New("too many open files")))
 	require.Contains(t, r.expect(jobnet.Rejected).Text, "too many open files")
 	requireNothingMore(t, job)
 }

@@ -250,7 +250,7 @@ type destination struct {
 
 	targets   *providerTable // each caller says which one, by CONNECT; nil for the listener of one provider
 	isConnect bool           // the caller waits for an HTTP response
-	isNamed   bool           // that caller is a run of release 0.4
+	isNamed   bool           // Caller 0.4: the caller is its confined run
 	job       *jobRoute      // nil unless the caller is a confined job
 }
 

@@ -15,7 +15,8 @@ import (
 // This file serves the requests of a confined job's run. The run holds the job's SYN until the sidecar has
 // dialled, and then passes it the job's connection. Package jobnet has the messages.
 
-// ServeJob responds to one request of a run of the user uid. It returns when the stream is no longer needed.
+// ServeJob responds to one request of a run of the user uid, which must not be a WatchPortsRequest. It returns when
+// the stream is no longer needed.
 func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest) {
 	ctx, cancel := context.WithCancel(f.ending)
 	defer cancel()
@@ -25,42 +26,48 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 		job.receiveFromRun()
 	}()
 	switch {
-	case r.ListsSockets:
-		job.send(f.describeProviders(uid, r))
-	case len(r.SocketPaths) > 0:
-		f.serveJobSocket(job, uid, r)
-	default:
-		f.serveJobAddress(ctx, job, uid, r)
+	case r.ListProviders != nil:
+		job.send(f.describeProviders(uid, r.HoldKeys))
+	case r.Lookup != nil:
+		f.serveJobLookup(ctx, job, uid, r.HoldKeys, *r.Lookup)
+	case r.DialSocket != nil:
+		f.serveJobSocket(job, uid, r.HoldKeys, *r.DialSocket)
+	case r.Dial != nil:
+		f.serveJobAddress(ctx, job, uid, r.HoldKeys, *r.Dial, r.Namespace)
 	}
 }
 
-// describeProviders returns what a run must know before it sets up the namespace of its job.
-func (f *Forwarder) describeProviders(uid uint32, r jobnet.ConnectRequest) jobnet.ConnectResponse {
-	tables := f.findTablesOfRun(r)
-	holds, _ := f.findJobHolds(uid, r.HoldKeys) // a job whose hold has ended is about to be killed
-	return jobnet.ConnectResponse{SocketPatterns: tables.sockets.patterns, HasConnectProvider: tables.hasConnectProvider(holds)}
+func (f *Forwarder) describeProviders(uid uint32, holdKeys []string) jobnet.ProvidersResponse {
+	tables := f.findTablesOfRun(holdKeys)
+	holds, _ := f.findJobHolds(uid, holdKeys) // a job whose hold has ended is about to be killed
+	return jobnet.ProvidersResponse{SocketPatterns: tables.sockets.patterns, HasConnectProvider: tables.hasConnectProvider(holds)}
 }
 
 // findTablesOfRun returns those of new holds if the request names none.
-func (f *Forwarder) findTablesOfRun(r jobnet.ConnectRequest) *Tables {
+func (f *Forwarder) findTablesOfRun(holdKeys []string) *Tables {
 	var key ownership.Key
-	if len(r.HoldKeys) > 0 {
-		key, _ = ownership.ParseKey(r.HoldKeys[0]) // no hold has the zero key
+	if len(holdKeys) > 0 {
+		key, _ = ownership.ParseKey(holdKeys[0]) // no hold has the zero key
 	}
 	return f.findTables(key)
 }
 
-// serveJobAddress serves a lookup, or a connection over TCP.
-func (f *Forwarder) serveJobAddress(ctx context.Context, job *jobCaller, uid uint32, r jobnet.ConnectRequest) {
-	w := newConnectDestination()
-	w.address = r.To.String()
-	holds, refused := f.findJobHolds(uid, r.HoldKeys)
-	if refused == nil && r.Lookup != "" {
-		job.send(f.lookUpForJob(ctx, holds, r))
+func (f *Forwarder) serveJobLookup(ctx context.Context, job *jobCaller, uid uint32, holdKeys []string, r jobnet.LookupRequest) {
+	holds, refused := f.findJobHolds(uid, holdKeys)
+	if refused != nil {
+		f.recordAndReject(job, newConnectDestination(), refused)
 		return
 	}
+	job.send(f.lookUpForJob(ctx, holds, r.Name))
+}
+
+// serveJobAddress serves a connection over TCP. namespace is that of the run.
+func (f *Forwarder) serveJobAddress(ctx context.Context, job *jobCaller, uid uint32, holdKeys []string, r jobnet.DialRequest, namespace uint64) {
+	w := newConnectDestination()
+	w.address = r.To.String()
+	holds, refused := f.findJobHolds(uid, holdKeys)
 	if refused == nil {
-		job.target, refused = f.newJobTarget(ctx, holds, r)
+		job.target, refused = f.newJobTarget(ctx, holds, r, namespace)
 	}
 	if refused != nil {
 		f.recordAndReject(job, w, refused)
@@ -99,22 +106,22 @@ func (f *Forwarder) findJobHolds(uid uint32, keys []string) ([]ownership.Term, *
 
 // lookUpForJob finds a name of a provider that the run cannot resolve. The sidecar may have other name
 // servers, as beside a job in a container.
-func (f *Forwarder) lookUpForJob(ctx context.Context, holds []ownership.Term, r jobnet.ConnectRequest) (found jobnet.ConnectResponse) {
-	if !isHostName(r.Lookup) {
+func (f *Forwarder) lookUpForJob(ctx context.Context, holds []ownership.Term, name string) (found jobnet.LookupResponse) {
+	if !isHostName(name) {
 		return found
 	}
-	providers := f.findTables(holds[0].Key).named.listOwnByHost(holds, r.Lookup)
+	providers := f.findTables(holds[0].Key).named.listOwnByHost(holds, name)
 	found.IsProxied = slices.ContainsFunc(providers, func(p Provider) bool { return p.HTTPProxy != nil })
 	isListed := slices.ContainsFunc(providers, func(p Provider) bool { return !p.isAnyHost() })
 	if isListed && !found.IsProxied {
-		found.Addresses, _ = lookup.Addresses(ctx, "ip", r.Lookup) // without any, the job gets the failure of its own lookup
+		found.Addresses, _ = lookup.Addresses(ctx, "ip", name) // without any, the job gets the failure of its own lookup
 	}
 	return found
 }
 
 // newJobTarget adds what the sidecar knows of the address to what the run knows.
-func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r jobnet.ConnectRequest) (jobTarget, *gate.Refusal) {
-	if err := checkConnectRequest(r); err != nil {
+func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r jobnet.DialRequest, namespace uint64) (jobTarget, *gate.Refusal) {
+	if err := checkDialRequest(r); err != nil {
 		return jobTarget{}, &gate.Refusal{Code: gate.CodeBadRequest, Detail: err.Error()}
 	}
 	t := jobTarget{tables: f.findTables(holds[0].Key), holds: holds, to: r.To, names: keepHostNames(r.Names), isPlaceholder: r.IsPlaceholder}
@@ -125,7 +132,7 @@ func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r 
 	if t.isOnMachine, err = isOfThisMachine(r.To.Addr()); err != nil {
 		return t, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
 	}
-	isElsewhere := r.Namespace != jobnet.Namespace()
+	isElsewhere := namespace != jobnet.Namespace()
 	t.isNeighbour = isElsewhere && r.IsNeighbour
 	isOtherLoopback := isElsewhere && r.To.Addr().IsLoopback()
 	if t.isOnMachine && !isOtherLoopback && f.cfg.IsOwnPort != nil {
@@ -137,7 +144,7 @@ func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r 
 	return t.withNamesOfAddress(), nil
 }
 
-func checkConnectRequest(r jobnet.ConnectRequest) error {
+func checkDialRequest(r jobnet.DialRequest) error {
 	ip := r.To.Addr()
 	if !ip.IsValid() || ip != ip.Unmap().WithZone("") || r.To.Port() == 0 {
 		return fmt.Errorf("address %s: must be a plain address with a port", r.To)

@@ -30,7 +30,8 @@ func setupForJobs(t *testing.T) *bench {
 
 // beginConnection asks as the user uid for the address of a tcp:// URL.
 func (b *bench) beginConnection(uid int, url string) run {
-	return b.askAsRun(uid, jobnet.ConnectRequest{To: netip.MustParseAddrPort(strings.TrimPrefix(url, "tcp://"))})
+	to := netip.MustParseAddrPort(strings.TrimPrefix(url, "tcp://"))
+	return b.askAsRun(uid, jobnet.ConnectRequest{Dial: &jobnet.DialRequest{To: to}})
 }
 
 // askAsRun adds the hold to a request, and sends it.
@@ -157,7 +158,7 @@ func TestServeJob_EndsTheStreamWithTheConnection(t *testing.T) {
 	t.Parallel()
 	b := setupForJobs(t)
 	r, job, provider := b.connectJob()
-	require.NoError(t, r.Send(jobnet.RunMessage{Flush: true}))
+	require.NoError(t, r.SendFlush())
 	write(t, job, "last")
 	job.Close()
 	rest, err := io.ReadAll(provider)

@@ -28,11 +28,11 @@ type jobCaller struct {
 	run    *jobnet.Stream
 	target jobTarget
 
-	ctx     context.Context   // ends with the stream, and when the sidecar stops
-	sockets chan passedSocket // from the run
-	flush   chan struct{}     // closed when the run waits for what the job has sent
-	ended   chan struct{}     // closed when the connection has ended, and the run was told why
-	end     func()            // closes ended
+	ctx     context.Context            // ends with the stream, and when the sidecar stops
+	sockets chan jobnet.SocketResponse // from the run
+	flush   chan struct{}              // closed when the run waits for what the job has sent
+	ended   chan struct{}              // closed when the connection has ended, and the run was told why
+	end     func()                     // closes ended
 
 	// Only serve uses these two.
 	chosen       *reading // nil until the greeting was read
@@ -46,15 +46,9 @@ type jobCaller struct {
 var _ caller = (*jobCaller)(nil)
 
 func newJobCaller(ctx context.Context, f *Forwarder, run *jobnet.Stream) *jobCaller {
-	j := &jobCaller{f: f, run: run, ctx: ctx, sockets: make(chan passedSocket), flush: make(chan struct{}), ended: make(chan struct{})}
+	j := &jobCaller{f: f, run: run, ctx: ctx, sockets: make(chan jobnet.SocketResponse), flush: make(chan struct{}), ended: make(chan struct{})}
 	j.end = sync.OnceFunc(func() { close(j.ended) })
 	return j
-}
-
-// passedSocket is the run's response to a step.
-type passedSocket struct {
-	file    *os.File // nil if it was lost, or after a failure
-	failure string
 }
 
 // jobConn is the job's side of a connection.
@@ -138,7 +132,7 @@ func (j *jobCaller) failAttempt(why jobnet.ConnectResponse) {
 	j.end()
 }
 
-func (j *jobCaller) send(response jobnet.ConnectResponse) {
+func (j *jobCaller) send(response any) {
 	_ = j.run.Send(response) // receiveFromRun notices that the run is gone
 }
 
@@ -193,10 +187,10 @@ func (j *jobCaller) requestSocket(ctx context.Context, step jobnet.ConnectStep) 
 	j.send(jobnet.ConnectResponse{Step: step})
 	select {
 	case socket := <-j.sockets:
-		if socket.file == nil {
-			return nil, errors.New(cmp.Or(socket.failure, "the sidecar has too many open files"))
+		if socket.File == nil {
+			return nil, errors.New(cmp.Or(socket.Failure, "the sidecar has too many open files"))
 		}
-		return socket.file, nil
+		return socket.File, nil
 	case <-j.ctx.Done():
 		return nil, errRunEnded
 	case <-ctx.Done():
@@ -208,20 +202,18 @@ func (j *jobCaller) requestSocket(ctx context.Context, step jobnet.ConnectStep) 
 func (j *jobCaller) receiveFromRun() {
 	startFlush := sync.OnceFunc(func() { close(j.flush) })
 	for {
-		var message jobnet.RunMessage
-		socket, err := j.run.ReceiveWithSocket(&message)
+		message, err := j.run.ReceiveRunMessage()
 		if err != nil {
 			return
 		}
-		if message.Flush {
-			socket.Close()
+		if message.Flush != nil {
 			startFlush()
 			continue
 		}
 		select {
-		case j.sockets <- passedSocket{socket, message.Failure}:
+		case j.sockets <- *message.Socket:
 		case <-j.ctx.Done():
-			socket.Close()
+			message.Socket.File.Close()
 			return
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// This file serves the confined runs of release 0.4. Such a run listens on the ports of Hosts, and turns each
-// connection into a CONNECT request with the hold key, at the listener of the base URLs.
+// Caller 0.4: its confined run listens on the ports of Hosts, and turns each connection into a CONNECT request with
+// the hold key, at the listener of the base URLs. Later runs use only the names in Hosts.
 
 // listUsualPorts returns those that Hosts gives to anyHostURL: of ssh, HTTP, rsync, git, the API of Kubernetes,
 // and the common databases.

@@ -1,6 +1,7 @@
 package forward_test
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -20,7 +21,7 @@ import (
 const absentSocket = "/nowhere/shop.sock"
 
 func (b *bench) beginSocketConnection(path string) run {
-	return b.askAsRun(os.Getuid(), jobnet.ConnectRequest{SocketPaths: []string{path}})
+	return b.askAsRun(os.Getuid(), jobnet.ConnectRequest{DialSocket: &jobnet.DialSocketRequest{Paths: []string{path}}})
 }
 
 // passNewSocket answers a step with one end of a new connection, and returns the other.
@@ -43,7 +44,9 @@ func (b *bench) connectToAbsentSocket() (_ run, job, provider *net.UnixConn) {
 func TestJobSocket_IsListedForTheRun(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "unix://"+absentSocket, nil)
-	response := b.askAsRun(os.Getuid(), jobnet.ConnectRequest{ListsSockets: true}).expect("")
+	r := b.askAsRun(os.Getuid(), jobnet.ConnectRequest{ListProviders: &jobnet.ListProvidersRequest{}})
+	var response jobnet.ProvidersResponse
+	require.NoError(t, r.Receive(&response))
 	require.Equal(t, []string{absentSocket}, response.SocketPatterns)
 }
 
@@ -63,7 +66,7 @@ func TestJobSocket_IsDrainedWithItsLastData(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "unix://"+absentSocket, nil)
 	r, job, provider := b.connectToAbsentSocket()
-	require.NoError(t, r.Send(jobnet.RunMessage{Flush: true}))
+	require.NoError(t, r.SendFlush())
 	write(t, job, "last")
 	job.Close()
 	rest, err := io.ReadAll(provider)
@@ -80,7 +83,7 @@ func TestJobSocket_NeverUsesTheRightsOfTheSidecar(t *testing.T) {
 	b := setup(t, "unix://"+path, nil)
 	r := b.beginSocketConnection(path)
 	r.expect(jobnet.NeedsSocket)
-	require.NoError(t, r.Send(jobnet.RunMessage{Failure: "permission denied"}))
+	require.NoError(t, r.SendSocketFailure(errors.New("permission denied")))
 	require.Equal(t, "nothing was sent to provider console at "+path+": permission denied", r.expect(jobnet.Rejected).Text)
 	require.Equal(t, effect.Failed, b.only().State)
 }

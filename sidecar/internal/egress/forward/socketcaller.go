@@ -44,13 +44,13 @@ func (s *jobSocket) Close() error {
 
 // serveJobSocket returns when the connection has ended, and each container that the job has started on it. So a
 // stream that ends earlier tells the run that the sidecar has died.
-func (f *Forwarder) serveJobSocket(job *jobCaller, uid uint32, r jobnet.ConnectRequest) {
+func (f *Forwarder) serveJobSocket(job *jobCaller, uid uint32, holdKeys []string, r jobnet.DialSocketRequest) {
 	from := &socketCaller{jobCaller: job}
-	w := destination{address: r.SocketPaths[0]}
-	holds, refused := f.findJobHolds(uid, r.HoldKeys)
+	w := destination{address: r.Paths[0]}
+	holds, refused := f.findJobHolds(uid, holdKeys)
 	if refused == nil {
 		tables := f.findTables(holds[0].Key)
-		w, refused = tables.sockets.chooseDestination(holds, r.SocketPaths)
+		w, refused = tables.sockets.chooseDestination(holds, r.Paths)
 		w.tables = tables
 	}
 	if refused != nil {

@@ -28,21 +28,13 @@ func (n *Network) serveAttempt(a attempt, onAdmit func()) {
 	}
 }
 
-// openStream adds the holds to a request, and sends it.
-func (n *Network) openStream(ctx context.Context, r jobnet.ConnectRequest) (*jobnet.Stream, error) {
-	r.Namespace = n.namespace
-	for _, h := range n.cfg.Holds {
-		r.HoldKeys = append(r.HoldKeys, h.Key)
-	}
-	return jobnet.OpenStream(ctx, n.cfg.Socket, r)
-}
-
 func (n *Network) askSidecar(a attempt, onAdmit func()) {
-	request := jobnet.ConnectRequest{To: a.to, IsNeighbour: a.isOnLoopback || isNeighbour(a.to.Addr())}
-	request.Names, request.IsPlaceholder = n.names.listNames(a.to.Addr())
-	stream, err := n.openStream(n.ctx, request)
-	if errors.Is(err, jobnet.ErrOlderSidecar) {
-		n.connectThroughOlderSidecar(a, request, onAdmit)
+	dial := &jobnet.DialRequest{To: a.to, IsNeighbour: a.isOnLoopback || isNeighbour(a.to.Addr())}
+	dial.Names, dial.IsPlaceholder = n.names.listNames(a.to.Addr())
+	stream, err := n.sidecar.openStream(n.ctx, jobnet.ConnectRequest{Dial: dial})
+	if errors.Is(err, jobnet.ErrOlderSidecar) { // it was downgraded during the job
+		n.explainer.explainRefusal(n.names.describeAddress(a.to), err.Error())
+		n.handshaker.refuse(a)
 		return
 	}
 	if err == nil {
@@ -108,7 +100,7 @@ func (d *dialogue) flushOrGiveUp() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.isAdmitted {
-		_ = d.stream.Send(jobnet.RunMessage{Flush: true}) // the connection may have ended
+		_ = d.stream.SendFlush() // the connection may have ended
 	} else {
 		d.stream.Close()
 	}
@@ -180,26 +172,4 @@ func (n *Network) ListReachedHosts() []string {
 	}
 	slices.Sort(lines)
 	return lines
-}
-
-// askForAddresses returns what the sidecar knows of a name that does not resolve here. After a failure, the job
-// gets that of its own lookup.
-func (n *Network) askForAddresses(ctx context.Context, name string) jobnet.ConnectResponse {
-	found, err := n.askQuestion(ctx, jobnet.ConnectRequest{Lookup: name})
-	if errors.Is(err, jobnet.ErrOlderSidecar) { // it resolves every name itself
-		return jobnet.ConnectResponse{IsProxied: n.hasHostName(name)}
-	}
-	return found
-}
-
-// askQuestion sends a request that has one response.
-func (n *Network) askQuestion(ctx context.Context, r jobnet.ConnectRequest) (response jobnet.ConnectResponse, _ error) {
-	stream, err := n.openStream(ctx, r)
-	if err != nil {
-		return response, err
-	}
-	defer stream.Close()
-	defer context.AfterFunc(ctx, func() { stream.Close() })()
-	err = stream.Receive(&response)
-	return response, err
 }

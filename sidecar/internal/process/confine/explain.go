@@ -64,13 +64,9 @@ func (e *explainer) explainDelay(target string, cause error) {
 	e.sayOnce("delayed connections", target, fmt.Sprintf("a connection to %s has not reached the sidecar, and waits as after a lost packet: %v. %s", target, cause, advice))
 }
 
-func (e *explainer) explainUnfencedEngine(path string, isSidecarOlder bool) {
-	advice := "To fence it,"
-	if isSidecarOlder {
-		advice = "To fence it, upgrade the sidecar. Then"
-	}
+func (e *explainer) explainUnfencedEngine(path string) {
 	e.sayOnce("unfenced engines", path, fmt.Sprintf("the container engine at %s is not fenced, so what it does for this job can outlive the lease. "+
-		"%s add `{name: docker, url: %q}` to the sidecar's providers"+reloadAdvice, path, advice, "unix://"+path))
+		"To fence it, add `{name: docker, url: %q}` to the sidecar's providers"+reloadAdvice, path, "unix://"+path))
 }
 
 func (e *explainer) explainDatagram(to netip.AddrPort) {

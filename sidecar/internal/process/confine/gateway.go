@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -82,9 +81,8 @@ func isBehindGateway() bool {
 
 // offerLocalNameServers stands in for those on this machine. The gateway does that for all others.
 func offerLocalNameServers(run runConn, p plan) error {
-	for i, server := range p.NameServers {
-		isRepeated := slices.Contains(p.NameServers[:i], server)
-		if isRepeated || !p.Interface.isLocal(server) {
+	for _, server := range p.NameServers {
+		if !p.Interface.isLocal(server) {
 			continue
 		}
 		if err := ignoreIfIPv6(server, offerNameServer(run, server)); err != nil {

@@ -105,6 +105,7 @@ func TestParseResolverConfig(t *testing.T) {
 	for _, text := range []string{"", "nameserver 0.0.0.0"} {
 		require.Equal(t, "[127.0.0.1]", fmt.Sprint(parseResolverConfig(text).servers))
 	}
+	require.Len(t, parseResolverConfig("nameserver 127.0.0.1\nnameserver 0.0.0.0\nnameserver ::ffff:127.0.0.1").servers, 1)
 	require.Len(t, parseResolverConfig("nameserver fe80::53%eth0").linkLocalServers, 1)
 }
 

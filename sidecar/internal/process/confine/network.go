@@ -35,20 +35,21 @@ type Config struct {
 	Say             func(format string, args ...any) // writes to the job's log
 }
 
+func (c Config) sayGap(text string) { c.Say("--confine: %s", text) }
+
 // Hold is how the job reaches the providers of one scope under their real names.
 type Hold struct {
 	Hosts []string // host:port, *.domain:port or *:port
-	Proxy string   // the address of the sidecar that takes CONNECT requests for them
 	Key   string   // secret
 }
 
 // Network is the side of a namespace that stays outside. Start a process with Argument and AddNamespaces,
 // then call Serve. When the job has ended call Drain, and after the release Close.
 type Network struct {
-	cfg       Config
-	plan      plan
-	namespace uint64 // of this process
-	setup     control.Conn
+	cfg     Config
+	plan    plan
+	sidecar sidecarClient
+	setup   control.Conn
 
 	names      *nameBook
 	explainer  *explainer
@@ -73,6 +74,7 @@ type Network struct {
 	reached map[string]string // by host:port or path, how its connections are fenced
 }
 
+// New asks the sidecar what the job needs. It returns a RefusedError if that sidecar is too old.
 func New(cfg Config) (*Network, error) {
 	n, err := newNetwork(cfg)
 	if err != nil {
@@ -99,19 +101,29 @@ func New(cfg Config) (*Network, error) {
 
 // newNetwork leaves the plan empty but for its descriptor, which each process that is started inherits.
 func newNetwork(cfg Config) (*Network, error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0)
+	setup, fd, err := newSetupConn()
 	if err != nil {
-		return nil, fmt.Errorf("make socket pair: %w", err)
-	}
-	n := &Network{cfg: cfg, plan: plan{FD: fds[1]}, namespace: jobnet.Namespace(), reached: map[string]string{}}
-	if n.setup.UnixConn, err = jobnet.ToConn[*net.UnixConn](os.NewFile(uintptr(fds[0]), "socket")); err != nil {
-		unix.Close(n.plan.FD)
 		return nil, err
 	}
+	n := &Network{cfg: cfg, plan: plan{FD: fd}, sidecar: newSidecarClient(cfg), setup: setup, reached: map[string]string{}}
 	n.ctx, n.endJob = context.WithCancel(context.Background())
 	context.AfterFunc(n.ctx, func() { n.setup.Close() })
 	n.assemble()
 	return n, nil
+}
+
+// newSetupConn returns both ends of the connection to Enter. The descriptor stays open over execve.
+func newSetupConn() (_ control.Conn, forEnter int, _ error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0)
+	if err != nil {
+		return control.Conn{}, 0, fmt.Errorf("make socket pair: %w", err)
+	}
+	c, err := jobnet.ToConn[*net.UnixConn](os.NewFile(uintptr(fds[0]), "socket"))
+	if err != nil {
+		unix.Close(fds[1])
+		return control.Conn{}, 0, err
+	}
+	return control.Conn{UnixConn: c}, fds[1], nil
 }
 
 func (n *Network) assemble() {
@@ -122,7 +134,7 @@ func (n *Network) assemble() {
 	n.resolver = &resolver{
 		resolverConfig: resolvConf, ctx: n.ctx, clock: n.cfg.Clock, running: &n.running, queries: make(chan struct{}, maxQueries),
 		names: n.names, explainer: n.explainer, handshaker: n.handshaker,
-		askSidecar: n.askForAddresses, isListed: n.isListed, hasRemovedProxy: n.cfg.HasRemovedProxy,
+		askSidecar: n.sidecar.askForAddresses, isListed: n.sidecar.hasProviderForHost, hasRemovedProxy: n.cfg.HasRemovedProxy,
 	}
 	n.watcher = &watcher{serve: n.serveAttempt, refuse: n.handshaker.refuse, explainer: n.explainer, jobEnded: n.ctx, open: map[flow]uint32{}}
 	var untilClose context.Context
@@ -130,12 +142,6 @@ func (n *Network) assemble() {
 	n.relay = newRelay(untilClose, n.cfg, n.explainer)
 	n.sockets = newSocketRelay(n)
 	n.ports = &portCovers{network: n, covered: map[string]*os.File{}}
-}
-
-// isListed reports whether a provider has this very name, at any port.
-func (n *Network) isListed(host string) bool {
-	_, isExact := n.findHold(host, "")
-	return isExact
 }
 
 // Argument returns what the first process in the namespace has to pass to Enter.
@@ -147,23 +153,23 @@ func (n *Network) AddNamespaces(attr *syscall.SysProcAttr) { addNamespaces(attr)
 // Check makes a namespace and gives it up again, before anything depends on it. The program at path must
 // call Enter with the argument that is added to args. The error says why there is none.
 func Check(path string, args, env []string) error {
-	n, err := newNetwork(Config{Clock: clock.System(), Say: func(string, ...any) {}})
+	setup, fd, err := newSetupConn()
 	if err != nil {
 		return err
 	}
-	defer n.Close()
-	n.plan.IsCheck = true
+	defer setup.Close()
+	check := plan{FD: fd, IsCheck: true}
 	attr := &os.ProcAttr{Env: env, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Sys: &syscall.SysProcAttr{}}
 	addNamespaces(attr.Sys)
-	child, err := os.StartProcess(path, append(slices.Clip(args), n.Argument()), attr)
-	unix.Close(n.plan.FD)
+	child, err := os.StartProcess(path, append(slices.Clip(args), check.formatArgument()), attr)
+	unix.Close(fd)
 	if failed, ok := errors.AsType[*os.PathError](err); ok {
 		return explainRefusal(failed.Err, readMachine())
 	} else if err != nil {
 		return err
 	}
-	err = n.awaitReady()
-	n.setup.Close()
+	err = serveSetup(setup, rejectSetupRequest)
+	setup.Close()
 	_, _ = child.Wait() // it ends without a response
 	return err
 }
@@ -199,7 +205,7 @@ func (n *Network) CheckStarted() error {
 // reportGap tells the job's log what the job has to do without.
 func (n *Network) reportGap(text string) {
 	n.hasGap.Store(true)
-	n.cfg.Say("--confine: %s", text)
+	n.cfg.sayGap(text)
 }
 
 // Drain blocks until the providers have what the job has sent before it ended, so that a release does not

@@ -34,13 +34,10 @@ type portCovers struct {
 func (c *portCovers) planCovers() error {
 	n := c.network
 	var stream *jobnet.Stream
-	err := n.retryDuringRestart(func(ctx context.Context) (err error) {
+	err := n.sidecar.retryDuringRestart(n.ctx, func(ctx context.Context) (err error) {
 		stream, c.list, err = c.openStream(ctx)
 		return err
 	})
-	if errors.Is(err, jobnet.ErrOlderSidecar) {
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("ask the sidecar for the ports of devices: %w", err)
 	}
@@ -62,7 +59,7 @@ func (c *portCovers) planCovers() error {
 
 // openStream returns the stream with its first list, which is not acknowledged yet.
 func (c *portCovers) openStream(ctx context.Context) (*jobnet.Stream, jobnet.PortList, error) {
-	stream, err := c.network.openStream(ctx, jobnet.ConnectRequest{WatchesPorts: true, ListsSockets: true})
+	stream, err := c.network.sidecar.openStream(ctx, jobnet.ConnectRequest{WatchPorts: &jobnet.WatchPortsRequest{}})
 	if err != nil {
 		return nil, jobnet.PortList{}, err
 	}
@@ -76,12 +73,12 @@ func (c *portCovers) openStream(ctx context.Context) (*jobnet.Stream, jobnet.Por
 
 func receivePortList(ctx context.Context, stream *jobnet.Stream) (jobnet.PortList, error) {
 	defer context.AfterFunc(ctx, func() { stream.Close() })()
-	var response jobnet.ConnectResponse
+	var response jobnet.PortsResponse
 	if err := stream.Receive(&response); err != nil {
 		return jobnet.PortList{}, err
 	}
 	if response.Ports == nil {
-		return jobnet.PortList{}, jobnet.ErrOlderSidecar
+		return jobnet.PortList{}, errors.New("the sidecar has rejected the request")
 	}
 	return *response.Ports, nil
 }
@@ -149,9 +146,6 @@ func (c *portCovers) followSidecar() {
 	c.applyLists(c.stream)
 	for clock.Wait(n.ctx, n.cfg.Clock, sidecarPause) == nil {
 		stream, list, err := c.openStream(n.ctx)
-		if errors.Is(err, jobnet.ErrOlderSidecar) {
-			return
-		}
 		if err == nil {
 			c.setList(list)
 			c.applyLists(stream)
@@ -164,7 +158,7 @@ func (c *portCovers) applyLists(stream *jobnet.Stream) {
 	defer stream.Close()
 	for {
 		c.updateCovers()
-		if stream.Send(jobnet.RunMessage{}) != nil {
+		if stream.Send(jobnet.PortsAcknowledgement{}) != nil {
 			return
 		}
 		list, err := receivePortList(c.network.ctx, stream)

@@ -33,15 +33,13 @@ type relay struct {
 	explainer *explainer
 	ctx       context.Context // ends all connections
 	running   sync.WaitGroup
-	admitted  *listener // without a socket; it has the connections of serveAdmitted
 
 	mu        sync.Mutex // also held while a sidecar is asked, so that its list is newer than all listeners
 	listeners map[netip.AddrPort]*listener
 }
 
 func newRelay(ctx context.Context, cfg Config, e *explainer) *relay {
-	admitted := &listener{connections: map[*socket]chan struct{}{}}
-	return &relay{ctx: ctx, cfg: cfg, explainer: e, admitted: admitted, listeners: map[netip.AddrPort]*listener{}}
+	return &relay{ctx: ctx, cfg: cfg, explainer: e, listeners: map[netip.AddrPort]*listener{}}
 }
 
 // listener is one address in the namespace.
@@ -136,16 +134,11 @@ func (r *relay) acceptPending(l *listener, fd int) error {
 		if err != nil {
 			return err
 		}
-		job := l.addLocked(c)
-		r.running.Go(func() { r.serveConnection(job, l, func() *net.TCPConn { return r.dialSidecar(l.at) }) })
+		job := newSocket(c)
+		job.steps.Add(1)
+		l.connections[job] = make(chan struct{})
+		r.running.Go(func() { r.serveConnection(job, l) })
 	}
-}
-
-func (l *listener) addLocked(c *net.TCPConn) *socket {
-	job := newSocket(c)
-	job.steps.Add(1)
-	l.connections[job] = make(chan struct{})
-	return job
 }
 
 func (l *listener) remove(job *socket) {
@@ -155,18 +148,10 @@ func (l *listener) remove(job *socket) {
 	delete(l.connections, job)
 }
 
-// serveAdmitted relays a connection that no listener has accepted, in the background.
-func (r *relay) serveAdmitted(c *net.TCPConn, dial func() *net.TCPConn) {
-	r.admitted.mu.Lock()
-	job := r.admitted.addLocked(c)
-	r.admitted.mu.Unlock()
-	r.running.Go(func() { r.serveConnection(job, r.admitted, dial) })
-}
-
-// serveConnection returns when the connection has ended. dial returns nil after a failure.
-func (r *relay) serveConnection(job *socket, l *listener, dial func() *net.TCPConn) {
+// serveConnection returns when the connection has ended.
+func (r *relay) serveConnection(job *socket, l *listener) {
 	defer l.remove(job)
-	c := dial()
+	c := r.dialSidecar(l.at)
 	job.steps.Add(1)
 	if c == nil {
 		job.Close()
@@ -177,6 +162,7 @@ func (r *relay) serveConnection(job *socket, l *listener, dial func() *net.TCPCo
 	relayConnection(job, sidecar)
 }
 
+// dialSidecar returns nil after a failure.
 func (r *relay) dialSidecar(at netip.AddrPort) *net.TCPConn {
 	c, err := new(net.Dialer).DialContext(r.ctx, "tcp", at.String())
 	if err == nil {
@@ -190,16 +176,10 @@ func (r *relay) dialSidecar(at netip.AddrPort) *net.TCPConn {
 }
 
 // listConnections returns each connection that the job has begun to the selected addresses, and that has not ended.
-// The zero address stands for those of serveAdmitted.
 func (r *relay) listConnections(selects func(netip.AddrPort) bool) map[*socket]chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := map[*socket]chan struct{}{}
-	if selects(netip.AddrPort{}) {
-		r.admitted.mu.Lock()
-		maps.Copy(out, r.admitted.connections)
-		r.admitted.mu.Unlock()
-	}
 	for at, l := range r.listeners {
 		if selects(at) {
 			_ = jobnet.WithFD(l, func(fd int) error { return r.acceptPending(l, fd) }) // acceptLoop retries after a failure

@@ -4,6 +4,7 @@ package confine
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -34,7 +35,7 @@ func parseResolverConfig(text string) resolverConfig {
 	return c
 }
 
-// addServer skips what is no address, as resolvers do.
+// addServer skips what is no address, as resolvers do. It also skips a server that it has already.
 func (c *resolverConfig) addServer(text string) {
 	switch server, err := netip.ParseAddr(text); {
 	case err != nil:
@@ -44,7 +45,7 @@ func (c *resolverConfig) addServer(text string) {
 		c.addServer("127.0.0.1")
 	case server == netip.IPv6Unspecified():
 		c.addServer("::1")
-	default:
+	case !slices.Contains(c.servers, server.Unmap()):
 		c.servers = append(c.servers, server.Unmap())
 	}
 }

@@ -45,7 +45,7 @@ type resolver struct {
 	handshaker *handshaker
 	queries    chan struct{} // has an element for each that waits
 
-	askSidecar      func(ctx context.Context, host string) jobnet.ConnectResponse
+	askSidecar      func(ctx context.Context, host string) jobnet.LookupResponse
 	isListed        func(host string) bool // a provider has this very name
 	hasRemovedProxy bool
 }

@@ -22,11 +22,11 @@ import (
 var nameServer = netip.MustParseAddrPort("192.0.2.53:53")
 
 // newTestResolver has a sidecar that knows nothing but these names. It returns the job's log too.
-func newTestResolver(t *testing.T, known map[string]jobnet.ConnectResponse) (*resolver, *[]string) {
+func newTestResolver(t *testing.T, known map[string]jobnet.LookupResponse) (*resolver, *[]string) {
 	e, log := newTestExplainer(t)
 	return &resolver{
 		resolverConfig: e.names.resolver, ctx: t.Context(), clock: clocktest.New(time.Unix(0, 0)), names: e.names, explainer: e,
-		askSidecar: func(_ context.Context, host string) jobnet.ConnectResponse { return known[host] },
+		askSidecar: func(_ context.Context, host string) jobnet.LookupResponse { return known[host] },
 		isListed:   func(string) bool { return false },
 	}, log
 }
@@ -53,7 +53,7 @@ func buildAliasResponse(t testing.TB) []byte {
 
 func TestNoteResponse_LearnsTheNamesAndChangesNothing(t *testing.T) {
 	t.Parallel()
-	r, log := newTestResolver(t, map[string]jobnet.ConnectResponse{"www.example": {IsProxied: true}})
+	r, log := newTestResolver(t, map[string]jobnet.LookupResponse{"www.example": {IsProxied: true}})
 	response := buildAliasResponse(t)
 	require.Equal(t, response, r.noteResponse(nameServer, bytes.Clone(response)))
 	require.Equal(t, "www.example", r.names.describeHost(web1))
@@ -63,7 +63,7 @@ func TestNoteResponse_LearnsTheNamesAndChangesNothing(t *testing.T) {
 
 func TestFindElsewhere_GivesAPlaceholderOnlyToANameBehindAProxy(t *testing.T) {
 	t.Parallel()
-	r, log := newTestResolver(t, map[string]jobnet.ConnectResponse{
+	r, log := newTestResolver(t, map[string]jobnet.LookupResponse{
 		"outside.example": {IsProxied: true}, "outside.example.shop.test": {IsProxied: true}, "inside.example": {Addresses: []netip.Addr{web1}},
 	})
 	require.Empty(t, r.findElsewhere("unknown.example", false))
@@ -159,7 +159,7 @@ func FuzzResolveMessages(f *testing.F) {
 	f.Add(`{"error":"io.systemd.Resolve.NoSuchResourceRecord"}` + "\x00{")
 	f.Fuzz(func(t *testing.T, stream string) {
 		names := newNameBook(resolverConfig{})
-		r := &resolver{ctx: t.Context(), names: names, askSidecar: func(context.Context, string) (none jobnet.ConnectResponse) { return none }}
+		r := &resolver{ctx: t.Context(), names: names, askSidecar: func(context.Context, string) (none jobnet.LookupResponse) { return none }}
 		var passed strings.Builder
 		copyMessages(&passed, strings.NewReader(stream), func(message []byte) []byte { return r.noteResolveReply(parseResolveCall(message), message) })
 		require.Equal(t, stream[:strings.LastIndexByte(stream, 0)+1], passed.String(), "each whole message, as it is")

@@ -18,10 +18,18 @@ import (
 
 var errSetupEnded = errors.New("the process that sets up the network namespace has ended")
 
-// awaitReady serves the requests of Enter. It leaves the last one without a response.
 func (n *Network) awaitReady() error {
+	err := serveSetup(n.setup, n.handleSetupRequest)
+	if err != nil {
+		return err
+	}
+	return n.relay.checkListeners()
+}
+
+// serveSetup serves the requests of Enter. It leaves the last one without a response.
+func serveSetup(setup control.Conn, handle func(_ setupRequest, text string, _ *os.File) error) error {
 	for {
-		line, file, err := n.setup.Receive()
+		line, file, err := setup.Receive()
 		if err != nil {
 			return errSetupEnded
 		}
@@ -32,11 +40,17 @@ func (n *Network) awaitReady() error {
 		case refusedRequest:
 			return &RefusedError{text: text}
 		case readyRequest:
-			return n.relay.checkListeners()
+			return nil
 		default:
-			respond(n.setup, n.handleSetupRequest(request, text, file))
+			respond(setup, handle(request, text, file))
 		}
 	}
+}
+
+// rejectSetupRequest is for a check, which sets nothing up.
+func rejectSetupRequest(_ setupRequest, _ string, file *os.File) error {
+	file.Close()
+	return errors.ErrUnsupported
 }
 
 func respond(c control.Conn, err error) {
@@ -147,9 +161,9 @@ func (n *Network) handleOffer(text string, file *os.File) error {
 func (n *Network) serveOffers(conn net.Conn) {
 	c := control.Conn{UnixConn: conn.(*net.UnixConn)}
 	for text, file, err := c.Receive(); err == nil; text, file, err = c.Receive() {
-		address, isFlush := strings.CutPrefix(text, control.FlushRequest)
+		address, isFlush := strings.CutPrefix(text, control.FlushAddressRequest)
 		switch {
-		case isFlush && address == control.UnixSockets:
+		case text == control.FlushSocketsRequest:
 			n.awaitEach(n.sockets.listPending(func(c *socketCall) signal { return c.passed }), n.ctx.Done())
 			respond(c, nil)
 		case isFlush:

@@ -92,7 +92,11 @@ func (c *socketCall) dialDaemon(ctx context.Context) (*net.UnixConn, error) {
 func (c *socketCall) passToSidecar() {
 	ctx := c.relay.ctx
 	for {
-		stream, err := c.openStream(ctx, jobnet.ConnectRequest{SocketPaths: c.listed})
+		stream, err := c.sidecar.openStream(ctx, jobnet.ConnectRequest{DialSocket: &jobnet.DialSocketRequest{Paths: c.listed}})
+		if errors.Is(err, jobnet.ErrOlderSidecar) { // it was downgraded during the job
+			c.explainer.explainRefusal(c.path, err.Error())
+			break
+		}
 		if err == nil {
 			err = c.serveStream(stream)
 		}
@@ -111,7 +115,7 @@ func (c *socketCall) passToSidecar() {
 func (c *socketCall) serveStream(stream *jobnet.Stream) error {
 	defer stream.Close()
 	defer context.AfterFunc(c.relay.ctx, func() { stream.Close() })()
-	defer context.AfterFunc(c.ctx, func() { _ = stream.Send(jobnet.RunMessage{Flush: true}) })()
+	defer context.AfterFunc(c.ctx, func() { _ = stream.SendFlush() })()
 	for {
 		var response jobnet.ConnectResponse
 		err := stream.Receive(&response)
@@ -155,7 +159,7 @@ func (c *socketCall) noteDrained() {
 func (c *socketCall) sendDaemonSocket(stream *jobnet.Stream) {
 	daemon, err := c.dialDaemon(c.relay.ctx)
 	if err != nil {
-		_ = stream.Send(jobnet.RunMessage{Failure: err.Error()})
+		_ = stream.SendSocketFailure(err)
 		return
 	}
 	_ = stream.SendSocket(daemon)
@@ -187,7 +191,7 @@ func (c *socketCall) relayUnfenced() error {
 		return err
 	}
 	defer job.Close()
-	c.explainer.explainUnfencedEngine(c.path, c.sockets.isSidecarOlder)
+	c.explainer.explainUnfencedEngine(c.path)
 	defer context.AfterFunc(c.relay.ctx, func() { job.Close(); engine.Close() })()
 	var copying sync.WaitGroup
 	copying.Go(func() { copyHalf(engine, job) })

@@ -3,7 +3,6 @@
 package confine
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,23 +10,14 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // A network namespace does not hide the unix sockets in the file system. So the job gets a listener of the run
 // mounted over the socket of each unix:// provider, and of each container engine.
-
-const (
-	// listTimeout is how long a run waits for a sidecar that restarts, before it starts its command.
-	listTimeout = 30 * time.Second
-	// sidecarPause is between two attempts to reach that sidecar.
-	sidecarPause = 100 * time.Millisecond
-)
 
 var errNoCover = errors.New("the run has not asked for this listener, or has too many open files")
 
@@ -35,9 +25,7 @@ var errNoCover = errors.New("the run has not asked for this listener, or has too
 type socketRelay struct {
 	network *Network
 
-	// These are set before the job starts.
-	paths          socketPaths
-	isSidecarOlder bool
+	paths socketPaths // is set before the job starts
 
 	mu     sync.Mutex // held over each accept(2), so that a connection is in the kernel's queue or in calls
 	covers map[string]*cover
@@ -59,9 +47,8 @@ func newSocketRelay(n *Network) *socketRelay {
 // planCovers asks the sidecar for its providers, and adds the sockets that exist to the plan.
 func (r *socketRelay) planCovers() error {
 	n := r.network
-	providers, err := n.askForProviders()
-	r.isSidecarOlder = errors.Is(err, jobnet.ErrOlderSidecar)
-	if err != nil && !r.isSidecarOlder {
+	providers, err := n.sidecar.askForProviders(n.ctx)
+	if err != nil {
 		return fmt.Errorf("ask the sidecar for its providers: %w", err)
 	}
 	r.paths = newSocketPaths(providers.SocketPatterns, n.cfg.Socket, n.cfg.Env)
@@ -73,31 +60,8 @@ func (r *socketRelay) planCovers() error {
 		}
 	}
 	n.plan.CoversLater = len(providers.SocketPatterns) > 0
-	n.plan.HasConnectProvider = providers.HasConnectProvider || n.hasLegacyProviderForAnyHost()
+	n.plan.HasConnectProvider = providers.HasConnectProvider
 	return nil
-}
-
-func (n *Network) askForProviders() (response jobnet.ConnectResponse, err error) {
-	err = n.retryDuringRestart(func(ctx context.Context) (err error) {
-		response, err = n.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
-		return err
-	})
-	return response, err
-}
-
-// retryDuringRestart repeats a question to the sidecar until it responds, for at most listTimeout.
-func (n *Network) retryDuringRestart(ask func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(n.ctx, listTimeout)
-	defer cancel()
-	for {
-		err := ask(ctx)
-		if err == nil || errors.Is(err, jobnet.ErrOlderSidecar) {
-			return err
-		}
-		if clock.Wait(ctx, n.cfg.Clock, sidecarPause) != nil {
-			return err
-		}
-	}
 }
 
 // addNewSockets returns the paths of the sockets that need a listener. It returns each socket only once.

@@ -105,19 +105,18 @@ func (f *socketFixture) acceptStream() *jobnet.Stream {
 	run := &jobnet.Stream{UnixConn: c}
 	var request jobnet.ConnectRequest
 	require.NoError(f.t, run.Receive(&request))
-	require.Equal(f.t, []string{f.engine.Path}, request.SocketPaths)
+	require.Equal(f.t, &jobnet.DialSocketRequest{Paths: []string{f.engine.Path}}, request.DialSocket)
 	return run
 }
 
 func (f *socketFixture) takeJobSocket(run *jobnet.Stream) *os.File {
 	require.NoError(f.t, run.Send(jobnet.ConnectResponse{Step: jobnet.Connected}))
 	for {
-		var message jobnet.RunMessage
-		socket, err := run.ReceiveWithSocket(&message)
+		message, err := run.ReceiveRunMessage()
 		require.NoError(f.t, err)
-		if !message.Flush {
-			f.t.Cleanup(func() { socket.Close() })
-			return socket
+		if message.Socket != nil {
+			f.t.Cleanup(func() { message.Socket.File.Close() })
+			return message.Socket.File
 		}
 	}
 }
@@ -180,7 +179,7 @@ func TestSocketCall_ReachesTheSidecarBeforeAnInnerRelease(t *testing.T) {
 	f.dial().Close()
 	flushed := make(chan error, 1)
 	go func() {
-		flushed <- control.Conn{UnixConn: inner}.Request(control.FlushRequest+control.UnixSockets, nil)
+		flushed <- control.Conn{UnixConn: inner}.Request(control.FlushSocketsRequest, nil)
 	}()
 	f.acceptStream().Close() // the pause before the next stream is time for an early response
 	run := f.acceptStream()

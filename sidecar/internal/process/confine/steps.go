@@ -21,9 +21,11 @@ type RefusedError struct{ text string }
 
 func (e *RefusedError) Error() string { return e.text }
 
+const notStartedPrefix = "the command was not started: "
+
 // newRefusedError is for a required step that has failed.
 func newRefusedError(err error) *RefusedError {
-	return &RefusedError{text: "the command was not started: " + describeFailure(err)}
+	return &RefusedError{text: notStartedPrefix + describeFailure(err)}
 }
 
 func describeFailure(err error) string {
@@ -33,30 +35,40 @@ func describeFailure(err error) string {
 // CheckSSHWrapper takes the error of sshmux.Folder.WrapClients, the one step that runs outside the namespace. It
 // may return a RefusedError.
 func (n *Network) CheckSSHWrapper(err error) error {
+	return checkSSHWrapper(err, n.plan.HasConnectProvider, n.reportGap)
+}
+
+func checkSSHWrapper(err error, isRequired bool, reportGap func(text string)) error {
 	if err == nil {
 		return nil
 	}
 	err = fmt.Errorf("a shared connection of ssh can bypass the sidecar: %w for its control sockets: %w", errNoTemporaryFolder, err)
-	if n.plan.HasConnectProvider {
+	if isRequired {
 		return newRefusedError(err)
 	}
-	n.reportGap(describeFailure(err))
+	reportGap(describeFailure(err))
 	return nil
 }
 
-// CheckOuterGateway is for a run inside a confined job. That job does without a gateway if its own leases have no
-// connect:// provider, but those of cfg may have one. It may return a RefusedError.
-func CheckOuterGateway(cfg Config) error {
-	if isBehindGateway() {
+// CheckNestedRun takes the place of New and CheckSSHWrapper for a run inside a confined job. That job does without a
+// gateway if its own leases have no connect:// provider, but those of cfg may have one. It may return a RefusedError.
+func CheckNestedRun(cfg Config, sshErr error) error {
+	return checkNestedRun(cfg, isBehindGateway(), sshErr)
+}
+
+func checkNestedRun(cfg Config, hasGateway bool, sshErr error) error {
+	if hasGateway && sshErr == nil {
 		return nil
 	}
-	asker := &Network{cfg: cfg, ctx: context.Background()}
-	providers, _ := asker.askForProviders() // without the sidecar, the lease ends soon
-	if !providers.HasConnectProvider {
-		return nil
+	providers, err := newSidecarClient(cfg).askForProviders(context.Background())
+	if _, isRefused := errors.AsType[*RefusedError](err); isRefused { // after another error, the lease ends soon
+		return err
 	}
-	return &RefusedError{text: "the command was not started: it may use a connect:// provider, " +
-		"but the confined job around it can reach no host. The log of that job names the cause and its cure"}
+	if providers.HasConnectProvider && !hasGateway {
+		return &RefusedError{text: notStartedPrefix + "it may use a connect:// provider, " +
+			"but the confined job around it can reach no host. The log of that job names the cause and its cure"}
+	}
+	return checkSSHWrapper(sshErr, providers.HasConnectProvider, cfg.sayGap)
 }
 
 // runSteps runs in the namespace. It returns a RefusedError after the first required step that fails.

@@ -68,7 +68,7 @@ func (g *Guard) refreshInventory(ctx context.Context, maxAge time.Duration) {
 		g.setInventoryLocked(paths)
 	case inv.paths == nil:
 		g.warnOnce("the authority has not listed the ports of devices. Until it does, confined jobs can open all of them, and only the "+
-			"processes that were started under a lease delay its release. If the authority is of an earlier release, upgrade it", zap.Error(err))
+			"processes that were started under a lease delay its release", zap.Error(err))
 	}
 }
 

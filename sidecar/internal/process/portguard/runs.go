@@ -63,7 +63,7 @@ func (g *Guard) ServeRun(stream *jobnet.Stream, uid uint32, holdKeys []string) {
 
 // receiveAcknowledgements returns when the stream has ended.
 func (r *confinedRun) receiveAcknowledgements() {
-	for r.stream.Receive(&jobnet.RunMessage{}) == nil {
+	for r.stream.Receive(&jobnet.PortsAcknowledgement{}) == nil {
 		select {
 		case r.acknowledged <- struct{}{}:
 		default:
@@ -93,7 +93,7 @@ func (g *Guard) sendPorts(run *confinedRun) {
 	})
 	defer stop()
 	list := jobnet.PortList{Devices: g.listDevices(), Own: g.listOwnPaths(run.keys)}
-	if run.stream.Send(jobnet.ConnectResponse{Ports: &list}) != nil {
+	if run.stream.Send(jobnet.PortsResponse{Ports: &list}) != nil {
 		return
 	}
 	select {

@@ -44,8 +44,8 @@ func connectRun(t *testing.T, g *Guard) *jobnet.Stream {
 	}
 	go g.ServeRun(ends[0], uint32(os.Getuid()), nil)
 	run := ends[1]
-	require.NoError(t, run.Receive(&jobnet.ConnectResponse{}))
-	require.NoError(t, run.Send(jobnet.RunMessage{}))
+	require.NoError(t, run.Receive(&jobnet.PortsResponse{}))
+	require.NoError(t, run.Send(jobnet.PortsAcknowledgement{}))
 	return run
 }
 
@@ -68,13 +68,13 @@ func TestSearch_FindsAJobThatOpensThePortJustBeforeItIsCovered(t *testing.T) {
 		found <- g.Search(node.PortSearch{Scope: device, Lease: "L1"})
 		run.Close() // so the test waits for no list that never comes
 	}()
-	var list jobnet.ConnectResponse
+	var list jobnet.PortsResponse
 	require.NoError(t, run.Receive(&list), "the search has ended, and the run has not covered the port")
 	require.Empty(t, list.Ports.Own)
 	opened, err := os.OpenFile(port, os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	defer opened.Close()
-	require.NoError(t, run.Send(jobnet.RunMessage{}))
+	require.NoError(t, run.Send(jobnet.PortsAcknowledgement{}))
 
 	survivors := <-found
 	require.Len(t, survivors, 1)

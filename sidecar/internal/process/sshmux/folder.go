@@ -26,15 +26,23 @@ const (
 // Folder is the path of the folder with the control sockets of one run. The empty one is none.
 type Folder string
 
-// NewFolder chooses a path that nobody can guess. The folder is made only when it is needed.
+// ListTemporaryFolders returns where a run can make sockets. /tmp is first, because the path of a socket must be
+// short. A read-only container has only /dev/shm.
+func ListTemporaryFolders() []string { return []string{"/tmp", os.TempDir(), "/dev/shm"} }
+
+// suitsControlPath reports whether ssh can make its control sockets below a folder.
+func suitsControlPath(dir string) bool {
+	isPlain := filepath.IsAbs(dir) && !strings.ContainsAny(dir, ":% \"'$")
+	return isPlain && len(dir) <= maxTempDirLength && isWritable(dir)
+}
+
+// NewFolder chooses a path that nobody can guess, in $TMPDIR if that suits. The folder is made only when it is needed.
 func NewFolder() Folder {
 	parent := os.TempDir()
-	isPlain := filepath.IsAbs(parent) && !strings.ContainsAny(parent, ":% \"'$")
-	if !isPlain || len(parent) > maxTempDirLength || !isWritable(parent) {
-		parent = "/tmp"
-	}
-	if !isWritable(parent) {
-		parent = "/dev/shm" // a read-only container has it
+	for _, next := range ListTemporaryFolders() {
+		if !suitsControlPath(parent) {
+			parent = next
+		}
 	}
 	return Folder(filepath.Join(parent, fmt.Sprintf("%s%016x", folderPrefix, rand.Uint64()))) // the runtime seeds it from the kernel
 }

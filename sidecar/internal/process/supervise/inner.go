@@ -15,7 +15,7 @@ import (
 var ErrOrphaned = errors.New("supervise: the outer supervisor is gone")
 
 // interruptNotice is the real-time signal by which an inner supervisor tells the outer one of an INT. A Go
-// program that does not ask for it ignores it, as the outer one of an earlier release does.
+// program that does not ask for it ignores it.
 const interruptNotice = syscall.Signal(62)
 
 // Inner runs a command for an outer supervisor, the process outer, which

@@ -29,8 +29,8 @@ const (
 	ExitOfSignal   = 128 // and the number of the signal; alone it is git's for all that goes wrong on the way
 )
 
-// ExitCodePrefix begins the text about an exit code. A command of the version before reads
-// the code of a failed `forgeyard once` behind it.
+// ExitCodePrefix begins the text about an exit code. Data 0.1: the record of a failed
+// `forgeyard once` has its code only behind it.
 const ExitCodePrefix = "exit code "
 
 // DescribeExitCode describes an exit code for users.

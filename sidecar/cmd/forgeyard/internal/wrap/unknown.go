@@ -31,7 +31,7 @@ func ReadUnknownEffects(ctx context.Context, c pb.LocalServiceClient, scope, lea
 }
 
 // DescribeUnknownOutcomes is the last line of a job whose sidecar has not reported a block. The scope can
-// still be blocked: the sidecar may be older, or may have had no response to the release. It names the
+// still be blocked: the sidecar may have had no response to the release. It names the
 // oldest effect of left, which may lack some of those that are counted.
 func DescribeUnknownOutcomes(scopes string, count int, left []effect.Effect) string {
 	if len(left) == 0 {

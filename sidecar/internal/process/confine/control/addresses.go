@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// HoldKeyHeader has the hold key in the CONNECT request by which a run asks its sidecar for a provider.
+// HoldKeyHeader has the hold key in a CONNECT request. Caller 0.4: its run asks for a provider in this way.
 const HoldKeyHeader = "Forgeyard-Hold-Key"
 
 // FencingHeader is in the response to that request. It tells users how the connection is fenced.

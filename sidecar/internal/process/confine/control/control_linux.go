@@ -26,11 +26,11 @@ const (
 // Accepted is the response to a request that has succeeded. Any other response is the reason of a failure.
 const Accepted = "ok"
 
-// FlushRequest and an address ask the relay to respond when the sidecar has what was sent there.
-const FlushRequest = "flush "
+// FlushAddressRequest and an address ask the relay to respond when the sidecar has what was sent there.
+const FlushAddressRequest = "flush "
 
-// UnixSockets stands in a FlushRequest for the real paths of all unix:// providers.
-const UnixSockets = "unix"
+// FlushSocketsRequest asks the same for the real paths of all unix:// providers.
+const FlushSocketsRequest = "flush unix"
 
 // KeyRequest asks the relay for a hold key of its run. The response is Accepted, a space and that key.
 const KeyRequest = "key"
@@ -38,7 +38,7 @@ const KeyRequest = "key"
 // FencedRequest asks the relay to accept it only if the job has used no container engine without a fence.
 const FencedRequest = "fenced"
 
-// FlushTimeout is how long the relay waits for that.
+// FlushTimeout is how long the relay waits during a flush.
 const FlushTimeout = 10 * time.Second
 
 // Conn carries messages: a text, and at most one descriptor.
@@ -77,7 +77,8 @@ func IsConfined() bool {
 	return err == nil
 }
 
-// AskForRunKey returns a hold key of the run that confines this process. It is empty for a run of release 0.4.
+// AskForRunKey returns a hold key of the run that confines this process.
+// Caller 0.4: its run names none, so the key is empty.
 func AskForRunKey(ctx context.Context) (string, error) {
 	c, err := dialRelay()
 	if err != nil {
@@ -95,7 +96,7 @@ func AskForRunKey(ctx context.Context) (string, error) {
 	return "", err
 }
 
-// IsAllFenced sends a FencedRequest. It is false outside a confined job, and under a run of release 0.5.
+// IsAllFenced sends a FencedRequest. It is false outside a confined job. Peer 0.5: its run never accepts.
 func IsAllFenced(ctx context.Context) bool {
 	c, err := dialRelay()
 	if err != nil {
@@ -133,9 +134,9 @@ func Flush(ctx context.Context, addresses []netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(ctx, 2*FlushTimeout) // the relay may be paused
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	_ = c.Request(FlushRequest+UnixSockets, nil) // the release must not depend on it
+	_ = c.Request(FlushSocketsRequest, nil) // the release must not depend on it
 	for _, at := range addresses {
-		_ = c.Request(FlushRequest+at.String(), nil)
+		_ = c.Request(FlushAddressRequest+at.String(), nil)
 	}
 }
 

@@ -3,6 +3,7 @@
 package once
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -111,4 +112,13 @@ func describeOutcome(r idempotency.Record) string {
 		return "succeeded"
 	}
 	return "failed: " + r.Ref
+}
+
+// storedExitCode returns the exit code of the command that failed, or 1.
+func storedExitCode(r idempotency.Record) int {
+	code := r.ExitCode
+	if code == 0 { // Data 0.1: it has the code only in the text, which an operator may have written.
+		_, _ = fmt.Sscanf(r.Ref, wrap.ExitCodePrefix+"%d", &code)
+	}
+	return cmp.Or(code, 1)
 }

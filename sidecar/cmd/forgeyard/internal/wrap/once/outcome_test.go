@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
-// TestARepeatEndsWithTheStoredExitCode, which the version before has only in its text.
+// Data 0.1: its records have the code only in their text.
 func TestARepeatEndsWithTheStoredExitCode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

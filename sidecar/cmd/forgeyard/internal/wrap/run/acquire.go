@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/pflag"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/places"
@@ -106,20 +105,6 @@ func (f *acquireFlags) parsePID(text string) error {
 	return nil
 }
 
-// checkSidecarSupportsPID rejects --pid before the wait, and not after the grant.
-func (f *acquireFlags) checkSidecarSupportsPID(ctx context.Context, c *client.Client) error {
-	if f.pid == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
-	defer cancel()
-	st, err := c.API().Status(ctx, &pb.StatusRequest{})
-	if err != nil {
-		return nil // the request waits for the sidecar, or reports why it cannot
-	}
-	return ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), &pb.DetachRequest{Pid: f.pid})
-}
-
 // checkAndBuildRun returns the request, or what is wrong with the arguments.
 func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 	if f.limit.Time == 0 {
@@ -181,9 +166,6 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client, signals)
 	if errors.Is(err, errInterrupted) {
 		return r.finishRefused(err)
-	}
-	if err == nil {
-		err = f.checkSidecarSupportsPID(ctx, at.Client)
 	}
 	if err != nil {
 		return acquireFailedError(r, err)

@@ -119,8 +119,8 @@ func isParkedAnew(before, now ownership.Place) bool {
 	switch {
 	case before.ParkedFor != now.ParkedFor:
 		return true
-	case before.BlockID == "" || now.BlockID == "":
-		return hasLegacyBlockChanged(before, now)
+	case before.BlockID == "" || now.BlockID == "": // the authority could not read the block
+		return before.Parked != now.Parked
 	}
 	return before.BlockID != now.BlockID
 }
@@ -171,7 +171,7 @@ func (c *checker) handleResult(ctx context.Context, g checkGrant, signals <-chan
 	c.events, c.result = nil, nil
 	err := g.err
 	if g.hold != nil {
-		err = g.run.reconcileScope(ctx, &sidecarConn{c.at.Client, c.at.dialer, events}, g, signals)
+		err = g.run.reconcileScope(ctx, &sidecarConn{c.at.Client, c.at.dialer, events}, g.hold, signals)
 		c.passedLate = err == nil && c.isWaitOver()
 	}
 	if errors.Is(err, errInterrupted) {
@@ -234,10 +234,9 @@ type checkRequest struct {
 
 // checkGrant is the result of a checkRequest. It is zero if no scope of the job is blocked.
 type checkGrant struct {
-	run    *scopeRun
-	hold   *client.Hold
-	legacy bool // the sidecar or the authority is of 0.3 or earlier
-	err    error
+	run  *scopeRun
+	hold *client.Hold
+	err  error
 }
 
 // acquireFirstBlocked blocks until the check may run for the first blocked scope of the job.
@@ -247,10 +246,6 @@ func (q checkRequest) acquireFirstBlocked(ctx context.Context) checkGrant {
 		g := checkGrant{run: q.newCheckRun(s)}
 		options := slices.Clip(g.run.request.options)
 		g.hold, g.err = q.sidecar.Acquire(ctx, s, append(options, client.CheckFor(q.asked.scopes[0], job...))...)
-		g.legacy = isUpgradeNeeded(g.err)
-		if g.legacy {
-			g.hold, g.err = acquireLegacyCheck(ctx, q.sidecar, s, options)
-		}
 		switch {
 		case g.hold != nil:
 			return g
@@ -259,11 +254,6 @@ func (q checkRequest) acquireFirstBlocked(ctx context.Context) checkGrant {
 		}
 	}
 	return checkGrant{}
-}
-
-func isUpgradeNeeded(err error) bool {
-	refused, ok := errors.AsType[*client.RefusedError](err)
-	return ok && refused.Reason == string(ownership.UpgradeNeeded)
 }
 
 func explainCheckRefusal(s scope.Scope, err error) *checkError {
@@ -297,21 +287,21 @@ func (q checkRequest) newCheckRun(s scope.Scope) *scopeRun {
 
 // reconcileScope runs the check, reopens the scope if that has passed, and releases the hold. Errors:
 // *checkError, errInterrupted.
-func (r *scopeRun) reconcileScope(ctx context.Context, at *sidecarConn, g checkGrant, signals <-chan os.Signal) error {
+func (r *scopeRun) reconcileScope(ctx context.Context, at *sidecarConn, hold *client.Hold, signals <-chan os.Signal) error {
 	defer r.closeNetworkAndSSH()
-	err := r.checkAndReopen(ctx, at, g, signals)
+	err := r.checkAndReopen(ctx, at, hold, signals)
 	if !r.killed { // else the end of this process tells the sidecar that the outcome is unknown
-		r.releaseHold(ctx, g.hold, signals)
+		r.releaseHold(ctx, hold, signals)
 	}
 	_, explained := errors.AsType[*checkError](err)
 	if err == nil || explained || errors.Is(err, errInterrupted) {
 		return err
 	}
-	return &checkError{scope: g.hold.Scope(), why: err.Error()}
+	return &checkError{scope: hold.Scope(), why: err.Error()}
 }
 
-func (r *scopeRun) checkAndReopen(ctx context.Context, at *sidecarConn, g checkGrant, signals <-chan os.Signal) error {
-	s := g.hold.Scope()
+func (r *scopeRun) checkAndReopen(ctx context.Context, at *sidecarConn, hold *client.Hold, signals <-chan os.Signal) error {
+	s := hold.Scope()
 	evidence, err := fetchEvidenceToCheck(ctx, at.Client, s)
 	if err != nil {
 		return &checkError{scope: s, why: err.Error(), temporary: true}
@@ -320,7 +310,7 @@ func (r *scopeRun) checkAndReopen(ctx context.Context, at *sidecarConn, g checkG
 		return nil
 	}
 	r.app.Say("%s is blocked: %s. Running the check", s, evidence.GetScope().GetReason())
-	output, err := r.runCheckCommand(ctx, at, g.hold, evidence, signals)
+	output, err := r.runCheckCommand(ctx, at, hold, evidence, signals)
 	if err != nil {
 		return err
 	}
@@ -328,13 +318,10 @@ func (r *scopeRun) checkAndReopen(ctx context.Context, at *sidecarConn, g checkG
 		return err
 	}
 	found, err := output.decideOutcomes()
-	if err == nil && g.legacy {
-		found, err = toLegacyOutcomes(found, evidence)
-	}
 	if err != nil {
 		return err
 	}
-	if err := r.reopenAfterCheck(ctx, at.Client, g.hold, found, output.formatAuditReason(g.hold.Key())); err != nil {
+	if err := r.reopenAfterCheck(ctx, at.Client, hold, found, output.formatAuditReason(hold.Key())); err != nil {
 		return err
 	}
 	r.app.Say("the check has passed, and %s is open", s)
@@ -363,7 +350,7 @@ func fetchEvidenceToCheck(ctx context.Context, c *client.Client, s scope.Scope) 
 	case !e.GetComplete():
 		return nil, errors.New("some nodes have not reported since a data loss, and may still act")
 	}
-	return nil, errors.New("that needs `check: allowed` and `on_unclean_end: reconcile` in its policy. If it has both, upgrade the authority and the sidecar, or have an operator check the last takeover")
+	return nil, errors.New("that needs `check: allowed` and `on_unclean_end: reconcile` in its policy. If it has both, have an operator check the last takeover")
 }
 
 // reopenTimeout bounds the calls that reopen a scope.

@@ -28,9 +28,9 @@ func TestHandleJobEvent_AsksAgainOnlyForAnotherBlock(t *testing.T) {
 		"another block with equal text": {blocked("1", "one effect"), blocked("2", "one effect"), true},
 		"the reports are overdue":       {awaitsReports, blocked("1", "a restore"), true},
 		"the scope was reopened":        {blocked("1", "one effect"), ownership.Place{}, false},
-		"an older peer, the same text":  {blocked("", "one effect"), blocked("", "one effect"), false},
-		"an older peer, another text":   {blocked("", "two effects"), blocked("", "one effect"), true},
-		"a switch to an older replica":  {blocked("1", "one effect"), blocked("", "one effect"), false},
+		"no id, the same text":          {blocked("", "one effect"), blocked("", "one effect"), false},
+		"no id, another text":           {blocked("", "two effects"), blocked("", "one effect"), true},
+		"the id is lost":                {blocked("1", "one effect"), blocked("", "one effect"), false},
 	} {
 		c := checker{job: &scopeRun{}, result: make(chan checkGrant)} // a request is pending
 		c.handleJobEvent(t.Context(), client.Event{Place: tc.before})

@@ -11,7 +11,6 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 func TestTheOutputOfACheckDecidesOutcomes(t *testing.T) {
@@ -61,14 +60,4 @@ func TestDecideOutcomes_RejectsBothOutcomesOfOneEffect(t *testing.T) {
 	require.NoError(t, err)
 	_, err = output.decideOutcomes()
 	require.ErrorContains(t, err, "print only one of them")
-}
-
-func TestToLegacyOutcomes_FreesNoKey(t *testing.T) {
-	evidence := &pb.Evidence{Effects: []*pb.ReportedEffect{{Effect: &pb.Effect{Id: "E1"}}, {Effect: &pb.Effect{Id: "E2", IdempotencyKey: "release-42"}}}}
-	found, err := toLegacyOutcomes([]lease.Resolution{{Effect: "E1", Outcome: effect.Unknown}, {Effect: "E2", Outcome: effect.Succeeded}}, evidence)
-	require.NoError(t, err)
-	require.Equal(t, []lease.Resolution{{Effect: "E1", Outcome: effect.Failed}, {Effect: "E2", Outcome: effect.Succeeded}}, found)
-
-	_, err = toLegacyOutcomes([]lease.Resolution{{Effect: "E2", Outcome: effect.Unknown}}, evidence)
-	require.ErrorContains(t, err, "effect E2 has an idempotency key")
 }

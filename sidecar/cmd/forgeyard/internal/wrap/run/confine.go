@@ -83,11 +83,9 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 	env, sshErr := r.sshFolder.WrapClients(env, supervisor.File())
 	cfg := r.buildNetworkConfig(parts, env)
 	if !r.needsNamespace() {
-		if err := confine.CheckOuterGateway(cfg); err != nil {
+		r.lacksSSHWrapper = sshErr != nil
+		if err := confine.CheckNestedRun(cfg, sshErr); err != nil {
 			return nil, err
-		}
-		if sshErr != nil {
-			r.app.Say("this run cannot give ssh control sockets of its own, so it may share connections with the confined job around it: %v", sshErr)
 		}
 		return supervisor.Start(r.args, env, keep, options...)
 	}
@@ -109,8 +107,8 @@ func (r *scopeRun) buildNetworkConfig(parts []client.Part, env []string) confine
 	var own []string
 	for _, p := range parts {
 		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
-		hosts, proxy := p.Hosts()
-		cfg.Holds = append(cfg.Holds, confine.Hold{Hosts: hosts, Proxy: proxy, Key: p.Key()})
+		hosts, _ := p.Hosts()
+		cfg.Holds = append(cfg.Holds, confine.Hold{Hosts: hosts, Key: p.Key()})
 	}
 	cfg.Addresses = control.ParseAddresses(own)
 	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
@@ -123,6 +121,9 @@ func (r *scopeRun) buildNetworkConfig(parts []client.Part, env []string) confine
 func (r *scopeRun) isAllFenced(ctx context.Context) bool {
 	if r.network != nil {
 		return r.network.IsAllFenced()
+	}
+	if r.lacksSSHWrapper {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, wrap.MinOutcomeTimeout) // the run around this one may be paused
 	defer cancel()

@@ -56,30 +56,31 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app            *cli.App
-	flags          runFlags
-	request        scopeRequest
-	args           []string
-	clock          clock.Clock
-	secrets        redact.Process
-	network        *confine.Network // of the command; nil without a namespace of its own
-	sshFolder      sshmux.Folder
-	status         Status
-	job            ownership.Job           // that it asks for; empty: it has inherited none
-	parent         string                  // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket    string                  // see wrap.OuterSocket
-	awaited        bool                    // the sidecar knows of the command, and waits for its end
-	killed         bool                    // the command, because the hold had ended
-	cancelled      bool                    // the last command was told to end while it ran
-	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
-	wasUnconfirmed bool                    // it was told to end, because its lease was about to
-	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
-	result         lease.JobResult         // for the history of the scope
-	unkept         error                   // why the release has made no keep, if the sidecar has said so
-	releaseErr     error                   // of the release
-	releaseFile    atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
-	checker        checker
-	grace          wrap.GraceWait // before the start of the command
+	app       *cli.App
+	flags     runFlags
+	request   scopeRequest
+	args      []string
+	clock     clock.Clock
+	secrets   redact.Process
+	network   *confine.Network // of the command; nil without a namespace of its own
+	sshFolder sshmux.Folder
+	// lacksSSHWrapper is true if the ssh of a nested run may share connections with the confined job around it.
+	lacksSSHWrapper bool
+	status          Status
+	job             ownership.Job           // that it asks for; empty: it has inherited none
+	parent          string                  // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket     string                  // see wrap.OuterSocket
+	killed          bool                    // the command, because the hold had ended
+	cancelled       bool                    // the last command was told to end while it ran
+	crashed         bool                    // it has exited by itself as if killed, and could only act through the sidecar
+	wasUnconfirmed  bool                    // it was told to end, because its lease was about to
+	cancelTimes     []time.Time             // at which it, or a part of it, was told to end
+	result          lease.JobResult         // for the history of the scope
+	unkept          error                   // why the release has made no keep, if the sidecar has said so
+	releaseErr      error                   // of the release
+	releaseFile     atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
+	checker         checker
+	grace           wrap.GraceWait // before the start of the command
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -219,7 +220,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
 	w.AbortsFromLeaves = cijob.IsJenkins(r.app.Process)
-	w.Hold.Awaited = r.awaited
+	w.Hold.Awaited = true // startCommand has registered it
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
 	}
@@ -373,22 +374,12 @@ func (r *scopeRun) registerCommand(h *client.Hold, events <-chan client.Event, s
 			return errInterrupted
 		case <-events:
 		case err := <-named:
-			return r.checkRegistration(ctx, err)
+			if err != nil && ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return err
 		}
 	}
-}
-
-func (r *scopeRun) checkRegistration(ctx context.Context, err error) error {
-	r.awaited = err == nil
-	if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
-		// Commands run all the same, as with the first release: else an upgrade would stop all of them.
-		r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.request)
-		return nil
-	}
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
 }
 
 // awaitConfirmation delays a registered command if its hold has become uncertain since. A command that has not

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -321,4 +322,16 @@ func formatBlocked(a scopeRequest, err *client.RefusedError) string {
 		return fmt.Sprintf("%s was not granted: %s. %s", a, err.Detail, lease.AdviseAtBlock(""))
 	}
 	return fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AdviseAtBlock(err.Scope))
+}
+
+// detailAsPhrase turns the detail of a refusal into a phrase: "frozen by person:ann". Every sidecar puts the cause
+// and a colon first. Caller 0.3: it reads the cause there.
+func detailAsPhrase(detail string) string {
+	return strings.NewReplacer(
+		"frozen: by ", "frozen by ",
+		"drained: by ", "drained by ",
+		"reserved: for ", "reserved for ",
+		"reservation-not-due: ", "",
+		"foreign-tenant: ", "",
+	).Replace(detail)
 }

@@ -1,0 +1,96 @@
+//go:build linux
+
+package confine
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+const (
+	// listTimeout is how long a run waits for a sidecar that restarts, before it starts its command.
+	listTimeout = 30 * time.Second
+	// sidecarPause is between two attempts to reach that sidecar.
+	sidecarPause = 100 * time.Millisecond
+)
+
+// sidecarClient sends the requests of a run to the sidecar that has its holds.
+type sidecarClient struct {
+	cfg       Config
+	namespace uint64 // of this process
+}
+
+func newSidecarClient(cfg Config) sidecarClient {
+	return sidecarClient{cfg: cfg, namespace: jobnet.Namespace()}
+}
+
+// openStream adds the holds to a request, and sends it.
+func (s sidecarClient) openStream(ctx context.Context, r jobnet.ConnectRequest) (*jobnet.Stream, error) {
+	r.Namespace = s.namespace
+	for _, h := range s.cfg.Holds {
+		r.HoldKeys = append(r.HoldKeys, h.Key)
+	}
+	return jobnet.OpenStream(ctx, s.cfg.Socket, r)
+}
+
+// askQuestion sends a request that has one response.
+func (s sidecarClient) askQuestion(ctx context.Context, r jobnet.ConnectRequest, response any) error {
+	stream, err := s.openStream(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { stream.Close() })()
+	return stream.Receive(response)
+}
+
+// askForAddresses returns what the sidecar knows of a name that does not resolve here.
+func (s sidecarClient) askForAddresses(ctx context.Context, name string) (found jobnet.LookupResponse) {
+	request := jobnet.ConnectRequest{Lookup: &jobnet.LookupRequest{Name: name}}
+	_ = s.askQuestion(ctx, request, &found) // the job then gets the failure of its own lookup
+	return found
+}
+
+// askForProviders waits for a sidecar that restarts.
+func (s sidecarClient) askForProviders(ctx context.Context) (providers jobnet.ProvidersResponse, _ error) {
+	request := jobnet.ConnectRequest{ListProviders: &jobnet.ListProvidersRequest{}}
+	err := s.retryDuringRestart(ctx, func(ctx context.Context) error { return s.askQuestion(ctx, request, &providers) })
+	if s.hasProviderForHost("*") { // Peer 0.5: it sends no HasConnectProvider, but lists connect://* among the hosts.
+		providers.HasConnectProvider = true
+	}
+	return providers, err
+}
+
+// hasProviderForHost reports whether a provider of a hold has this very name, at any port.
+func (s sidecarClient) hasProviderForHost(host string) bool {
+	for _, hold := range s.cfg.Holds {
+		for _, listed := range hold.Hosts {
+			listedHost, _, _ := net.SplitHostPort(listed) // the sidecar has joined them
+			if listedHost == host {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// retryDuringRestart repeats a question until the sidecar responds, for at most listTimeout. It returns a
+// RefusedError at once if the sidecar is too old.
+func (s sidecarClient) retryDuringRestart(ctx context.Context, ask func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	for {
+		err := ask(ctx)
+		if errors.Is(err, jobnet.ErrOlderSidecar) {
+			return &RefusedError{text: notStartedPrefix + err.Error()}
+		}
+		if err == nil || clock.Wait(ctx, s.cfg.Clock, sidecarPause) != nil {
+			return err
+		}
+	}
+}
