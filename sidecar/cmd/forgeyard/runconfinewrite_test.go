@@ -69,7 +69,7 @@ func TestConfineRefusesASidecarThatTakesNoConnections(t *testing.T) {
 	started := t.TempDir() + "/started"
 	code, line := startRun(t, s.Socket, []string{"--confine"}, "touch", started).end()
 	require.Equal(t, cli.ExitRefused, code, line)
-	require.Contains(t, line, "the command was not started: the sidecar is too old for this command. Upgrade the sidecar")
+	require.Contains(t, line, "forgeyard: --confine: the command was not started: the sidecar is too old for this command. Upgrade")
 	require.NoFileExists(t, started)
 }
 

@@ -157,7 +157,15 @@ func (s *socketSource) newSocket(family int) (*os.File, error) {
 
 // coverFile is that of mounter for a job that has started.
 func (s *socketSource) coverFile(path, source string) error {
-	errno, _, err := s.sendRequest(runsupervisor.FormatMountRequest(source, path))
+	return s.changeMount(runsupervisor.MountRequest{Source: source, Path: path}.Encode())
+}
+
+func (s *socketSource) uncoverFile(path string) error {
+	return s.changeMount(runsupervisor.UnmountRequest{Path: path}.Encode())
+}
+
+func (s *socketSource) changeMount(request string) error {
+	errno, _, err := s.sendRequest(request)
 	if err == nil && errno != 0 {
 		return errno
 	}

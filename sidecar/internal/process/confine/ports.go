@@ -191,7 +191,7 @@ func (c *portCovers) updateCovers() {
 			c.forgetCover(path)
 		case !slices.Contains(wanted, path):
 			c.forgetCover(path)
-			c.reportFailure(path, supervisor.uncoverPort(path))
+			c.reportFailure(path, c.uncoverPort(path))
 		}
 	}
 	for _, path := range wanted {
@@ -201,9 +201,8 @@ func (c *portCovers) updateCovers() {
 	}
 }
 
-// uncoverPort is for the mounter of a job that has started.
-func (m mounter) uncoverPort(path string) error {
-	if err := m.coverFile(path, ""); err != nil {
+func (c *portCovers) uncoverPort(path string) error {
+	if err := c.network.handshaker.inJob.uncoverFile(path); err != nil {
 		return fmt.Errorf("the job cannot open the port %s, because its cover stays: %w. Acquire its device before the confined job starts", path, err)
 	}
 	return nil

@@ -18,15 +18,23 @@ import (
 // connection of type SOCK_SEQPACKET for each namespace. A request is one byte, the address family. The
 // response is one byte, 0 with the socket, or else the errno.
 //
-// For the same reason it mounts a file for the run. That request is of FormatMountRequest, and its response has
-// no socket.
+// For the same reason it serves a MountRequest and an UnmountRequest, whose responses have no socket. Send them only
+// to a supervisor with a mount namespace of its own.
 
-// mountRequest begins such a request. It is no address family.
-const mountRequest = "mount\x00"
+// mountPrefix begins both requests. It is no address family.
+const mountPrefix = "mount\x00"
 
-// FormatMountRequest asks to cover path with the file source. An empty source removes the cover. Send it only to
-// a supervisor with a mount namespace of its own.
-func FormatMountRequest(source, path string) string { return mountRequest + source + "\x00" + path }
+// MountRequest asks to cover Path with the file Source.
+type MountRequest struct{ Source, Path string }
+
+// UnmountRequest asks to remove the cover of Path.
+type UnmountRequest struct{ Path string }
+
+// Encode returns the message.
+func (r MountRequest) Encode() string { return mountPrefix + r.Source + "\x00" + r.Path }
+
+// Encode returns the message of a mount without a source.
+func (r UnmountRequest) Encode() string { return MountRequest{Path: r.Path}.Encode() }
 
 // ConfinedArguments returns the command line of an inner supervisor that also makes sockets. inner are the
 // arguments after InnerCommand. gateway is the descriptor of that namespace, for which the process needs
@@ -82,7 +90,7 @@ func serveSockets(run int) {
 }
 
 func serveRequest(run int, request string) error {
-	paths, isMount := strings.CutPrefix(request, mountRequest)
+	paths, isMount := strings.CutPrefix(request, mountPrefix)
 	if !isMount {
 		return sendSocket(run, int(request[0]))
 	}

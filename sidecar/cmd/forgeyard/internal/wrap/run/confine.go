@@ -83,7 +83,7 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 	env, sshErr := r.sshFolder.WrapClients(env, supervisor.File())
 	cfg := r.buildNetworkConfig(parts, env)
 	if !r.needsNamespace() {
-		r.lacksSSHWrapper = sshErr != nil
+		r.mayShareSSH = sshErr != nil
 		if err := confine.CheckNestedRun(cfg, sshErr); err != nil {
 			return nil, err
 		}
@@ -122,7 +122,7 @@ func (r *scopeRun) isAllFenced(ctx context.Context) bool {
 	if r.network != nil {
 		return r.network.IsAllFenced()
 	}
-	if r.lacksSSHWrapper {
+	if r.mayShareSSH {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, wrap.MinOutcomeTimeout) // the run around this one may be paused

@@ -56,31 +56,30 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app       *cli.App
-	flags     runFlags
-	request   scopeRequest
-	args      []string
-	clock     clock.Clock
-	secrets   redact.Process
-	network   *confine.Network // of the command; nil without a namespace of its own
-	sshFolder sshmux.Folder
-	// lacksSSHWrapper is true if the ssh of a nested run may share connections with the confined job around it.
-	lacksSSHWrapper bool
-	status          Status
-	job             ownership.Job           // that it asks for; empty: it has inherited none
-	parent          string                  // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket     string                  // see wrap.OuterSocket
-	killed          bool                    // the command, because the hold had ended
-	cancelled       bool                    // the last command was told to end while it ran
-	crashed         bool                    // it has exited by itself as if killed, and could only act through the sidecar
-	wasUnconfirmed  bool                    // it was told to end, because its lease was about to
-	cancelTimes     []time.Time             // at which it, or a part of it, was told to end
-	result          lease.JobResult         // for the history of the scope
-	unkept          error                   // why the release has made no keep, if the sidecar has said so
-	releaseErr      error                   // of the release
-	releaseFile     atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
-	checker         checker
-	grace           wrap.GraceWait // before the start of the command
+	app            *cli.App
+	flags          runFlags
+	request        scopeRequest
+	args           []string
+	clock          clock.Clock
+	secrets        redact.Process
+	network        *confine.Network // of the command; nil without a namespace of its own
+	sshFolder      sshmux.Folder
+	mayShareSSH    bool // ssh may share connections with the confined job around this run
+	status         Status
+	job            ownership.Job           // that it asks for; empty: it has inherited none
+	parent         string                  // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket    string                  // see wrap.OuterSocket
+	killed         bool                    // the command, because the hold had ended
+	cancelled      bool                    // the last command was told to end while it ran
+	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
+	wasUnconfirmed bool                    // it was told to end, because its lease was about to
+	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
+	result         lease.JobResult         // for the history of the scope
+	unkept         error                   // why the release has made no keep, if the sidecar has said so
+	releaseErr     error                   // of the release
+	releaseFile    atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
+	checker        checker
+	grace          wrap.GraceWait // before the start of the command
 }
 
 // newRun checks everything that can be checked without the sidecar.

@@ -152,7 +152,7 @@ func (r *scopeRun) finishNotStarted(err error) error {
 	case errors.Is(err, errInterrupted):
 		return r.finishRefused(err)
 	case errors.As(err, &refused):
-		return r.finishNotConfined(err)
+		return r.finishNotConfined(refused)
 	case errors.As(err, &lost):
 		return r.finishLost(err)
 	case errors.As(err, &superseded):
