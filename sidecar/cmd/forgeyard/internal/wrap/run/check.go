@@ -116,13 +116,11 @@ func (c *checker) handleJobEvent(ctx context.Context, e client.Event) {
 
 // isParkedAnew reports whether a request is parked for another reason than before, or by another block.
 func isParkedAnew(before, now ownership.Place) bool {
-	switch {
-	case before.ParkedFor != now.ParkedFor:
+	if before.ParkedFor != now.ParkedFor {
 		return true
-	case before.BlockID == "" || now.BlockID == "": // the authority could not read the block
-		return before.Parked != now.Parked
 	}
-	return before.BlockID != now.BlockID
+	hasID := now.BlockID != "" // a block has none while the authority cannot read it
+	return hasID && before.BlockID != now.BlockID
 }
 
 // isWorthChecking reports whether a job that is parked for this reason asks for a check. A job that is not

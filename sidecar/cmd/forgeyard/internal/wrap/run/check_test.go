@@ -28,8 +28,8 @@ func TestHandleJobEvent_AsksAgainOnlyForAnotherBlock(t *testing.T) {
 		"another block with equal text": {blocked("1", "one effect"), blocked("2", "one effect"), true},
 		"the reports are overdue":       {awaitsReports, blocked("1", "a restore"), true},
 		"the scope was reopened":        {blocked("1", "one effect"), ownership.Place{}, false},
-		"no id, the same text":          {blocked("", "one effect"), blocked("", "one effect"), false},
-		"no id, another text":           {blocked("", "two effects"), blocked("", "one effect"), true},
+		"no id, another text":           {blocked("", "two effects"), blocked("", "one effect"), false},
+		"the id is back":                {blocked("", "one effect"), blocked("2", "one effect"), true},
 		"the id is lost":                {blocked("1", "one effect"), blocked("", "one effect"), false},
 	} {
 		c := checker{job: &scopeRun{}, result: make(chan checkGrant)} // a request is pending
