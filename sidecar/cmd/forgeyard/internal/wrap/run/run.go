@@ -75,11 +75,11 @@ type scopeRun struct {
 	secrets        redact.Process
 	network        *confine.Network // of the command; nil without a namespace of its own
 	sshFolder      sshmux.Folder
+	mayShareSSH    bool // ssh may share connections with the confined job around this run
 	status         Status
 	job            ownership.Job           // that it asks for; empty: it has inherited none
 	parent         string                  // secret: the key of the hold in which the run is nested; empty: none
 	outerSocket    string                  // see wrap.OuterSocket
-	awaited        bool                    // the sidecar knows of the command, and waits for its end
 	killed         bool                    // the command, because the hold had ended
 	cancelled      bool                    // the last command was told to end while it ran
 	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
@@ -230,7 +230,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
 	w.AbortsFromLeaves = cijob.IsJenkins(r.app.Process)
-	w.Hold.Awaited = r.awaited
+	w.Hold.Awaited = true // startCommand has registered it
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
 	}
@@ -384,22 +384,12 @@ func (r *scopeRun) registerCommand(h *client.Hold, events <-chan client.Event, s
 			return errInterrupted
 		case <-events:
 		case err := <-named:
-			return r.checkRegistration(ctx, err)
+			if err != nil && ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return err
 		}
 	}
-}
-
-func (r *scopeRun) checkRegistration(ctx context.Context, err error) error {
-	r.awaited = err == nil
-	if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
-		// Commands run all the same, as with the first release: else an upgrade would stop all of them.
-		r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.request)
-		return nil
-	}
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
 }
 
 // awaitConfirmation delays a registered command if its hold has become uncertain since. A command that has not

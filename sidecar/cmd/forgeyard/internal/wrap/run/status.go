@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -151,7 +152,7 @@ func (r *scopeRun) finishNotStarted(err error) error {
 	case errors.Is(err, errInterrupted):
 		return r.finishRefused(err)
 	case errors.As(err, &refused):
-		return r.finishNotConfined(err)
+		return r.finishNotConfined(refused)
 	case errors.As(err, &lost):
 		return r.finishLost(err)
 	case errors.As(err, &superseded):
@@ -321,4 +322,16 @@ func formatBlocked(a scopeRequest, err *client.RefusedError) string {
 		return fmt.Sprintf("%s was not granted: %s. %s", a, err.Detail, lease.AdviseAtBlock(""))
 	}
 	return fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AdviseAtBlock(err.Scope))
+}
+
+// detailAsPhrase turns the detail of a refusal into a phrase: "frozen by person:ann". Every sidecar puts the cause
+// and a colon first. Caller 0.3: it reads the cause there.
+func detailAsPhrase(detail string) string {
+	return strings.NewReplacer(
+		"frozen: by ", "frozen by ",
+		"drained: by ", "drained by ",
+		"reserved: for ", "reserved for ",
+		"reservation-not-due: ", "",
+		"foreign-tenant: ", "",
+	).Replace(detail)
 }
