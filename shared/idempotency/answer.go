@@ -1,7 +1,6 @@
 package idempotency
 
 import (
-	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -38,6 +37,5 @@ type Answer struct {
 // RefusesSession reports whether the session was refused, and not the request. Retry then: the node
 // gets another session, or its next heartbeat revives this one.
 func (a Answer) RefusesSession() bool {
-	ofSession := []lease.Reason{lease.SessionUnknown, lease.SessionEnded, lease.SessionExpired, lease.WrongNonce}
-	return a.Code == Rejected && slices.Contains(ofSession, a.Reason)
+	return a.Code == Rejected && lease.Reasons()[a.Reason].IsOfSession
 }

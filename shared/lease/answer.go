@@ -34,7 +34,7 @@ const (
 	Provisional Code = "provisional"
 )
 
-// Reason refines Rejected and Lost in a word that programs can match.
+// Reason refines Rejected and Lost in a word that programs can match. Each constant has a row in reasons.go.
 type Reason string
 
 const (
@@ -150,7 +150,7 @@ const (
 
 // Limited reports whether a quota or a rate refused the request. The caller may ask again
 // after RetryAfter.
-func (a Answer) Limited() bool { return a.Reason == QuotaExceeded || a.Reason == RateLimited }
+func (a Answer) Limited() bool { return reasons[a.Reason].IsLimit }
 
 // WrongSite refuses a node whose authority.site is not the site of the authority.
 const WrongSite Reason = "wrong-site"

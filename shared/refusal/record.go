@@ -57,9 +57,7 @@ func (r Record) ID() string { return r.Job.Request }
 
 // TurnedAway reports whether the job still wanted its scopes. It is false for a request that its
 // job has cancelled, and for one whose node was lost.
-func (r Record) TurnedAway() bool {
-	return r.Reason != lease.Cancelled && r.Reason != lease.SessionEnded && r.Reason != lease.SessionExpired
-}
+func (r Record) TurnedAway() bool { return !lease.Reasons()[r.Reason].IsWithdrawn }
 
 // Encode returns the text that stores keep. It shortens the detail and the picture until the
 // text has at most MaxBytes bytes.
@@ -89,6 +87,4 @@ func Decode(text string) (Record, error) {
 }
 
 // IsBusy reports whether the cause of a refusal says only that others use the scope, or go first.
-func IsBusy(cause lease.Reason) bool {
-	return cause == Busy || cause == lease.GroupBusy || cause == lease.Recalling
-}
+func IsBusy(cause lease.Reason) bool { return lease.Reasons()[cause].IsBusy }

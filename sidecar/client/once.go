@@ -173,7 +173,7 @@ func notBegunError(key idempotency.Name, a idempotency.Answer) error {
 		return &RunningError{Key: key, Node: a.Record.Node, Attempt: a.Record.Attempt, Since: a.Record.BegunAt}
 	case a.Code == idempotency.IsUnknown && a.Record != nil:
 		return &UnknownError{Key: key, Node: a.Record.Node, Attempt: a.Record.Attempt, Why: cmp.Or(a.Record.Ref, "its node was lost")}
-	case a.Reason == lease.HistoryCut, a.Reason == lease.SiteWaits, a.Reason == lease.Handover, a.Reason == idempotency.KeysUnseen: // a retry may begin it later
+	case lease.Reasons()[a.Reason].PausesKeys, a.Reason == idempotency.KeysUnseen: // a retry may begin it later
 		return &RefusedError{Reason: string(a.Reason), Detail: a.Detail, Cause: string(a.Reason)}
 	}
 	return (&RefusedError{Reason: string(a.Code), Detail: a.Detail}).withSite(a.Site)

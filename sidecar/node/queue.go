@@ -116,7 +116,7 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 	case s.State == waitqueue.Granted: // after the leases of this set were read, perhaps
 		r.queueState = served
 		n.sets.requestFetch()
-	case s.State == waitqueue.Left && isSessionFailure(s.Reason): // of a session that lives again
+	case s.State == waitqueue.Left && lease.Reasons()[s.Reason].IsOfSession: // of a session that lives again
 		n.requests.retryAfter(r, 0)
 	case s.State == waitqueue.Left && s.Reason == lease.OtherSite:
 		n.markDequeued(r)

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -15,12 +14,14 @@ import (
 const maxRetryJitter = 10 * time.Second
 
 // scopeIsBusy begins the detail of a request that was refused only because others use the scope.
-// `forgeyard run` of 0.3 skips a run by this text, so no other detail may begin with it.
+// Caller 0.3: its `forgeyard run` skips a run by this text, so no other detail may begin with it.
 const scopeIsBusy = "the scope is busy"
 
 // handleDeclined handles a response that neither grants a request nor queues it.
 func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
-	if err == nil && isRefusalRecorded(a.Reason) { // the caller can ask the authority about this id
+	traits := lease.Reasons()[a.Reason]
+	isRecorded := !traits.IsOfSession && !traits.IsUnrecorded
+	if err == nil && isRecorded { // the caller can ask the authority about this id
 		for _, h := range r.holds {
 			h.term.Place = &ownership.Place{Request: r.id}
 		}
@@ -29,7 +30,7 @@ func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
 	switch {
 	case isMalformed:
 		n.failWithCause(r, lease.Reason(malformed.Reason), cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
-	case err != nil || isSessionFailure(a.Reason): // until the session is back, or the wait times out
+	case err != nil || traits.IsOfSession: // until the session is back, or the wait times out
 		n.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
 	case a.Reason == lease.OtherSite:
 		n.failForOtherSite(r, a.Site, a.Detail)
@@ -145,8 +146,7 @@ func (n *requests) onWaitTimeout(r *request) {
 // isWaitingForReopening reports whether the scope was closed after its last lease, so that the holder
 // which the request has heard of is outdated.
 func isWaitingForReopening(p *ownership.Place) bool {
-	closed := []lease.Reason{lease.ScopeCleaning, lease.ScopeBlocked, lease.ScopeQuarantined}
-	return p != nil && slices.Contains(closed, p.ParkedFor)
+	return p != nil && lease.Reasons()[p.ParkedFor].FollowsLease
 }
 
 // timeoutCause returns what the request was last known to wait for.
@@ -181,34 +181,8 @@ func (n *requests) failRequest(r *request, why ownership.Reason, detail string, 
 	}
 }
 
-// isSessionFailure reports whether a rejection concerns the session and not the request. A restored
-// database can have the nonce of the previous process.
-func isSessionFailure(why lease.Reason) bool {
-	switch why {
-	case lease.SessionExpired, lease.SessionEnded, lease.SessionUnknown, lease.WrongNonce:
-		return true
-	}
-	return false
-}
-
-// isRefusalRecorded reports whether the authority keeps a record of a request that it refuses for this reason.
-func isRefusalRecorded(why lease.Reason) bool {
-	switch why {
-	case lease.ForeignTenant, lease.CommandTooOld, lease.KeyConflict, lease.UpgradeNeeded:
-		return false
-	}
-	return !isSessionFailure(why)
-}
-
 func toHoldReason(why lease.Reason) ownership.Reason {
-	switch why {
-	case lease.ScopeBlocked, lease.ScopeQuarantined:
-		return ownership.Blocked
-	case lease.WaitOver, lease.ReplacedByNewer, lease.Cancelled, lease.Deadlock, lease.SelfDeadlock, lease.QueueFull, lease.GroupBusy,
-		lease.NotSupersedable, lease.Outdated, lease.NeverFits, lease.VersionConflict, lease.NotKept:
-		return ownership.Reason(why) // the same words
-	}
-	return ownership.Refused
+	return cmp.Or(ownership.Reason(lease.Reasons()[why].HoldReason), ownership.Refused)
 }
 
 // reasonSuffix returns ": why", or nothing if why is empty.

@@ -342,7 +342,7 @@ func (n *session) uncertaintyReason() (ownership.Reason, string) {
 
 // isWaitingForDomain reports whether a request waits for its domain, and not for a holder.
 func isWaitingForDomain(p *ownership.Place) bool {
-	return p != nil && (p.ParkedFor == lease.SiteWaits || p.ParkedFor == lease.Handover)
+	return p != nil && lease.Reasons()[p.ParkedFor].WaitsForSite
 }
 
 func (n *requests) failForOtherSite(r *request, site, detail string) {

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -99,8 +98,10 @@ func (m *metrics) initAcquireSeries(kind string) {
 		m.expired.WithLabelValues(kind, string(h))
 	}
 	m.expired.WithLabelValues(kind, string(lease.HolderDelegation))
-	for _, result := range acquireResultsWithReason() {
-		m.acquire.WithLabelValues(kind, result, string(lease.HolderRun))
+	for reason, traits := range lease.Reasons() {
+		for _, code := range traits.AcquireCodes {
+			m.acquire.WithLabelValues(kind, formatResult(code, reason), string(lease.HolderRun))
+		}
 	}
 	for _, result := range handOnResults() {
 		m.acquire.WithLabelValues(kind, handOnPrefix+result, "") // the command names no kind of holder
@@ -121,31 +122,6 @@ func formatResult(code lease.Code, reason lease.Reason) string {
 		return string(code)
 	}
 	return string(code) + ":" + string(reason)
-}
-
-func acquireResultsWithReason() []string {
-	closed := []lease.Reason{
-		lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeCleaning, lease.ScopeFrozen, lease.ScopeDrained,
-		lease.ScopeReserved, lease.ReservationNotDue, lease.ScopeReopening,
-	}
-	paused := []lease.Reason{lease.HistoryCut, lease.Switchover, lease.SiteWaits, lease.Handover, lease.Recalling}
-	ofQueue := []lease.Reason{
-		lease.WaitOver, lease.Cancelled, lease.ReplacedByNewer, lease.QueueFull, lease.GroupBusy, lease.NotSupersedable,
-		lease.Deadlock, lease.SelfDeadlock,
-	}
-	ofRequest := []lease.Reason{
-		lease.InvalidRequest, lease.KeyConflict, lease.Outdated, lease.NeverFits, lease.VersionConflict, lease.OtherSite, lease.NotKept,
-		lease.NotBlocked, lease.NotAllowed, lease.ReservationConflict, lease.ReservationEnded, lease.EpochExhausted,
-	}
-	ofSession := []lease.Reason{
-		lease.SessionUnknown, lease.SessionExpired, lease.SessionEnded, lease.WrongNonce, lease.TTLOutOfBounds, lease.NodeRevoked,
-	}
-	return slices.Concat(
-		formatResults(lease.Queued, slices.Concat(closed, paused)...),
-		formatResults(lease.Busy, paused...),
-		formatResults(lease.Busy, lease.QuotaExceeded),
-		formatResults(lease.Rejected, slices.Concat(closed, paused, ofQueue, ofRequest, ofSession)...),
-	)
 }
 
 func handOnResults() []string {
@@ -227,25 +203,14 @@ func (m *metrics) countDequeued(w waitqueue.Waiter) {
 	m.acquire.WithLabelValues(kind, result, holder).Inc()
 }
 
-// isContention reports whether a request met a holder, or other requests that go first. A scope that
-// is closed, or that nobody is granted for a while, is not held.
-func isContention(a *lease.Answer) bool {
-	switch a.Reason {
-	case lease.NoReason, lease.ScopeCleaning:
-		return a.Code == lease.Busy || a.Code == lease.Queued
-	case lease.GroupBusy, lease.NotSupersedable, lease.QueueFull, lease.Deadlock, lease.SelfDeadlock:
-		return true
-	default:
-		return false
-	}
-}
-
 func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
 	kind, result := string(a.Scope.Kind()), formatResult(answer.Code, answer.Reason)
 	switch a.Verb {
 	case decide.VerbAcquire:
 		m.acquire.WithLabelValues(kind, result, string(a.Holder)).Inc()
-		if isContention(answer) {
+		traits := lease.Reasons()[answer.Reason]
+		isWaiting := answer.Code == lease.Busy || answer.Code == lease.Queued
+		if traits.IsContention || (isWaiting && traits.IsContentionIfWaiting) {
 			m.contention.WithLabelValues(kind, string(a.Holder)).Inc()
 		}
 		if answer.Reason == lease.VersionConflict {

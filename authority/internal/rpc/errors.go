@@ -102,12 +102,11 @@ func grpcCodeOf(err error) codes.Code {
 // details.
 func Refusal(scope string, a lease.Answer, answer *pb.Answer) error {
 	code := codes.FailedPrecondition
-	switch a.Reason {
-	case lease.WrongEpoch, lease.WrongOrdinal, lease.KeyConflict, lease.ReservationConflict:
+	switch {
+	case lease.Reasons()[a.Reason].IsConflict:
 		code = codes.Aborted // 409 in JSON
-	case lease.InvalidRequest:
+	case a.Reason == lease.InvalidRequest:
 		code = codes.InvalidArgument
-	default:
 	}
 	text := formatRefusal(scope, a)
 	st, err := status.New(code, text).WithDetails(answer)

@@ -63,7 +63,7 @@ func (c *Coordinator) IdentifyBlocks(ctx context.Context, waiters ...waitqueue.W
 	byScope := map[scope.Scope]string{}
 	byWaiter := map[string]string{}
 	for _, w := range waiters {
-		if !slices.Contains([]lease.Reason{lease.ScopeBlocked, lease.ScopeReopening, lease.HistoryCut}, w.ParkedFor) {
+		if !lease.Reasons()[w.ParkedFor].MayAllowCheck {
 			continue
 		}
 		if byScope[w.ParkedBy] == "" {

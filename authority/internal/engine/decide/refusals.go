@@ -38,8 +38,7 @@ func (s *txState) recordImmediateRefusal(f lease.Facts, w *waitqueue.Waiter, a l
 		return
 	}
 	isRefusal := a.Code == lease.Busy || a.Code == lease.Rejected
-	ofSession := []lease.Reason{lease.SessionUnknown, lease.SessionExpired, lease.SessionEnded, lease.WrongNonce}
-	if !isRefusal || slices.Contains(ofSession, a.Reason) {
+	if !isRefusal || lease.Reasons()[a.Reason].IsOfSession {
 		return
 	}
 	if _, queued := s.loaded.Waiters[w.ID]; !queued {
@@ -59,11 +58,10 @@ func (s *txState) recordDequeueRefusal(f lease.Facts, w waitqueue.Waiter, why le
 
 // recordCancellation records why a sidecar has taken a request out of its queues.
 func (s *txState) recordCancellation(f lease.Facts, w waitqueue.Waiter) {
-	closed := []lease.Reason{lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeFrozen, lease.ScopeDrained}
 	switch {
 	case w.WaitUntil.Sub(f.Now) <= cancelAsTimeoutMargin:
 		s.recordRefusal(f, w, lease.WaitOver, describeWaitTimeout(w))
-	case slices.Contains(closed, w.ParkedFor):
+	case lease.Reasons()[w.ParkedFor].NeedsOperator:
 		s.recordRefusal(f, w, w.ParkedFor, strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "))
 	default:
 		s.recordRefusal(f, w, lease.Cancelled, "its job stopped waiting")

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -83,7 +82,10 @@ func (o *onceRun) beginOrWait(ctx context.Context, c *client.Client) (*client.Ex
 // after a data loss of the authority, or at another site.
 func mayBeRunningElsewhere(err error) bool {
 	var refused *client.RefusedError
-	return errors.As(err, new(*client.RunningError)) || errors.As(err, &refused) && slices.Contains([]lease.Reason{lease.HistoryCut, lease.SiteWaits, lease.Handover}, lease.Reason(refused.Reason))
+	if errors.As(err, &refused) && lease.Reasons()[lease.Reason(refused.Reason)].PausesKeys {
+		return true
+	}
+	return errors.As(err, new(*client.RunningError))
 }
 
 // waitForOtherExecution returns when no process is known to execute the request, or at until.
