@@ -42,8 +42,7 @@ func reclaimRules() []mutant {
 		{"an older replica can read a mark", "shared/lease/marks.go", "l.writeLegacyMark(mark, value)", "", rules + " -run=TestRules_WriteEachMark"},
 		{"I2: only the mark admits a lost grant", "shared/lease/reclaim.go", "l.Marks[markReclaimed]", "l.CurrentMarks()[markReclaimed]", rules + " -run=TestValidate_RejectsALostGrantWithoutItsMark"},
 		{"a rule changes only what the stores update", "shared/lease/validate.go", `; field != "" {`, "; false {", rules + " -run=TestValidate_RejectsAChangeThatNoStoreWrites"},
-		{"an older replica can read a check-in", "authority/internal/engine/recovery/checkin.go", "in.Lost = in.Lost.mapLeases(omitLegacyMarks)", "", engine + "/recovery -run=TestCheckIn_HasNoMarks"},
-		{"an older replica computes the same digest", "authority/internal/engine/recovery/legacy.go", "d.addText(l.EndedBy)", "d", engine + "/recovery -run=TestDigestScope"},
+		{"an older replica computes the same digest", "authority/internal/engine/recovery/digest.go", ".addText(l.EndedBy)", "", engine + "/recovery -run=TestDigestScope"},
 		{"an older sidecar sees a recall", "shared/wire/legacy.go", "case l.IsRecalled():", "case false:", "./shared/wire -run=TestToLease_TellsOlderSidecars"},
 	}
 }

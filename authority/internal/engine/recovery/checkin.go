@@ -113,8 +113,6 @@ func (w Witness) CheckIn(c Config, r store.Roster) (after store.Roster, changed 
 	if in.Problem != "" {
 		in.Commits = keepRestrictions(in.Commits)
 	}
-	in.Lost = in.Lost.mapLeases(omitLegacyMarks)
-	in.Lost = in.Lost.omitUnchangedLowerings()
 	var trailer []byte
 	in.Lost, trailer = in.Lost.detachTrailer()
 	text, err := json.Marshal(in)

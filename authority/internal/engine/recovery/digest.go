@@ -40,7 +40,7 @@ func digestScope(rec lease.Record, held []lease.Lease) digest {
 	d := emptyDigest.addNumber(uint64(rec.Epoch)).addText(string(rec.State)).addNumber(rec.Ordinal).addNumber(uint64(rec.Queued))
 	for i := range held {
 		l := &held[i]
-		d += emptyDigest.addText(l.ID).addText(string(l.State)).addText(l.SupersededBy).addLegacyMarks(l)
+		d += emptyDigest.addText(l.ID).addText(string(l.State)).addText(l.SupersededBy).addText(l.EndedBy)
 	}
 	return d
 }

@@ -9,7 +9,7 @@
 //	wait.go         how long a recovery, a start and a stop wait for each other
 //	replay.go       the transaction that writes the lost commits; digest.go and nodes.go serve it
 //	restrictions.go what a recovery that fails still takes from the check-ins
-//	legacy.go       what replicas of the release before need in digests and check-ins
+//	legacy.go       what replicas of the release before send and expect in check-ins
 //
 // # Guarantees
 //

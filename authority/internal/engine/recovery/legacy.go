@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 
@@ -10,23 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// A replica of 0.3 knows no marks. It reads four of them from EndedBy, where package lease writes them
-// too. It must compute the same digests as this release, and it rejects a check-in with the field marks.
-
-// addLegacyMarks adds the marks of a lease in the form that every release has. Other marks are left out.
-func (d digest) addLegacyMarks(l *lease.Lease) digest { return d.addText(l.EndedBy) }
-
-// omitLegacyMarks removes the marks that EndedBy stands for. Marks of a later release stay.
-func omitLegacyMarks(l *lease.Lease) {
-	marks := maps.Clone(l.CurrentMarks())
-	l.Marks = nil
-	for implied := range l.CurrentMarks() {
-		delete(marks, implied)
-	}
-	l.Marks = marks
-}
-
-// restoreLegacyMarks reverses omitLegacyMarks.
+// restoreLegacyMarks adds the marks that EndedBy stands for. Peer 0.5: its check-ins leave them out.
 func restoreLegacyMarks(l *lease.Lease) { l.Marks = l.CurrentMarks() }
 
 // mapLeases returns l with a changed copy of each lease. The log shares the originals.
@@ -40,26 +23,8 @@ func (l Lost) mapLeases(change func(*lease.Lease)) Lost {
 	return l
 }
 
-// omitUnchangedLowerings leaves the lowering of a scope only in the commit that has made it, because a
-// replica of 0.3 rejects a check-in with one. keepLowerings puts it back.
-func (l Lost) omitUnchangedLowerings() Lost {
-	l.Commits = slices.Clone(l.Commits)
-	for i := range l.Commits {
-		changes := &l.Commits[i].Changes
-		changes.Scopes = slices.Clone(changes.Scopes)
-		for j, rec := range changes.Scopes {
-			isLowering := func(a lease.Audit) bool {
-				return a.Action == lease.ActionOrdinalLowered && a.Scope == rec.Scope.String()
-			}
-			if !slices.ContainsFunc(changes.Audit, isLowering) {
-				changes.Scopes[j].Lowering = lease.Lowering{}
-			}
-		}
-	}
-	return l
-}
-
 // keepLowerings returns the records of a commit, each with the lowering that it had before if it has none.
+// Peer 0.5: its check-ins have a lowering only in the commit that has made it.
 func (s *replayState) keepLowerings(records []lease.Record) []lease.Record {
 	records = slices.Clone(records)
 	for i, rec := range records {
@@ -70,8 +35,9 @@ func (s *replayState) keepLowerings(records []lease.Record) []lease.Record {
 	return records
 }
 
-// detachListings returns l without the listings of devices, and a trailer with them. A replica of 0.3 would
-// reject them in a check-in, and does not read what follows it. Without any listing the trailer is empty.
+// detachListings returns l without the listings of devices, and a trailer with them. Without any listing the trailer
+// is empty.
+// Peer 0.5: it replaces every listing by that of the trailer.
 func (l Lost) detachListings() (_ Lost, trailer []byte) {
 	var listings []string
 	l = l.mapListings(func(listing string) string {

@@ -23,7 +23,7 @@ func givenBackLease(t *testing.T, marks lease.Marks) lease.Lease {
 	return lease.Lease{ID: "L1", Scope: s, State: lease.Live, EndedBy: "node a", Marks: marks}
 }
 
-func TestDigestScope_EqualsThatOfRelease03(t *testing.T) {
+func TestDigestScope_EqualsTheReleasedOne(t *testing.T) {
 	t.Parallel()
 	const released digest = 4032674893540959323
 	for _, marks := range []lease.Marks{nil, {"given-back": "node a"}, {"reclaimed": ""}, {"later": "x"}} {
@@ -57,30 +57,28 @@ func requireLeaseInCheckIn(t *testing.T, text string, want lease.Lease) {
 	require.Equal(t, []lease.Lease{want}, in.Commits[0].Changes.Leases)
 }
 
-func TestCheckIn_HasNoMarksThatRelease03WouldReject(t *testing.T) {
+func TestDecodeCheckIn_RestoresTheMarksThatRelease05LeavesOut(t *testing.T) {
 	t.Parallel()
-	current := lease.Marks{"given-back": "node a"}
-	for name, marks := range map[string]lease.Marks{"current": current, "outdated": {"reclaimed": ""}, "missing": nil} {
-		text := checkInWith(t, givenBackLease(t, marks))
-		require.NotContains(t, text, "marks", name)
-		requireLeaseInCheckIn(t, text, givenBackLease(t, current))
-	}
+	const trailer = `["of the lease","of the lease"][{"waited":"2s"},{"waited":"2s"}]`
+	text := checkInWith(t, givenBackLease(t, nil)) + trailer
+	want := lease.Marks{"given-back": "node a", "listing": "of the lease", "waited": "2s"}
+	requireLeaseInCheckIn(t, text, givenBackLease(t, want))
 }
 
 func TestCheckIn_KeepsTheMarksOfALaterRelease(t *testing.T) {
 	t.Parallel()
-	l := givenBackLease(t, lease.Marks{"given-back": "node a", "later": "x"})
+	l := givenBackLease(t, lease.Marks{"given-back": "node a", "waited": "2s", "later": "x"})
 	requireLeaseInCheckIn(t, checkInWith(t, l), l)
 }
 
-func TestCheckIn_HasListingsOnlyWhereRelease03DoesNotRead(t *testing.T) {
+func TestCheckIn_HasListingsInItsTrailer(t *testing.T) {
 	t.Parallel()
 	l := givenBackLease(t, lease.Marks{"given-back": "node a", "listing": "of the lease"})
 	text := checkInWith(t, l)
 	requireLeaseInCheckIn(t, text, l)
 	var read json.RawMessage
 	require.NoError(t, json.NewDecoder(strings.NewReader(text)).Decode(&read))
-	require.NotContains(t, string(read), "marks")
+	require.NotContains(t, string(read), "of the lease")
 
 	lost := Lost{Commits: []Commit{{Changes: store.Changes{Scopes: []lease.Record{{Listing: "of the scope"}}}}}}
 	detached, trailer := lost.detachListings()
@@ -91,18 +89,13 @@ func TestCheckIn_HasListingsOnlyWhereRelease03DoesNotRead(t *testing.T) {
 	require.Equal(t, lost, attached)
 }
 
-// A replica of 0.3 rejects a check-in with any other field, and the failover becomes a data loss. So a new
-// field of a record must be left out in legacy.go. Do not change the file.
-func TestCheckIn_HasOnlyTheFieldsOfRelease03(t *testing.T) {
+// A replica of 0.5 rejects a check-in with any other field, and the failover becomes a data loss. So a new
+// field of a record must go into laterFields. Do not change the file.
+func TestCheckIn_HasOnlyTheFieldsOfRelease05(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("testdata/checkin-0.3.txt")
+	text, err := os.ReadFile("testdata/checkin-0.5.txt")
 	require.NoError(t, err)
 	want := strings.Fields(string(text))
-	want = append(want, "Claims.marks", "Commits.Changes.Leases.marks") // omitLegacyMarks
-	for _, field := range []string{"epoch", "count", "held"} {          // omitUnchangedLowerings
-		want = append(want, "Commits.Changes.Scopes.lowering."+field)
-	}
-	want = append(want, "Commits.Changes.Scopes.listing") // detachListings
 	// Only the journal of a sidecar sets these fields, and JSON omits them otherwise.
 	for _, field := range []string{"stream", "incomplete", "only_reads", "judged_by", "copy_of", "container", "engine_socket", "saved_probe"} {
 		want = append(want, "Effects.effect."+field, "Commits.Changes.Evidence.effect."+field)
@@ -134,19 +127,5 @@ func addJSONFields(fields map[string]bool, path string, of reflect.Type) {
 		}
 	default:
 		fields[path] = true
-	}
-}
-
-func TestCheckIn_HasHistoryMarksOnlyWhereRelease03DoesNotRead(t *testing.T) {
-	t.Parallel()
-	history := lease.Marks{"waited": "2s", "result": "failed", "exit-code": "3", "sent-writes": "1", "rejected-writes": "2"}
-	for _, others := range []lease.Marks{{"given-back": "node a"}, {"given-back": "node a", "listing": "of the lease"}} {
-		maps.Copy(others, history)
-		l := givenBackLease(t, others)
-		text := checkInWith(t, l)
-		requireLeaseInCheckIn(t, text, l)
-		var read json.RawMessage
-		require.NoError(t, json.NewDecoder(strings.NewReader(text)).Decode(&read))
-		require.NotContains(t, string(read), "marks")
 	}
 }

@@ -11,22 +11,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// An older replica rejects a check-in with a field that it does not know, but does not read what follows the
-// check-in. So a trailer follows, with up to three JSON values: the listings of devices, the history marks of
-// each lease, and laterFields. A replica of 0.3 reads none of them, and one of 0.4 the first two.
+// Peer 0.5: it rejects a check-in with a field that it does not know. So a trailer follows the check-in, with up to
+// three JSON values: the listings of devices, the history marks of each lease, and laterFields.
 
-// detachTrailer returns l without the fields that older replicas reject, and a trailer with them.
+// detachTrailer returns l without the fields of the trailer, and the trailer. History marks stay in their leases.
 func (l Lost) detachTrailer() (_ Lost, trailer []byte) {
+	const emptyList = "[]" // it keeps the later values in their places
 	l, listings := l.detachListings()
-	l, histories := l.detachHistories()
 	l, later := l.detachLaterFields()
-	for _, value := range [][]byte{later, histories, listings} {
-		if len(value) == 0 && len(trailer) > 0 {
-			value = []byte("[]") // it keeps the later values in their places
-		}
-		trailer = slices.Concat(value, trailer)
+	if len(later) == 0 {
+		return l, listings
 	}
-	return l, trailer
+	if len(listings) == 0 {
+		listings = []byte(emptyList)
+	}
+	return l, slices.Concat(listings, []byte(emptyList), later)
 }
 
 // attachTrailer reverses detachTrailer. The decoder has read the check-in.
@@ -42,22 +41,7 @@ func (l Lost) attachTrailer(trailer *json.Decoder) (Lost, error) {
 	return l.attachLaterFields(trailer)
 }
 
-// detachHistories returns l without history marks, and their JSON. That is empty if no lease has any.
-func (l Lost) detachHistories() (_ Lost, text []byte) {
-	var histories []lease.Marks
-	hasHistory := false
-	l = l.mapLeases(func(held *lease.Lease) {
-		history, others := held.Marks.SplitHistory()
-		held.Marks = others
-		histories = append(histories, history)
-		hasHistory = hasHistory || len(history) > 0
-	})
-	if hasHistory {
-		text, _ = json.Marshal(histories) // texts always encode
-	}
-	return l, text
-}
-
+// attachHistories reads the second value of a trailer. Peer 0.5: it sends the history marks there.
 func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
 	if !trailer.More() {
 		return l, nil
@@ -79,7 +63,7 @@ func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
 	}), nil
 }
 
-// laterFields are the fields that are newer than release 0.4.
+// laterFields are the third value of a trailer. Peer 0.5: it ignores the fields that it does not know here.
 type laterFields struct {
 	Options map[string]lease.RequestOptions `json:"options,omitempty"` // by the id of the waiter; they never change
 	Causes  map[string]effect.UnknownCause  `json:"causes,omitempty"`  // by the id of the effect, for its state Unknown

@@ -36,7 +36,7 @@ func splitCheckIn(t *testing.T, l Lost) (checkInText string, values []string) {
 	return string(text), values
 }
 
-func TestCheckIn_HasOptionsOnlyWhereRelease04DoesNotRead(t *testing.T) {
+func TestCheckIn_HasOptionsInItsTrailer(t *testing.T) {
 	t.Parallel()
 	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", Options: lease.RequestOptions{Unknown: "c03e01"}}}
 	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
@@ -47,7 +47,7 @@ func TestCheckIn_HasOptionsOnlyWhereRelease04DoesNotRead(t *testing.T) {
 	require.Empty(t, trailer)
 }
 
-func TestCheckIn_HasSelectorsOnlyWhereRelease04DoesNotRead(t *testing.T) {
+func TestCheckIn_HasSelectorsInItsTrailer(t *testing.T) {
 	t.Parallel()
 	asks := []waitqueue.DeviceAsk{waitqueue.NewDeviceAsk("model=a", "L1"), waitqueue.NewDeviceAsk("!flaky", "L2")}
 	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: []waitqueue.Waiter{{ID: "W1", Devices: asks}}}}}})
@@ -55,7 +55,7 @@ func TestCheckIn_HasSelectorsOnlyWhereRelease04DoesNotRead(t *testing.T) {
 	require.Equal(t, []string{"[]", "[]", `{"selectors":{"L2":"!flaky"}}`}, trailer)
 }
 
-func TestCheckIn_HasCausesOnlyWhereRelease04DoesNotRead(t *testing.T) {
+func TestCheckIn_HasCausesInItsTrailer(t *testing.T) {
 	t.Parallel()
 	unknown := func(id string, cause effect.UnknownCause) []lease.Evidence {
 		return []lease.Evidence{{Effect: effect.Effect{ID: id, State: effect.Unknown, UnknownCause: cause}}}
@@ -68,7 +68,7 @@ func TestCheckIn_HasCausesOnlyWhereRelease04DoesNotRead(t *testing.T) {
 	require.Equal(t, []string{"[]", "[]", `{"causes":{"E1":"no-response","E2":"connection"}}`}, trailer)
 }
 
-func TestCheckIn_HasProbePlansOnlyWhereRelease04DoesNotRead(t *testing.T) {
+func TestCheckIn_HasProbePlansInItsTrailer(t *testing.T) {
 	t.Parallel()
 	skipped := effect.Effect{ID: "E1", State: effect.Unknown, ProbePlan: effect.ProbePlan{State: effect.ProbeSkipped}}
 	text, trailer := splitCheckIn(t, Lost{Effects: []lease.Evidence{{Effect: skipped}}})

@@ -187,8 +187,8 @@ func (a Application) Plan(c Config, r store.Roster) (changed []store.ReplicaRow,
 	own.Membership = store.Member
 	others := slices.DeleteFunc(slices.Clone(r.Replicas), func(row store.ReplicaRow) bool { return row.ID == c.Replica })
 	predecessor, _ := FindReplica(r, a.Predecessor)
-	// The applicant admits itself in four cases: it replaces a verified predecessor, it pauses anyway,
-	// the database is verified and has no other member, or a replica of an earlier release is active.
+	// The applicant admits itself in four cases: it replaces a verified predecessor, it pauses anyway, the database
+	// is verified and has no other member, or an unmanaged replica is active.
 	switch {
 	case a.Verified && isMember(predecessor):
 		predecessor.Membership = store.Retired
@@ -207,8 +207,8 @@ func (a Application) Plan(c Config, r store.Roster) (changed []store.ReplicaRow,
 	return changed, false, !slices.ContainsFunc(others, mayLeadToAdmission)
 }
 
-// isActiveAndUnmanaged reports whether a replica of an earlier release has committed since the
-// application. It admits nobody, but it would have noticed a restore.
+// isActiveAndUnmanaged reports whether a replica that needs no admission has committed since the application. It
+// admits nobody, but it would have noticed a restore.
 func (a Application) isActiveAndUnmanaged(row store.ReplicaRow) bool {
 	before, ok := FindReplica(a.First, row.ID)
 	return ok && row.Membership == store.Unmanaged && !row.RenewedAt.Equal(before.RenewedAt)

@@ -34,15 +34,13 @@ func TestReplay_KeepsALoweringThatTheCheckInOmits(t *testing.T) {
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	rec := lease.Record{Scope: prod, Lowering: lease.Lowering{Epoch: 7, Count: 1}}
-	grant := Commit{Changes: store.Changes{Scopes: []lease.Record{rec}}}
-	lowering := grant
-	lowering.Changes.Audit = []lease.Audit{{Action: lease.ActionOrdinalLowered, Scope: prod.String()}}
+	lowering := Commit{Changes: store.Changes{Scopes: []lease.Record{rec}}}
+	grant := Commit{Changes: store.Changes{Scopes: []lease.Record{{Scope: prod}}}} // as a replica of 0.5 sends it
 
-	later := Lost{Commits: []Commit{grant}}.omitUnchangedLowerings()
-	require.Zero(t, later.Commits[0].Changes.Scopes[0].Lowering, "a replica of 0.3 would reject it")
+	later := Lost{Commits: []Commit{grant}}
 	stored := store.Loaded{Scopes: map[scope.ID]lease.Record{prod.ID(): rec}}
 	require.Equal(t, []lease.Record{rec}, replayCommits(t, stored, later).Scopes)
 
-	both := Lost{Commits: []Commit{lowering, grant}}.omitUnchangedLowerings()
+	both := Lost{Commits: []Commit{lowering, grant}}
 	require.Equal(t, []lease.Record{rec}, replayCommits(t, store.Loaded{}, both).Scopes)
 }
