@@ -78,7 +78,11 @@ func RefuseCommand(err error) (lease.Answer, bool, error) {
 
 // IdentifyCommand returns the command for what the caller sent, without its action.
 func (c *Core) IdentifyCommand(principal, id string, sum Digests) (decide.Command, error) {
-	cmd := decide.Command{Command: store.Command{ID: id, Principal: principal, Digest: sum.current}, FormerDigest: sum.former}
+	cmd := decide.Command{
+		Command:           store.Command{ID: id, Principal: principal, Digest: sum.current},
+		FormerDigest:      sum.former,
+		SessionlessDigest: sum.sessionless,
+	}
 	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.PersonPrefix) {
 		return cmd, input.CheckText("idempotency key", key, 4*idempotency.MaxKey)
 	}
@@ -93,6 +97,8 @@ type Digests struct {
 	verb    string
 	current [sha256.Size]byte  // is stored
 	former  *[sha256.Size]byte // is only compared; may be nil
+
+	sessionless []byte // see InAnySession; may be nil
 }
 
 // Digest hashes what two requests with one command id must have in common. Nonces and fresh
@@ -105,9 +111,16 @@ func Digest(verb string, request any) Digests {
 	return Digests{verb: verb, current: hashRequest(verb, request)}
 }
 
-// WithFormer also accepts the digest of the request in the form that release 0.1 hashed.
+// WithFormer also accepts the digest of the request in a former form. Data 0.1: it has stored such digests.
 func (d Digests) WithFormer(request any) Digests {
 	d.former = new(hashRequest(d.verb, request))
+	return d
+}
+
+// InAnySession also accepts a retry from a later session of the node. The request must not contain the session.
+func (d Digests) InAnySession(request any) Digests {
+	sum := hashRequest(d.verb, request)
+	d.sessionless = sum[:]
 	return d
 }
 
@@ -119,14 +132,14 @@ func hashRequest(verb string, request any) [sha256.Size]byte {
 	return sha256.Sum256(append([]byte("forgeyard-command-v1\x00"+verb+"\x00"), text...))
 }
 
-// FormerFinding is a Finding as release 0.1 hashed it.
+// FormerFinding is the former form of a Finding. Data 0.1: its digests have this form.
 type FormerFinding struct {
 	Resolutions []lease.Resolution
 	Reopen      bool
 	Seen        string
 }
 
-// ToFormerFinding reports false if f uses a newer field: release 0.1 cannot have stored it.
+// ToFormerFinding reports false if f uses a newer field, so that no former digest can be stored for it.
 func ToFormerFinding(f Finding) (FormerFinding, bool) {
 	return FormerFinding{f.Resolutions, f.Reopen, f.Seen}, len(f.Without) == 0 && f.Reason == ""
 }

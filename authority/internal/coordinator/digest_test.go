@@ -156,6 +156,29 @@ func TestARetryAcrossAnUpgradeGetsOnlyItsOwnStoredResponse(t *testing.T) {
 	})
 }
 
+func TestGiveBack_ARetryInALaterSessionGetsTheFirstResponse(t *testing.T) {
+	t.Parallel()
+	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
+		r := replicatest.Start(t, replicatest.Config{Store: db.Open(t, clock.System()), Clock: clock.System()})
+		n := r.Register("node-a", "")
+		request := n.Acquisition(pinnedScope, "job", 0).Request
+		giveBack := func(lineage string) (lease.Answer, bool) {
+			a, replayed, err := r.Nodes.GiveBack(t.Context(), n.Caller, request, pinnedScope, lineage)
+			require.NoError(t, err)
+			return a, replayed
+		}
+		first, _ := giveBack("pipeline")
+		require.Equal(t, lease.AlreadyEnded, first.Code, first.Detail)
+
+		request.Session = ulid.Make().String()
+		retry, replayed := giveBack("pipeline")
+		require.True(t, replayed, retry.Detail)
+		require.Equal(t, first, retry)
+		other, _ := giveBack("another-pipeline")
+		require.Equal(t, lease.KeyConflict, other.Reason)
+	})
+}
+
 func TestEveryDigestVerbHasAPinnedCommand(t *testing.T) {
 	t.Parallel()
 	call := regexp.MustCompile(`\bDigest\(\s*"([^"]+)"`)

@@ -86,7 +86,7 @@ func Start(t T, opts Options) *Sidecar {
 // Stop stops the sidecar without closing its session, so the authority keeps its leases and requests.
 func (s *Sidecar) Stop() { s.stop() }
 
-// Run starts the sidecar again on the same files after Stop. It resumes its session.
+// Run starts the sidecar again on the same files after Stop. It resumes its session, unless that was idle.
 func (s *Sidecar) Run() {
 	level := zap.NewAtomicLevelAt(zap.DebugLevel)
 	log := zaptest.NewLogger(s.t, zaptest.Level(level))

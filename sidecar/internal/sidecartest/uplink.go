@@ -5,13 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/environment"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -33,14 +30,6 @@ func (u *memoryUplink) Run(ctx context.Context) error {
 	k := u.parts.Keeper
 	u.Link.Run(ctx, k, nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: k.Nudged, Woken: u.parts.Wake})
 	return nil
-}
-
-// Do loses the command that closes the session, as a crash of the sidecar would.
-func (u *memoryUplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
-	if cmd.Close {
-		return lease.Answer{}, keeper.ErrUnreachable
-	}
-	return u.Authority.Do(ctx, cmd)
 }
 
 func (u *memoryUplink) CheckOwner(ctx context.Context, scopes []string) (owner bool, whyNot string, err error) {

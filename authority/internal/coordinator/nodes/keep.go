@@ -58,8 +58,8 @@ func (e Ending) checkKeep() error {
 	return nil
 }
 
-// digestFields adds the keep to the digested fields of a release. Without one the digest is that of
-// the previous version.
+// digestFields adds the keep to the digested fields of a release.
+// Data 0.1: its digests have no keep, so nothing is added without one.
 func (e Ending) digestFields(fields ...any) []any {
 	if e.KeepFor != 0 {
 		return append(fields, e.KeepFor)
@@ -80,7 +80,9 @@ func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, te
 	if err := input.CheckName("lineage", lineage); err != nil {
 		return lease.Answer{}, false, err
 	}
-	p := c.planScopeCommand(caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {
+	// The caller of the sidecar chooses the command id, so a retry can come after a restart of the sidecar.
+	sum := coordinator.Digest("give-back", []any{r.Session, text, lineage}).InAnySession([]any{text, lineage})
+	p := c.planScopeCommand(caller, r, text, sum, func(s scope.Scope) decide.Action {
 		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, s); denied != nil {
 			return decide.Deny(notAllowedRefusal(denied))
 		}

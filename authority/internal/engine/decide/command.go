@@ -42,9 +42,12 @@ const (
 // has no ID: it is idempotent by its nature and nothing is stored for it.
 type Command struct {
 	store.Command
-	// FormerDigest is the digest that an earlier release computed for the same request. Nil means Digest.
+	// FormerDigest is another digest of the same request, or nil. Data 0.1: it has stored that one.
 	FormerDigest *[32]byte
-	Action       Action
+	// SessionlessDigest identifies the request in every session of its node, or is nil. It is stored with the
+	// response. Peer 0.5: it compares only Digest, so Digest has to keep the session.
+	SessionlessDigest []byte
+	Action            Action
 }
 
 func (c Command) WithAction(a Action) Command {
@@ -52,9 +55,17 @@ func (c Command) WithAction(a Action) Command {
 	return c
 }
 
-// matchesDigest reports whether a stored digest belongs to the same request.
-func (c Command) matchesDigest(stored [32]byte) bool {
-	return stored == c.Digest || (c.FormerDigest != nil && stored == *c.FormerDigest)
+// storedResponse is what the store keeps as the result of a command.
+type storedResponse struct {
+	lease.Answer
+	SessionlessDigest []byte `json:"sessionless_digest,omitempty"`
+}
+
+// isRetryOf reports whether a stored digest and its response belong to the same request.
+func (c Command) isRetryOf(digest [32]byte, response storedResponse) bool {
+	matchesFormer := c.FormerDigest != nil && digest == *c.FormerDigest
+	matchesSessionless := c.SessionlessDigest != nil && slices.Equal(c.SessionlessDigest, response.SessionlessDigest)
+	return digest == c.Digest || matchesFormer || matchesSessionless
 }
 
 // Witness is a verified receipt that a node presented.

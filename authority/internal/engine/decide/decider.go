@@ -153,7 +153,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 // runAndEncode runs a new command and encodes its response for the store.
 func (s *txState) runAndEncode(f lease.Facts, c Command) (Result, []byte) {
 	r := s.runAction(f, c.Action)
-	text, err := json.Marshal(r.Answer)
+	text, err := json.Marshal(storedResponse{Answer: r.Answer, SessionlessDigest: c.SessionlessDigest})
 	if err != nil { // cannot happen: every field of an Answer can be encoded
 		r = defectResult(fmt.Errorf("encode response: %w", err))
 		text, _ = json.Marshal(r.Answer)
@@ -248,17 +248,18 @@ func defectResult(err error) Result {
 }
 
 func replayStoredResult(c Command, earlier store.Stored) Result {
-	if !c.matchesDigest(earlier.Digest) {
+	var response storedResponse
+	err := json.Unmarshal(earlier.Result, &response)
+	if !c.isRetryOf(earlier.Digest, response) {
 		return Result{Answer: lease.Answer{
 			Code: lease.Rejected, Reason: lease.KeyConflict,
 			Detail: fmt.Sprintf("command_id %s was used for another request", c.ID),
 		}}
 	}
-	var a lease.Answer
-	if err := json.Unmarshal(earlier.Result, &a); err != nil {
+	if err != nil {
 		return defectResult(fmt.Errorf("decode stored response of %s: %w", c.ID, err))
 	}
-	return Result{Answer: a, Replayed: true}
+	return Result{Answer: response.Answer, Replayed: true}
 }
 
 // checkWitnessesNotAhead fails with *AheadError if a witness is ahead of the store. A witness of an
