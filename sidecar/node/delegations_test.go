@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -13,10 +14,11 @@ import (
 
 func isConversion(m node.Message) bool { return m.Command != nil && m.Command.Convert != nil }
 
-// beginUse offers a delegation with one release, grants it with the next, and starts a job under it.
-func (b *testBed) beginUse() (use ownership.Key, delegation string) {
+// obtainDelegation offers a delegation with one release, and grants it with the next. It returns "" if the node
+// does not ask for it.
+func (b *testBed) obtainDelegation(options ...requestOption) (delegation string) {
 	for range 2 {
-		key, l := b.acquireHold()
+		key, l := b.acquireWith(options...)
 		b.applyEvent(node.Release{Hold: key})
 		b.version.Version++
 		r := b.newReply(b.takeMessage(isRelease), lease.Done, &l)
@@ -28,9 +30,28 @@ func (b *testBed) beginUse() (use ownership.Key, delegation string) {
 		}
 		b.applyEvent(r)
 	}
+	return delegation
+}
+
+// beginUse starts a job under a new delegation.
+func (b *testBed) beginUse() (use ownership.Key, delegation string) {
+	delegation = b.obtainDelegation()
 	use = b.startRequest()
 	require.Equal(b.t, ownership.Owned, b.currentTerm(use).State)
 	return use, delegation
+}
+
+func TestANodeHasAtMost1000Delegations(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	delegations := 0
+	for i := range 1020 {
+		id := b.obtainDelegation(withScope(strconv.Itoa(i)))
+		if id != "" {
+			delegations++
+		}
+	}
+	require.Equal(t, 1000, delegations)
 }
 
 func TestAfterAFailedConversionTheDelegationReportsTheUnknownCalls(t *testing.T) {

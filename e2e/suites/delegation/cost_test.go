@@ -32,18 +32,18 @@ func TestTheReconcileExample(t *testing.T) {
 	require.InDelta(t, 200, s.countDelegations(t), 5, "a pause of the machine converts the use that it meets")
 }
 
-func TestANodeHasAtMost1000Delegations(t *testing.T) {
+// On a slow machine, some delegations go back as unused before the end. Package node tests the exact limit.
+func TestTheMemoryOfManyDelegations(t *testing.T) {
 	s := startStack(t, "")
-	// The first round waits for the authority. If that takes a minute, its first delegations are returned as unused.
-	for range 2 {
-		for i := range 1020 {
-			for range 3 {
-				s.a.useScope(t, parseScope(t, strconv.Itoa(i)))
-			}
+	for i := range 1020 {
+		for range 3 {
+			s.a.useScope(t, parseScope(t, strconv.Itoa(i)))
 		}
 	}
-	require.Equal(t, 1000, s.countDelegations(t))
+	delegations := s.countDelegations(t)
+	require.Positive(t, delegations)
+	require.LessOrEqual(t, delegations, 1000)
 	memory, err := measure.MemoryOf(s.a.PID())
 	require.NoError(t, err)
-	t.Logf("the sidecar has %.1f MB resident", memory.Resident/1e6)
+	t.Logf("with %d delegations, the sidecar has %.1f MB resident", delegations, memory.Resident/1e6)
 }
