@@ -202,27 +202,29 @@ type Incarnation struct {
 	MaxTTL    time.Duration
 	LockDelay time.Duration
 
+	// Only Enlist reads the following fields.
+
 	// Recover is the reason to assume a data loss although nothing shows one; empty: do not assume
-	// one (Enlist only).
+	// one.
 	Recover string
-	// NeedsOperator sets lease.DataLoss.NeedsOperator even after a failover (Enlist only).
+	// NeedsOperator sets lease.DataLoss.NeedsOperator even after a failover.
 	NeedsOperator bool
 	// FailedOverTo is a new timeline that this process has seen begin, and that lacks only its last commits.
-	// A data loss on it is a failover, and no restore (Enlist only).
+	// A data loss on it is a failover, and no restore.
 	FailedOverTo Identity
 	// Joins gives a new row the membership Joining. Doubt is the reason to start as if no other replica
 	// were live and nothing were known of the database. Recovered names the history on which a recovery
-	// is complete, so that its timeline is no data loss. Only a store with Recovery gets these (Enlist only).
+	// is complete, so that its timeline is no data loss. Only a store with Recovery gets these.
 	Joins     bool
 	Doubt     string
 	Recovered Recovered
-	// MayReclaim says that the data loss is a failover after which holders may keep their leases (Enlist only).
+	// MayReclaim says that the data loss is a failover after which holders may keep their leases.
 	MayReclaim bool
-	// StoredUntil is lease.DataLoss.StoredUntil (Enlist only).
+	// StoredUntil is lease.DataLoss.StoredUntil.
 	StoredUntil time.Time
 	// Forget decides what a data loss does to everything that the store still has. It runs in the
 	// transaction of the raise, which excludes all others, and may get the scopes in pages. A store that calls
-	// DeferIdleScopes leaves those out. nil: nothing (Enlist only).
+	// DeferIdleScopes leaves those out. nil: nothing.
 	Forget func(l Loaded, why string) (Changes, error)
 }
 
@@ -241,25 +243,29 @@ type Standing struct {
 	Domains    string // Loaded.Domains
 	ClockSteps int64  // Loaded.ClockSteps
 	Identity   Identity
-	Raised     bool             // the generation rose: no other replica was live, or data may have been lost
-	Cut        bool             // data may have been lost since the store was last in use (Enlist only)
-	Failover   bool             // with Cut: it is known to be a failover, and no restore (Enlist only)
-	CutAt      time.Time        // time of the last data loss, whichever replica saw it; long ago: never (Enlist only)
-	DataLoss   *lease.DataLoss  // see DataLosses (Enlist only)
-	Pausing    bool             // no replica has called EndPause since then (Enlist only)
-	ReclaimsIn epoch.Generation // in this one nodes may reclaim grants that the store has lost (Enlist only)
-	Longest    time.Duration    // any session can act for so long after its last heartbeat, also a lost one (Enlist only)
-	Missing    bool             // this incarnation's row is gone: data was lost (Renew only)
-	Behind     bool             // the row lacks commits that were acknowledged: data was lost (Renew only)
-	Switchover bool             // the timeline changed as PrepareSwitchover had announced: nothing was lost (Enlist only)
+	Raised     bool  // the generation rose: no other replica was live, or data may have been lost
+	Memory     error // the restore marker could not be read or written, and the store works without it
+
+	// Only Renew sets these two fields.
+	Missing bool // this incarnation's row is gone: data was lost
+	Behind  bool // the row lacks commits that were acknowledged: data was lost
+
+	// Only Enlist sets the following fields.
+	Cut        bool             // data may have been lost since the store was last in use
+	Failover   bool             // with Cut: it is known to be a failover, and no restore
+	CutAt      time.Time        // time of the last data loss, whichever replica saw it; long ago: never
+	DataLoss   *lease.DataLoss  // see DataLosses
+	Pausing    bool             // no replica has called EndPause since then
+	ReclaimsIn epoch.Generation // in this one nodes may reclaim grants that the store has lost
+	Longest    time.Duration    // any session can act for so long after its last heartbeat, also a lost one
+	Switchover bool             // the timeline changed as PrepareSwitchover had announced: nothing was lost
 	// Doubt says why it is unknown whether an older copy was restored. The store counts this as a
-	// data loss that leaves its records as they are: CutAt is now (Enlist only).
+	// data loss that leaves its records as they are: CutAt is now.
 	Doubt string
 	// Verified says that the database has all that the restore marker knows, or is new. Predecessor is
-	// the replica that the marker names (Enlist only).
+	// the replica that the marker names.
 	Verified    bool
 	Predecessor string
-	Memory      error // the restore marker could not be read or written, and the store works without it
 }
 
 // Store is the contract. Implementations are safe for concurrent use.
