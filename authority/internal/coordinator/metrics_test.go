@@ -2,9 +2,6 @@ package coordinator_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -144,26 +141,8 @@ func listUncountedReasons() []lease.Reason {
 	beforeTransaction := []lease.Reason{lease.CommandTooOld, lease.ForeignTenant, lease.RateLimited, lease.UpgradeNeeded}
 	ofRegistration := []lease.Reason{lease.NodeConflict, lease.WrongSite}
 	ofOtherCommands := []lease.Reason{lease.NotWaiting, lease.WrongOrdinal}
-	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands)
-}
-
-// listDeclaredReasons reads the source, because Go cannot list the constants of a type.
-func listDeclaredReasons(t *testing.T) (reasons []lease.Reason) {
-	declaration := regexp.MustCompile(`\bReason = "([^"]+)"`)
-	paths, err := filepath.Glob("../../../shared/lease/*.go")
-	require.NoError(t, err)
-	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
-			continue
-		}
-		source, err := os.ReadFile(path)
-		require.NoError(t, err)
-		for _, match := range declaration.FindAllStringSubmatch(string(source), -1) {
-			reasons = append(reasons, lease.Reason(match[1]))
-		}
-	}
-	require.Contains(t, reasons, lease.ScopeFrozen)
-	return reasons
+	ofOtherPackages := []lease.Reason{lease.NoReason, "busy", "keys-unseen", "defect", "denied", "key-missing", "certificate-expired"}
+	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands, ofOtherPackages)
 }
 
 func TestMetrics_EachReasonStartsAtZero(t *testing.T) {
@@ -182,8 +161,8 @@ func TestMetrics_EachReasonStartsAtZero(t *testing.T) {
 			}
 		}
 	}
-	for _, reason := range listDeclaredReasons(t) {
+	for reason := range lease.Reasons() {
 		isCounted := !slices.Contains(listUncountedReasons(), reason)
-		assert.Equal(t, isCounted, started[reason], "put %q either into the results of metrics.go or into listUncountedReasons", reason)
+		assert.Equal(t, isCounted, started[reason], "give %q AcquireCodes, or list it in metrics.go or in listUncountedReasons", reason)
 	}
 }
