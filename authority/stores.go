@@ -132,7 +132,8 @@ func CheckStore(ctx context.Context, cfg Config) error {
 	return postgres.Check(ctx, cfg.Store.URL)
 }
 
-// awaitedSweeps is how long the marker of an earlier release must stay unchanged. Each sweep writes it.
+// awaitedSweeps is how long a restore marker must stay unchanged before a move.
+// Data 0.3: only a change of its marker shows that an authority runs. Each sweep writes it.
 const awaitedSweeps = 3
 
 // MoveStore moves all records from the file of an embedded store to the empty Postgres database that cfg

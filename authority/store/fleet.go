@@ -132,7 +132,7 @@ var ErrTokenRefused = errors.New("store: join token unknown, spent or expired")
 type JoinToken struct {
 	Hash      [32]byte
 	Tenants   []string
-	Uses      int // allowed in all; 0: made by an earlier version
+	Uses      int // allowed in all. Data 0.1: it can be 0
 	UsesLeft  int
 	ExpiresAt time.Time
 	MadeBy    string

@@ -6,9 +6,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// The SQL stores write a keep as the lease of an operator with the purpose work, which no operator
-// has. The previous version knows no other lease without a session. It honours this row until its
-// limit, and would take any other for the lease of a dead node.
+// The SQL stores write a keep as the lease of an operator with the purpose work, which no operator has.
+// Data 0.5: every stored keep has this form.
 
 const keepPrefix = string(lease.HolderPipeline) + ":"
 

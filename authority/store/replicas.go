@@ -30,7 +30,7 @@ type Membership string
 // The memberships. Transact, Heartbeat and Set fail with ErrBehind for a replica that is Joining or
 // Retired, and Renew reports Behind.
 const (
-	Unmanaged Membership = ""        // an earlier release: it serves without admission, and never checks in
+	Unmanaged Membership = ""        // it has not asked to join: it serves without admission, and never checks in
 	Joining   Membership = "joining" // it waits for its admission
 	Member    Membership = "member"
 	Retired   Membership = "retired" // it has stopped or was silent, so no recovery waits for it

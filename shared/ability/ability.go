@@ -11,54 +11,56 @@ import (
 // Name is the short name of an ability. Once announced it keeps its meaning.
 type Name string
 
-// What changed the meaning of requests since the first release. A request that needs an ability
-// is refused when the other side lacks it; Needed says which.
+// What changed the meaning of requests since the first release. A request that needs an ability is refused when the
+// other side lacks it; Needed says which.
+// Caller 0.4: its programs, and those before it, refuse to send a request to a side that does not announce the
+// ability.
 const (
-	// NodeTenants: decisions about nodes name the tenants. An older authority has one node of a
+	// NodeTenants: decisions about nodes name the tenants. An authority without it has one node of a
 	// name for all tenants, and would decide about that of another one.
 	NodeTenants Name = "node-tenants"
-	// TokenNodes: a join token is bound to node names. An older authority would create one for any name.
+	// TokenNodes: a join token is bound to node names. An authority without it would create one for any name.
 	TokenNodes Name = "token-nodes"
-	// SilentNodes: a scope is reopened without the reports of named nodes. An older authority
+	// SilentNodes: a scope is reopened without the reports of named nodes. An authority without it
 	// waits for no report, and would also ignore those that were not named.
 	SilentNodes Name = "silent-nodes"
-	// Work: the outcome of work is unknown when its holder dies. An older sidecar has no such
+	// Work: the outcome of work is unknown when its holder dies. A sidecar without it has no such
 	// call, and its client is told so.
 	Work Name = "work"
-	// Pages: a list continues after a token. An older authority would return its first page again.
+	// Pages: a list continues after a token. An authority without it would return its first page again.
 	Pages Name = "pages"
-	// ListFilters: lists are filtered by tenant, state, holder and text. An older authority would
+	// ListFilters: lists are filtered by tenant, state, holder and text. An authority without it would
 	// return rows that do not match.
 	ListFilters Name = "list-filters"
-	// AuditFilters: the audit log is filtered by time, actor, action and node. An older authority
+	// AuditFilters: the audit log is filtered by time, actor, action and node. An authority without it
 	// would return lines that do not match.
 	AuditFilters Name = "audit-filters"
-	// Keeps: a pipeline keeps a scope between its jobs. An older side would free the scope after the
+	// Keeps: a pipeline keeps a scope between its jobs. A side without it would free the scope after the
 	// first job, and start the next one even if others held the scope in between.
 	Keeps Name = "keeps"
-	// HandoverTimeout: a handover cancels itself after a time. An older authority would keep the
+	// HandoverTimeout: a handover cancels itself after a time. An authority without it would keep the
 	// domain closed until its last holder has finished.
 	HandoverTimeout Name = "handover-timeout"
 	// LeaseResults: a node repeats the ordinal and the failed reset of a release that came late or was
-	// lost. An older authority has no such command, and goes on without them.
+	// lost. An authority without it has no such command, and goes on without them.
 	LeaseResults Name = "lease-results"
-	// Reclaim: a node keeps its leases through a failover that could not be recovered. An older authority
+	// Reclaim: a node keeps its leases through a failover that could not be recovered. An authority without it
 	// has no such command, and the leases end.
 	Reclaim Name = "reclaim"
-	// DetachPID: a detached hold also ends with a process. An older sidecar would keep it for its whole time.
+	// DetachPID: a detached hold also ends with a process. A sidecar without it would keep it for its whole time.
 	DetachPID Name = "detach-pid"
-	// Devices: a job asks for any device with some labels, and can take its device offline. An older side
+	// Devices: a job asks for any device with some labels, and can take its device offline. A side without it
 	// would grant no device.
 	Devices Name = "devices"
-	// Delegation: a node grants a scope by itself. An older authority delegates nothing, and has no commands for uses.
+	// Delegation: a node grants a scope by itself. An authority without it delegates nothing, and has no commands for uses.
 	Delegation Name = "delegation"
-	// Checks: a request to reconcile names its job, and an outcome can be resolved as unknown. An older side
+	// Checks: a request to reconcile names its job, and an outcome can be resolved as unknown. A side without it
 	// would grant the scope although the job could not run.
 	Checks Name = "checks"
-	// RequestOptions: a request has the message with all later options. An older side would decide without
+	// RequestOptions: a request has the message with all later options. A side without it would decide without
 	// them. A side with this ability refuses an option that it does not know, so an option needs no ability.
 	RequestOptions Name = "request-options"
-	// JobFence: a connection belongs to every lease of its job. An older sidecar would grant a lease inside a
+	// JobFence: a connection belongs to every lease of its job. A sidecar without it would grant a lease inside a
 	// confined job that fences none of its connections.
 	JobFence Name = "job-fence"
 )

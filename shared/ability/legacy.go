@@ -9,8 +9,9 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// OmitIgnorableOptions changes a request for a side before 0.5, which refuses any RequestOptions. It removes
-// those that have only ignorable options. Others stay, so that Send fails for them.
+// OmitIgnorableOptions changes a request for a side that lacks the ability RequestOptions. It removes those that have
+// only ignorable options. Others stay, so that Send fails for them.
+// Caller 0.5: it has released this name.
 func OmitIgnorableOptions(theirs []string, m proto.Message) {
 	if slices.Contains(theirs, string(RequestOptions)) {
 		return

@@ -55,7 +55,8 @@ func versionOfBuild(listed string, recorded Info) string {
 }
 
 // WithRelease adds the version to the [Software] of a peer that reports only the commit of a
-// release, as 0.2 and 0.3 do. It returns any other text unchanged.
+// release. It returns any other text unchanged.
+// Caller 0.3: its programs, and those of 0.2, name no release.
 func WithRelease(software string) string {
 	program, build, _ := strings.Cut(software, "/")
 	for _, r := range listReleases() {

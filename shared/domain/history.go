@@ -33,8 +33,8 @@ func (h History) findStart(id string) (Start, bool) {
 	return Start{}, false
 }
 
-// covers reports whether h has every change of another history of the same site, or has recovered
-// from their loss. A previous version sends and stores no history, so an empty one shows nothing.
+// covers reports whether h has every change of another history of the same site, or has recovered from their loss.
+// Data 0.2: it has stored no history, so an empty one shows nothing.
 func (h History) covers(o History) bool {
 	if len(h) == 0 || len(o) == 0 || o.Serial() <= h[0].From {
 		return true
@@ -131,8 +131,8 @@ func (e *stateEdit) recordPeerHistory(m Message) {
 	}
 }
 
-// isHeardSinceStart reports whether the sender has compared the history of this start with what it
-// had heard before. A previous version cannot, so any response of it counts.
+// isHeardSinceStart reports whether the sender has compared the history of this start with what it had heard before.
+// Data 0.2: a site that has stored no history yet cannot compare, so any response of it counts.
 func (s State) isHeardSinceStart(m Message) bool {
 	if len(m.Heard) == 0 || len(s.History) == 0 {
 		return m.Answers && len(m.History) == 0

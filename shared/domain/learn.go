@@ -61,7 +61,7 @@ func (e *stateEdit) applyResponseEntry(from string, d Entry) {
 // without this site's knowledge. An operator who has taken the domain over since has accepted that.
 func (r Row) hasMissedOwner(site string, d Entry) bool {
 	tookOver := r.Last.Action == TakenOver && (r.Serves(site) || r.Last.Generation == d.Last.Generation)
-	isNewer := r.Last.precedes(d.Last) || !d.Last.equal(r.Last) && !d.Last.precedes(r.Last) // a previous version does not order moves
+	isNewer := r.Last.precedes(d.Last) || !d.Last.equal(r.Last) && !d.Last.precedes(r.Last) // Data 0.2: its moves have no order
 	return r.Site == site && d.Site == site && d.Unfetched && isNewer && !tookOver
 }
 

@@ -135,7 +135,7 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 		return Change{}, Refuse(NotNow, "the response of %s lacks the domain %s", a.From, Rest)
 	}
 	e.History, e.Unheard, e.Serial = nil, "", max(e.Serial, a.Heard.Serial())
-	e.appendStart(true) // other sites may have heard of an earlier authority of this name
+	e.appendStart(true) // other sites may have heard of a former authority of this name
 	e.recordPeerHistory(a)
 	e.recordPeerAndNewDomains(a)
 	e.addEvent(SiteJoined, "", m.By, "%s at %s", m.Card.Name, m.Address)
@@ -156,8 +156,8 @@ func (e *stateEdit) initialRowAfterJoin(from string, c Claim, used epoch.Generat
 	return r
 }
 
-// markTakenOverAfterRebuild treats a domain as taken over in which an earlier authority of this
-// name may have granted: the site was destroyed, and is built anew.
+// markTakenOverAfterRebuild treats a domain as taken over in which a former authority of this name may have granted:
+// the site was destroyed, and is built anew.
 func (e *stateEdit) markTakenOverAfterRebuild(r *Row, silence time.Duration, by string) (err error) {
 	r.Generation, err = r.nextGeneration(0, e.f.Now)
 	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.coversWholeTenants()

@@ -33,7 +33,7 @@ type Move struct {
 	At        time.Time `json:"at"`
 	DownSince time.Time `json:"down_since,omitzero"` // of a takeover: what the operator said of the other site
 
-	// Generation is the one that the move has written. It orders moves; 0: a previous version has not kept it.
+	// Generation is the one that the move has written. It orders moves. Data 0.2: it is 0.
 	Generation epoch.Generation `json:"generation,omitempty"`
 }
 
@@ -42,7 +42,7 @@ func (m Move) precedes(o Move) bool {
 	return (m == Move{} && o != Move{}) || (m.Generation != 0 && m.Generation < o.Generation)
 }
 
-// equal leaves out what a previous version does not pass on.
+// equal ignores the generation. Data 0.2: its copy of a move has none.
 func (m Move) equal(o Move) bool {
 	m.Generation = o.Generation
 	return m == o

@@ -144,7 +144,7 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 		}
 		if o.Scopes && r.Unseen != 0 {
 			r.Unseen = 0
-			e.addEvent(Opened, r.Pattern, o.By, "scopes: %s", o.Seen) // webhooks of 0.3 look for this prefix
+			e.addEvent(Opened, r.Pattern, o.By, "scopes: %s", o.Seen) // users' scripts tell the two lines apart by their prefixes
 		}
 		if o.Keys && r.UnseenKeys {
 			r.UnseenKeys = false

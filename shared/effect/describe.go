@@ -101,7 +101,7 @@ func (e Effect) DescribePrevention() string {
 }
 
 func (e Effect) hasCause(cause UnknownCause) bool {
-	if e.UnknownCause == "" || e.Status != 0 { // a replica of 0.4 stores a status, and leaves the former cause
+	if e.UnknownCause == "" || e.Status != 0 { // Data 0.4: it stored a status, and left the former cause
 		return e.guessLegacyCause() == cause
 	}
 	return e.UnknownCause == cause

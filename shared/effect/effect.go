@@ -76,7 +76,7 @@ type Effect struct {
 	Container    string `json:"container,omitempty"`
 	EngineSocket string `json:"engine_socket,omitempty"`
 	// UnknownCause counts only while State is Unknown. It is set from the start of each attempt, because a
-	// restart can end the effect at any time. Empty: not recorded, as by releases before 0.5.
+	// restart can end the effect at any time. Data 0.4: it is empty.
 	UnknownCause UnknownCause `json:"unknown_cause,omitempty"`
 	// ProbePlan counts only while State is Unknown. The authority keeps the first one that is reported.
 	ProbePlan ProbePlan `json:"probe_plan,omitzero"`

@@ -2,12 +2,12 @@ package effect
 
 import "strings"
 
-// noResponsePrefix begins the reason of a write that was sent and got no response. Do not reword it: releases
-// before 0.5 read it.
+// noResponsePrefix begins the reason of a write that was sent and got no response.
+// Caller 0.4: its programs read the cause from these words.
 const noResponsePrefix = "no response: "
 
-// guessLegacyCause reads the cause from the texts of an effect that a release before 0.5 has recorded, passed on
-// or stored.
+// guessLegacyCause reads the cause from the texts of an effect that has no UnknownCause.
+// Data 0.4: it has stored no cause, and its sidecars send none.
 func (e Effect) guessLegacyCause() UnknownCause {
 	verb, _, _ := strings.Cut(e.Operation, " ")
 	switch {

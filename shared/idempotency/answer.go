@@ -1,7 +1,6 @@
 package idempotency
 
 import (
-
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 

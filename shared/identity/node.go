@@ -84,8 +84,8 @@ func hasNameCharacters(n string) bool {
 	return true
 }
 
-// renewsByTokenUnit marks the subject of a certificate. It is no URI, because older releases reject
-// a URI that they do not know.
+// renewsByTokenUnit marks the subject of a certificate.
+// Caller 0.2: it is no URI, because its sidecars reject a URI that they do not know.
 const renewsByTokenUnit = "identity-token"
 
 func (n Node) subject() pkix.Name {

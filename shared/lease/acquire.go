@@ -75,11 +75,11 @@ type AcquireRequest struct {
 	Options RequestOptions `json:",omitzero"`
 }
 
-// RequestOptions holds the options of a request that are newer than release 0.4. Each layer between the job
-// and the rules carries it as a whole, so a new option needs no code there.
+// RequestOptions holds the options of a request that have no field of their own in the messages. Each layer between
+// the job and the rules carries it as a whole, so a new option needs no code there.
 //
-// It must stay comparable. Its JSON is stored and hashed, so a field needs the tag omitempty, keeps its name,
-// and is added at the end. The zero value of a field must ask for what earlier releases did.
+// It must stay comparable. Its JSON is stored and hashed, so a field needs the tag omitempty, keeps its name, and is
+// added at the end. The zero value of a field must ask for what happened before the field existed.
 type RequestOptions struct {
 	// Unknown has the ignorable options of a newer sender: their bytes on the wire, in hexadecimal. No rule
 	// reads it. It is carried because the next receiver may know them.

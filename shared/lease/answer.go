@@ -134,7 +134,6 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		Until: l.PlannedEnd(),
 	}
 	if l.isSessionless() {
-		sum.Until = l.MaxUntil
 		sum.ExpiresIn = max(f.timeUntilLimit(l), 0)
 		sum.Alive = sum.ExpiresIn > 0
 	}

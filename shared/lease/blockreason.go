@@ -14,8 +14,7 @@ import (
 // formatBlockReason says for users why the end of l blocks its scope. It completes the sentence
 // "SCOPE is blocked: ". The receipt q lists what l has left.
 //
-// Every reason contains "lease ID of HOLDER". That makes the reasons of two blocks differ, and a
-// replica of 0.3 looks for it before it sends a webhook.
+// Every reason contains "lease ID of HOLDER". That makes the reasons of two blocks differ.
 func formatBlockReason(l Lease, q Quiescence) string {
 	unknown := q.listUnknown()
 	if len(unknown) == 0 {

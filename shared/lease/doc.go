@@ -62,7 +62,7 @@
 //   - A rule changes only the fields of a lease that the stores update, and preserves marks that it
 //     does not know (TestValidate_RejectsAChangeThatNoStoreWrites,
 //     TestRules_PreserveTheMarksOfALaterRelease).
-//   - A lease means the same to a replica of release 0.3, whichever of the two has written it
+//   - Data 0.3: a lease keeps its meaning, also in a store that drops the marks
 //     (TestRules_WriteEachMarkForRelease03Too, TestLease_MeansWhatRelease03HasWritten).
 //
 // # Time

@@ -79,8 +79,8 @@ func (c WriteCount) String() string {
 	return strconv.FormatUint(c.N, 10)
 }
 
-// Waited returns how long the job waited for its grant. It is 0 if the job did not wait, or an earlier
-// release has granted the lease.
+// Waited returns how long the job waited for its grant. It is 0 if the job did not wait.
+// Data 0.3: it is 0 for every lease.
 func (l Lease) Waited() time.Duration {
 	waited, _ := time.ParseDuration(l.Marks[markWaited]) // 0 without the mark
 	return waited

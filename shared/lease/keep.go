@@ -266,7 +266,7 @@ func (c Case) isUnchangedSince(e epoch.Epoch, r AcquireRequest) bool {
 func KeepEnded(k Lease) string {
 	at := moment.Format(k.EndedAt.UTC())
 	switch k.EndReason {
-	case RanOut, Expired: // the previous version ends it as expired
+	case RanOut, Expired: // Data 0.1: it ended a keep as expired
 		return "ran out at " + moment.Format(k.MaxUntil.UTC())
 	case Continued:
 		return fmt.Sprintf("was used at %s %s, which has not kept the scope again", at, k.EndDetail)

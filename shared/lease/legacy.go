@@ -2,7 +2,7 @@ package lease
 
 import "github.com/forgeyard/concurrency/shared/epoch"
 
-// Releases up to 0.3 have no marks. They keep four facts in EndedBy:
+// Data 0.3: a lease has no marks, and keeps four facts in EndedBy:
 //
 //	mark          EndedBy              when
 //	given-back    who reported it      without EndReason
@@ -10,14 +10,13 @@ import "github.com/forgeyard/concurrency/shared/epoch"
 //	reclaimed     "a failover"         without EndReason
 //	reclaimable   "failover"           draining with HistoryWasCut
 //
-// Their replicas and sidecars run beside this release, and a store that was written for them drops Marks.
-// So these four marks are also written to EndedBy. Such a replica changes EndedBy and leaves Marks as it
-// was, so EndedBy wins where the two disagree.
+// It changed EndedBy and left Marks as it was, so EndedBy wins where the two disagree.
+// Caller 0.3: a store that was written for it drops Marks, so these four marks are also written to EndedBy.
 
 const legacyReclaimed = "a failover"
 
-// CurrentMarks returns Marks, corrected by what a release before 0.4 has written to the lease. The
-// caller must not change the result.
+// CurrentMarks returns Marks, corrected by EndedBy. The caller must not change the result.
+// Data 0.3: it has written only EndedBy.
 func (l Lease) CurrentMarks() Marks {
 	if l.EndedBy == "" { // no release clears it, so no older one has changed a mark
 		return l.Marks
@@ -50,7 +49,7 @@ func (l *Lease) parseLegacyMark() (mark Mark, value string) {
 	return markGivenBack, l.EndedBy
 }
 
-// writeLegacyMark writes a mark where older releases read it.
+// writeLegacyMark writes a mark to EndedBy. Caller 0.3: its stores drop Marks.
 func (l *Lease) writeLegacyMark(mark Mark, value string) {
 	switch mark {
 	case markGivenBack, markRecalled:
@@ -64,8 +63,8 @@ func (l *Lease) writeLegacyMark(mark Mark, value string) {
 
 func (l *Lease) clearLegacyMark() { l.EndedBy = "" }
 
-// Sidecars and replicas of the earlier releases read the first epoch of a delegation from the id of its
-// holder. It never changes, so a mark would only be a second copy.
+// Caller 0.3: its sidecars read the first epoch of a delegation from the id of its holder. It never changes, so a
+// mark would only be a second copy.
 
 func newDelegationHolder(first epoch.Epoch) Holder {
 	return Holder{Kind: HolderDelegation, ID: first.String()}

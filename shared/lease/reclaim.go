@@ -43,8 +43,8 @@ func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	return ch, lostAnswer(c, r)
 }
 
-// isNewlyReclaimed reports whether a rule has just reclaimed l. No older release has written such a
-// lease, so only the mark itself counts.
+// isNewlyReclaimed reports whether a rule has just reclaimed l. Such a lease has not been through a store, so only
+// the mark itself counts.
 func (l Lease) isNewlyReclaimed() bool {
 	_, marked := l.Marks[markReclaimed]
 	return marked && l.State == Live

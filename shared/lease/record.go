@@ -200,7 +200,7 @@ type Lease struct {
 	// early end of a lease that could still be reclaimed.
 	EndReason EndReason `json:"end_reason"`
 	// EndedBy is who has decided EndReason: [Authority], [ByFailover], "node NAME" or an operator. Ignore
-	// it without an EndReason: it may then hold a mark for releases before 0.4.
+	// it without an EndReason: it may then hold a mark (see legacy.go).
 	EndedBy string `json:"ended_by"`
 	// EndDetail explains EndReason to users, and is set with it. Examples are an operator's reason, and
 	// "the outcome of 2 of its effects is unknown". It may be empty.
@@ -297,9 +297,10 @@ type Record struct {
 	// as outdated, unless it is a rollback (FC-38). It falls only when an operator lowers it, at this site or
 	// at another one. 0 means that no ordinal is outdated.
 	Ordinal uint64 `json:"ordinal,omitempty"`
-	// OrdinalEpoch is the epoch of the last success, or after a lowering the last epoch that it takes back.
-	// It tells a merge of two histories whether a lowering applies to Ordinal. 0 means unknown, so read it
-	// through OrdinalState. It is not in the JSON, because a replica of 0.3 would reject such a check-in.
+	// OrdinalEpoch is the epoch of the last success, or after a lowering the last epoch that it takes back. It tells
+	// a merge of two histories whether a lowering applies to Ordinal. 0 means unknown, so read it through
+	// OrdinalState.
+	// Peer 0.5: it is not in the JSON, because its replicas would reject such a check-in.
 	OrdinalEpoch epoch.Epoch `json:"-"`
 	// Lowering is the last lowering of Ordinal. It stays, so that a late report of a success that it has
 	// taken back does not raise Ordinal again. It is zero if there was none.

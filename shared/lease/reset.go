@@ -247,7 +247,7 @@ func (c Case) listFailedResets() []Lease {
 func CountFailedResets(unsettled []Lease) int {
 	retries, ofJobs, marked := 0, 0, 0
 	for _, l := range unsettled {
-		attempt, _ := strconv.Atoi(l.Marks[markResetAttempt]) // release 0.4 sets none, and keeps every lease
+		attempt, _ := strconv.Atoi(l.Marks[markResetAttempt]) // Data 0.4: it set none, and kept every lease
 		marked = max(marked, attempt)
 		switch {
 		case l.ResetFailure() == "":

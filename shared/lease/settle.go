@@ -119,9 +119,8 @@ func (f Facts) hasDrainTimePassed(p Policy, l Lease, s Session) bool {
 	return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 
-// ActionBlockedByLease is the audit action of a scope that the end of a lease has blocked. Its line
-// names the lease, and follows the line of that end in the same transaction. It is not "scope-blocked",
-// because a replica of 0.3 would then send the webhook event for both lines.
+// ActionBlockedByLease is the audit action of a scope that the end of a lease has blocked. Its line names the lease,
+// and follows the line of that end in the same transaction.
 const ActionBlockedByLease = "scope-blocked-by-lease"
 
 type endDetails struct {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// IsUnitCommand reports whether systemd itself has started this process, as a command such as
-// ExecStartPre. SYSTEMD_EXEC_PID says so (systemd.exec(5)). Older versions lack it, and are the parent.
+// IsUnitCommand reports whether systemd itself has started this process, as a command such as ExecStartPre.
+// SYSTEMD_EXEC_PID says so (systemd.exec(5)). A systemd that does not set it is the parent.
 func IsUnitCommand(environ []string) bool {
 	if slices.Contains(environ, "SYSTEMD_EXEC_PID="+strconv.Itoa(os.Getpid())) {
 		return true

@@ -18,8 +18,9 @@ type DeviceAsk struct {
 	Scope    scope.Scope     `json:"scope,omitzero"` // the device that was granted
 }
 
-// unmatchedLabels is for a replica of release 0.4, which reads only Labels and would skip the requirements that
-// it does not know. No device has this name. So that replica refuses the waiter, with "no device has" and this text.
+// unmatchedLabels matches no device. So a waiter whose Selector is lost is refused, and gets no device that it has
+// excluded.
+// Caller 0.4: code that was written for it reads only Labels.
 const unmatchedLabels device.Labels = "labels that this replica can match: its release lacks selectors such as name!=value; upgrade all replicas"
 
 // NewDeviceAsk returns the ask for a device that is to get the lease with this id.

@@ -15,7 +15,7 @@
 //     therefore not deadlock (TestFC35_SetsNeverDeadlock).
 //   - A request for one scope passes a set only until PassUntil, and only where the policy has
 //     given the set such a time (TestFC34_ASetIsPassedOnlyWithinItsBound in package decide).
-//   - In mode latest a request replaces only older versions of the same work, and takes over
+//   - In mode latest a request replaces only older builds of the same work, and takes over
 //     their position (TestLatestReplacesOnlyOlderVersionsOfTheSameWork).
 //   - A parked waiter lets others pass, and keeps its position
 //     (TestParkedWaiterHoldsUpNobody).

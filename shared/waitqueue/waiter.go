@@ -104,8 +104,8 @@ type Waiter struct {
 	// ParkedBy is the scope of Asks that it is parked for. Until something changes there, its other scopes
 	// need not know of the waiter.
 	ParkedBy scope.Scope `json:"parked_by,omitzero"`
-	// ParkedFor is the reason in Parked, for programs. It is empty while an heir waits for its operation, and
-	// for a waiter that an older authority has parked.
+	// ParkedFor is the reason in Parked, for programs. It is empty while an heir waits for its operation.
+	// Data 0.1: it is always empty.
 	ParkedFor lease.Reason `json:"parked_for,omitempty"`
 
 	// Reason and Detail say why it has left without a grant, for programs and for users. Leave sets them.

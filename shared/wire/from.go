@@ -56,7 +56,7 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 		Lineage: m.GetLineage(), SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
 		Origin: FromOrigin(m.GetOrigin()), Marks: convertMarks[lease.Mark](m.GetMarks()), OnUncleanEnd: lease.OnUncleanEnd(m.GetOnUncleanEnd()),
 	}
-	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // an older authority does not say
+	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // Caller 0.2: its messages have no such field
 	for _, slot := range m.GetSlots() {
 		l.Slots = append(l.Slots, int(slot))
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // isLegacyEvidence reports whether the finished effect e is in Left.Effects as well as in Left.Finished.
-// Peer 0.5: it reads only the former, and has found these effects there.
+// Caller 0.5: its programs read only the former, and have found these effects there.
 func isLegacyEvidence(e effect.Effect, unsettled []lease.Lease) bool {
 	if e.Key != "" {
 		return true

@@ -174,8 +174,8 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	h.longest = max(h.longest, st.Longest)
 	h.watch = h.watch.Committed(at)
 	h.watch = h.watch.WithSessionTTL(h.longest - e.opts.LockDelay) // the watch adds the lock delay again
-	// A data loss that another process saw counts too, as long as a session that the store has lost
-	// may still act. A replica of the previous version stores only CutAt.
+	// A data loss that another process saw counts too, as long as a session that the store has lost may still act.
+	// Data 0.1: it has stored only CutAt.
 	if cause == storeclock.DataLoss || st.Pausing || st.Now.Sub(st.CutAt) < st.Longest {
 		h.watch = h.watch.PauseForDataLoss(at)
 		seen = storeclock.DataLoss

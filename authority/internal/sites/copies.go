@@ -21,7 +21,7 @@ type snapshot struct {
 	Closings []reservation.Reservation `json:"closings,omitempty"`
 	// Lifted are those that came from another site and have ended since.
 	Lifted []reservation.Reservation `json:"lifted,omitempty"`
-	// Untracked says that the sender cannot list Lifted, because it got the domain under an older release.
+	// Untracked says that the sender cannot list Lifted, because it got the domain without a copy.
 	Untracked bool `json:"untracked,omitempty"`
 	// OpenKeys are the idempotency records without an outcome.
 	OpenKeys []idempotency.Record `json:"open_keys,omitempty"`
@@ -107,7 +107,8 @@ func (c domainCopy) restrictTo(m *domain.Map, p domain.Pattern) domainCopy {
 	return c
 }
 
-// keepsCopies reports whether this site requests and sends copies. Otherwise it acts like one of an older release.
+// keepsCopies reports whether this site requests and sends copies.
+// Caller 0.2: a store that was written for it keeps no copies.
 func (s *Service) keepsCopies() bool { return s.replica.Store.Has(fullstore.Replication) }
 
 func (s *Service) readCopies(ctx context.Context) (all copies, err error) {

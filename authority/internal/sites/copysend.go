@@ -30,7 +30,7 @@ const (
 	maxSnapshotBytes = 6 << 20
 )
 
-// copyRequest is in every question of a site that copies domains. An older release ignores it.
+// copyRequest is in every question of a site that copies domains.
 type copyRequest struct {
 	Limit   int          `json:"limit"` // the most changed records to send
 	Domains []copyCursor `json:"domains,omitempty"`
@@ -69,7 +69,7 @@ type ordinalUpdate struct {
 	Scope   string `json:"scope"`
 	Ordinal uint64 `json:"ordinal"`
 	Lowered bool   `json:"lowered,omitempty"` // since the sender became the owner
-	// State replaces Ordinal for a receiver that knows it. An older release sends none.
+	// State replaces Ordinal for a receiver that knows it. Caller 0.3: a store that was written for it has none.
 	State lease.OrdinalState `json:"state,omitzero"`
 }
 

@@ -7,7 +7,7 @@
 //
 // The state of a domain moves in three steps (S16): the owner sends what has changed (copysend.go), the
 // other site adds that to its copy (copyreceive.go), and imports the copy when it becomes the owner
-// (transfer.go). handoverstate.go has the format of older releases.
+// (transfer.go). handoverstate.go has the format for a site that keeps no copies.
 //
 // # Guarantees
 //

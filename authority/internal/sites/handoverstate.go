@@ -27,8 +27,9 @@ const (
 	MaxClosings = 1000   // freezes and drains
 )
 
-// Luggage is the handover state of a domain, in the form of releases that keep no copies. It has no
-// idempotency keys, and is sent only with a handover.
+// Luggage is the handover state of a domain, for a site that keeps no copies. It has no idempotency keys, and is sent
+// only with a handover.
+// Caller 0.2: a site whose store was written for it keeps none.
 type Luggage struct {
 	Pattern domain.Pattern `json:"pattern"`
 	// Closings are all freezes and drains that are alive, cut down to the domain.

@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// needsCopyNote ends the reason of a handover whose state does not fit into a Luggage. It matters only
-// beside a replica of 0.2, which keeps no copies. Such a replica at either site would drop a new field.
+// needsCopyNote ends the reason of a handover whose state does not fit into a Luggage.
+// Caller 0.2: a replica that keeps no copies is refused such a domain, because it would lose its keys.
 const needsCopyNote = " (with keys or ordinals that older releases cannot carry)"
 
 func needsCopy(d domain.Entry) bool {

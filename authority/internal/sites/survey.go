@@ -30,7 +30,7 @@ type Survey struct {
 type Report struct {
 	Rules []policy.Rule       `json:"rules,omitempty"` // the policy rules that can match scopes of the patterns, in order
 	Nodes map[string][]string `json:"nodes,omitempty"` // by tenant: admitted, and not for one job
-	// Grants come from the configuration key `nodes`. An older release sends nil.
+	// Grants come from the configuration key `nodes`.
 	Grants []access.NodeGrant `json:"grants"`
 }
 

@@ -111,7 +111,7 @@ func (s *Service) receiveDomainState(ctx context.Context, before, after domain.S
 		switch {
 		case a.Copy != nil && c.Final != t.gains[p].Nonce: // the copy is not complete yet
 			continue
-		case a.Copy == nil && needsCopy(t.gains[p]): // an older replica has answered
+		case a.Copy == nil && needsCopy(t.gains[p]): // a replica that keeps no copies has responded
 			continue
 		case a.Copy == nil:
 			all, err = s.importHandoverState(ctx, t, all, p, a.Luggage)

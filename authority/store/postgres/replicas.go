@@ -245,8 +245,8 @@ func readCountedStatus(r pgx.BatchResults) (countedStatus, error) {
 const mayServe = `membership IN ('', 'member')`
 
 // markRegistration lets a transaction count a commit of a replica that may not serve. The trigger of
-// 00027_membership.sql rejects that otherwise. That of 00040_idle_scopes.sql knows an older release by the
-// lack of the second setting.
+// 00027_membership.sql rejects that otherwise. That of 00040_idle_scopes.sql rejects a replica without the second
+// setting during a recovery.
 const markRegistration = `SELECT set_config('forgeyard.registers', 'on', true), set_config('forgeyard.closes_idle_scopes', 'on', true)`
 
 // rosterQuery has a row for each replica, or one without a replica.

@@ -405,7 +405,7 @@ func (b *Bench) leaveUnsettledLease(t *testing.T, node string) {
 }
 
 func testGoneMachinesArePruned(t *testing.T, b *Bench) {
-	requireOptional[store.DataLosses](t, b.Store) // a store that was written for 0.3 may keep all machines
+	requireOptional[store.DataLosses](t, b.Store) // Caller 0.3: a store that was written for it may keep all machines
 	acme := []string{"acme"}
 	for _, name := range []string{"blocking", "killed", "reported", "reported-long-ago", "stopped"} {
 		b.seeMachine(t, name, time.Hour)

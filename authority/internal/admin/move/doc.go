@@ -21,5 +21,5 @@
 //   - Memory does not grow with the store (TestMove_LargeStoreSurvivesKill in e2e/suites/versions).
 //
 // Not guaranteed: that a copy of the file refuses to serve if it has its own copy of the restore marker.
-// Nor that the move of a copy notices an authority of an earlier release that is frozen throughout.
+// Data 0.3: the move of a copy does not notice an authority of that release that is frozen throughout.
 package move

@@ -154,7 +154,7 @@ func convertRow(columns []Column, row []any, p *progress) error {
 
 // switchStores retires the file before Postgres can serve.
 func switchStores(ctx context.Context, from Source, to Target, d Destination) error {
-	// If the file is a copy, an authority of an earlier release may have served from the original meanwhile.
+	// Data 0.3: if the file is a copy, an authority of that release may have served from the original meanwhile.
 	file, err := from.ReadState(ctx)
 	if err != nil {
 		return fmt.Errorf("read the file: %w", err)

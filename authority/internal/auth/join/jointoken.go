@@ -17,8 +17,8 @@ func NewToken(nodes []string) string {
 	return access.NewSecret() + "." + base64.RawURLEncoding.EncodeToString([]byte(strings.Join(nodes, ",")))
 }
 
-// HashToken returns the hash under which a join token is stored. A token with names has another hash
-// function, so that an older replica, which would ignore the names, finds it for no text.
+// HashToken returns the hash under which a join token is stored.
+// Data 0.5: a token with names is stored under another hash function.
 func HashToken(text string) [32]byte {
 	if strings.Contains(text, ".") {
 		return sha512.Sum512_256([]byte(text))

@@ -264,7 +264,7 @@ func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, requ
 	return c.core.Do(ctx, id.WithAction(decide.Cancel(scopes, r.Session, r.Nonce, request)))
 }
 
-// formerGiveUp is a GiveUp as release 0.1 hashed it.
+// formerGiveUp is the former form of a GiveUp. Data 0.1: its digests have this form.
 type formerGiveUp struct {
 	Ref
 	Why        lease.EndReason
@@ -280,7 +280,7 @@ func (r Acquisition) digests() coordinator.Digests {
 	}
 	former := make([]formerGiveUp, len(r.GivesUp))
 	for i, g := range r.GivesUp {
-		if g.KeepFor != 0 { // release 0.1 cannot have stored this request
+		if g.KeepFor != 0 { // the former form has no such field
 			return sum
 		}
 		former[i] = formerGiveUp{g.Ref, g.Why, g.Quiescence, g.Succeeded, g.HandOnTo}

@@ -65,9 +65,9 @@ func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueu
 	if !device.IsQueue(queue) {
 		return w, &input.Error{Field: "scope", Value: queue.String(), Problem: "must be the queue of the tenant's devices, because any is given"}
 	}
-	// A replica of an earlier release grants the queue itself. No hold has that lease id, so the
-	// sidecar releases the lease and asks again.
-	w.Asks, w.Confined, w.Enclosed = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}, r.Confined, r.Enclosed
+	w.Asks = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}
+	w.Confined = r.Confined
+	w.Enclosed = r.Enclosed
 	inv := c.core.Inventory()
 	for i, text := range r.Any {
 		wanted, err := inventory.ParseSelector(text, inv.Pool(queue))

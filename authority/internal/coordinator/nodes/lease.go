@@ -73,7 +73,7 @@ type Ending struct {
 	KeepFor    time.Duration // the scope stays with the lineage of the lease; 0: it does not
 	Unfenced   bool          `json:"-"` // the sidecar admitted no request. Not in the digest: a retry after a restart lacks it
 
-	Delegation lease.DelegationRequest `json:"-"` // not in the digest, because an older replica ignores it
+	Delegation lease.DelegationRequest `json:"-"` // Data 0.5: its digests do not have this field
 
 	// These are only shown to users. They are not in the digest: a retry after a restart lacks them.
 	Result     lease.JobResult  `json:"-"`

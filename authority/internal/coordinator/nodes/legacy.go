@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// A release before 0.4 records the lowering of an ordinal only in the audit log.
+// Data 0.3: it has recorded the lowering of an ordinal only in the audit log.
 
 // recentOrdinalMoves is among how many imports of an ordinal a lowering is looked for.
 const recentOrdinalMoves = 100

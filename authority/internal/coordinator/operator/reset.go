@@ -49,8 +49,8 @@ type ResetFacts struct {
 	Reservations []reservation.Reservation // may include those of other scopes
 }
 
-// HasResetHook reports whether some node resets s after an unclean end. Sidecars of 0.3 declare no
-// hooks, and only the replica that they poll knows of theirs.
+// HasResetHook reports whether some node resets s after an unclean end.
+// Caller 0.3: its sidecars declare no hooks, and only the replica that they poll knows of theirs.
 func HasResetHook(core *coordinator.Core, s scope.Scope) bool {
 	p := core.Config().Policies.Find(s).Policy
 	if p.OnUncleanEnd != lease.CleanAfter {

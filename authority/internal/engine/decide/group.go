@@ -33,7 +33,7 @@ func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission
 	if refused != nil {
 		return refused
 	}
-	by := fmt.Sprintf("%s %s", w.Holder.Kind, w.Holder.ID) // the format that lease.HolderOf and the previous version parse
+	by := fmt.Sprintf("%s %s", w.Holder.Kind, w.Holder.ID) // the format that lease.HolderOf parses
 	s.replaceWaiting(f, w, waiting)
 	if refusal.Closed() {
 		return nil

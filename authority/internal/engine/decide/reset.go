@@ -309,7 +309,7 @@ func (s *txState) updateUnlisted(a Action, before lease.Record, ch lease.Change)
 	if a.Verb == VerbForceRelease { // it raises the epoch without a grant
 		u.Epoch = rec.Epoch
 	}
-	if a.Verb == VerbCleaned || rec.Forgotten { // an older sidecar ignores the mark, and runs its hook
+	if a.Verb == VerbCleaned || rec.Forgotten { // Caller 0.3: its sidecar ignores the mark, and runs its hook
 		u.SkipsReset, u.OwesReset = false, false
 	}
 	rec.Listing = u.Encode()

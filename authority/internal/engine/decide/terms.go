@@ -141,7 +141,7 @@ func (s *txState) listingInUseOf(sc scope.Scope) string {
 	return listingInUse(stored, s.leasesOf(s.scopeID(sc)))
 }
 
-// listingInUse ignores the listing of a free device, which a replica of release 0.3 leaves behind.
+// listingInUse ignores the listing of a free device. Data 0.3: it has left such listings behind.
 func listingInUse(rec lease.Record, held []lease.Lease) string {
 	isFree := rec.State == lease.Open && len(held) == 0
 	if isFree || inventory.IsUnlisted(rec.Listing) {

@@ -47,8 +47,8 @@ type Report struct {
 	Holds   []Hold
 	Effects []effect.Effect
 	Tenants []string // of the node
-	// Complete: the node knows of every effect since its first lease, and Effects
-	// has all that were asked for. Older sidecars never say so.
+	// Complete: the node knows of every effect since its first lease, and Effects has all that were asked for.
+	// Caller 0.1: its sidecars never say so.
 	Complete bool
 	// IsCut says that another replica has left out the older effects.
 	IsCut bool

@@ -49,7 +49,7 @@ func MarkLease(l lease.Lease, listing string) lease.Lease {
 	return l
 }
 
-// ListingOfLease returns "" for a keep, for a scope outside the inventory, and for a grant by release 0.3.
+// ListingOfLease returns "" for a keep and for a scope outside the inventory. Data 0.3: its grants have none.
 func ListingOfLease(l lease.Lease) string { return l.Marks[markListing] }
 
 // LabelsOfLease returns the labels that the holder of l gets.

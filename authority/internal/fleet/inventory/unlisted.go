@@ -10,12 +10,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Unlisted remembers a device name that was missing from the inventory of its tenant at its first grant.
-// The record of the scope has it in place of a Listing, also while the scope is free. An older replica reads
-// it as a listing without labels, and removes it.
+// Unlisted remembers a device name that was missing from the inventory of its tenant at its first grant. The record
+// of the scope has it in place of a Listing, also while the scope is free.
 type Unlisted struct {
-	// Epoch is that of the record. Any other one shows a grant by an older replica, by another site, or in
-	// lost history. The name may have been a real device then.
+	// Epoch is that of the record. Any other one shows a grant by another site, or in lost history. The name may have
+	// been a real device then.
 	Epoch epoch.Epoch `json:"epoch"`
 	// SkipsReset says that the name has certainly never been reset or listed.
 	SkipsReset bool `json:"skips_reset,omitempty"`

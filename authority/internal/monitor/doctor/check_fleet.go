@@ -202,7 +202,7 @@ func checkVersions(f *facts) verdict {
 		if !f.rules.Alive(s) {
 			continue
 		}
-		software := buildinfo.WithRelease(f.nodeOf(s).Software) // an older replica may have stored it
+		software := buildinfo.WithRelease(f.nodeOf(s).Software) // Data 0.3: it has stored the text without a release
 		why, advice, known := versionMismatch(software, this.Software)
 		if !known {
 			unknown++
@@ -230,7 +230,7 @@ func versionMismatch(program, authority string) (why, advice string, known bool)
 	case !semver.IsValid(theirs) || !semver.IsValid(ours):
 		return "", "", false
 	case module.IsPseudoVersion(theirs) != module.IsPseudoVersion(ours):
-		return "", "", false // a commit before 0.4 that is no release: v0.0.0 does not say how old it is
+		return "", "", false // Caller 0.3: for a commit that is no release, v0.0.0 does not say how old it is
 	case semver.Compare(theirs, ours) > 0:
 		return "newer than " + authority, "Upgrade the authority first: it rejects what it does not know.", true
 	case hasReleaseBetween(theirs, ours):

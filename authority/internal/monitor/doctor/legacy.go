@@ -6,8 +6,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// reasonNamesResetHook is for a quarantine that is older than the retention of the audit log. The row
-// of a scope, which is that of 0.3, has the cause only in its text.
+// reasonNamesResetHook is for a quarantine that is older than the retention of the audit log.
+// Data 0.5: the row of a scope has the cause only in its text.
 func reasonNamesResetHook(r lease.Record) bool {
 	return strings.HasPrefix(r.Reason, "the reset hook ")
 }

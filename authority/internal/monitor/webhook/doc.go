@@ -1,7 +1,7 @@
 // Package webhook sends events of scopes to HTTP receivers, signed as Standard Webhooks specifies
 // (https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md).
 //
-// The audit log is the outbox: its line is committed with the event, also by an older replica. Each
+// The audit log is the outbox: its line is committed with the event. Each
 // webhook has a cursor in that log. A replica claims the cursor with a compare-and-swap, sends one
 // message, and moves the cursor. The claim and the backoff are both a time in the cursor before which
 // no replica sends. No transaction causes an overdue lease, so a periodic scan writes that line.

@@ -38,7 +38,7 @@ type event struct {
 	line  store.AuditLine
 	scope scope.Scope // zero: the line is about a domain
 
-	blockReason string // of the end of a lease; empty: a replica of 0.3 has ended it
+	blockReason string // of the end of a lease. Data 0.3: it is empty
 }
 
 func reopenActions() []string {
@@ -81,7 +81,7 @@ func (s *Sender) readEvent(ctx context.Context, to Endpoint, line store.AuditLin
 		line.Reason = strings.TrimPrefix(line.Reason, "domain *: ")
 	}
 	ev := &event{kind: classifyLine(line.Audit), line: line}
-	if ev.isFailingReset() && !to.wantsEvent(eventBlocked) { // release 0.4 quarantined the device at this point
+	if ev.isFailingReset() && !to.wantsEvent(eventBlocked) { // Caller 0.4: its receivers expect a quarantine here
 		ev.kind = eventQuarantined
 	}
 	if ev.kind == "" || !to.wantsEvent(ev.kind) || !to.overlapsPattern(line.Scope) {
@@ -133,8 +133,8 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 // hasBlockedScope reports whether a line is the end of a lease that has blocked its scope, and neither a
 // reset hook nor the time opens it. The next line about that lease tells of the block.
 //
-// The event is still sent for the line of the end, as a replica of 0.3
-// sends it: all replicas share one cursor, which can stop between the two lines.
+// Peer 0.5: the event is sent for the line of the end, as its replicas send it. All replicas share one cursor, which
+// can stop between the two lines.
 func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	end := ev.line
 	blocks := store.AuditFilter{

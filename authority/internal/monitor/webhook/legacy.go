@@ -11,14 +11,14 @@ import (
 )
 
 // isLineAboutKeys reports whether a line opens the idempotency keys of a domain, and not its scopes.
-// Both have had the same action since 0.2. Users' scripts filter by that action, so it cannot change.
+// Both have the same action. Users' scripts filter by that action, so it cannot change.
 func isLineAboutKeys(line lease.Audit) bool {
 	return strings.HasPrefix(line.Reason, "idempotency keys: ")
 }
 
-// hasBlockedScopeWithoutLine is hasBlockedScope for a lease that a replica of 0.3 or earlier has ended.
-// The reason of the scope names the lease, and the line that reopens the scope repeats the reason. The
-// scope is read first, so a concurrent reopening is seen in one of them.
+// hasBlockedScopeWithoutLine is hasBlockedScope for an end without such a line. Data 0.3: it has written none.
+// The reason of the scope names the lease, and the line that reopens the scope repeats the reason. The scope is read
+// first, so a concurrent reopening is seen in one of them.
 func (s *Sender) hasBlockedScopeWithoutLine(ctx context.Context, ev *event) (bool, error) {
 	l, err := s.readLease(ctx, ev)
 	if err != nil {

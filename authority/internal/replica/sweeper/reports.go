@@ -56,7 +56,7 @@ func earliestDataLoss(closed []lease.Record, last *lease.DataLoss) time.Time {
 		return store.EarliestOpenLoss(last, time.Time{})
 	}
 	first := slices.MinFunc(closed, func(a, b lease.Record) int { return a.ForgottenAt.Compare(b.ForgottenAt) }).ForgottenAt
-	if first.IsZero() { // release 0.1 has stored no time
+	if first.IsZero() { // Data 0.1: it has stored no time
 		return first
 	}
 	return store.EarliestOpenLoss(last, first)

@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// DataLossQuery selects what ScanDataLoss reads. An older replica declares a data loss by cut_at alone, so
-// the text may describe an earlier one.
+// DataLossQuery selects what ScanDataLoss reads.
+// Data 0.3: it has declared a data loss by cut_at alone, so the text may describe an earlier one.
 const DataLossQuery = `SELECT cut_at, data_loss_at = cut_at, data_loss FROM authority`
 
 // ScanDataLoss reads the row of DataLossQuery. It returns nil if there was no data loss.
