@@ -141,7 +141,7 @@ func listUncountedReasons() []lease.Reason {
 	beforeTransaction := []lease.Reason{lease.CommandTooOld, lease.ForeignTenant, lease.RateLimited, lease.UpgradeNeeded}
 	ofRegistration := []lease.Reason{lease.NodeConflict, lease.WrongSite}
 	ofOtherCommands := []lease.Reason{lease.NotWaiting, lease.WrongOrdinal}
-	ofOtherPackages := []lease.Reason{lease.NoReason, "busy", "keys-unseen", "defect", "denied", "key-missing", "certificate-expired"}
+	ofOtherPackages := []lease.Reason{lease.NoReason, "keys-unseen", "defect", "denied", "key-missing", "certificate-expired"}
 	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands, ofOtherPackages)
 }
 
