@@ -39,7 +39,7 @@
 //     the definition of a fenced table by a transaction that does not call fence.
 //   - Protection against anything that disables triggers: session_replication_role, a superuser.
 //   - Speed for bulk writes to a fenced table. They take about twice as long, because each row is
-//     checked (a million copied rows: 1.3 s instead of 0.6 s).
+//     checked (a million copied rows: 1.3 s instead of 600 ms).
 //   - That a newer holder never waits. It waits for an open transaction of the older holder, even of
 //     a paused one. Set idle_in_transaction_session_timeout.
 package postgres
