@@ -3,12 +3,17 @@ package sidecartest
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/environment"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -30,6 +35,20 @@ func (u *memoryUplink) Run(ctx context.Context) error {
 	k := u.parts.Keeper
 	u.Link.Run(ctx, k, nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: k.Nudged, Woken: u.parts.Wake})
 	return nil
+}
+
+// Do keeps a session that has waiting requests open, as a stop by a signal does. An idle session is closed.
+func (u *memoryUplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
+	if cmd.Close && u.hasWaitingRequests() {
+		return lease.Answer{}, keeper.ErrUnreachable
+	}
+	return u.Authority.Do(ctx, cmd)
+}
+
+func (u *memoryUplink) hasWaitingRequests() bool {
+	var waiters []waitqueue.Waiter
+	u.AsOperator(func(o Operator) { waiters = o.ListWaiters() })
+	return slices.ContainsFunc(waiters, func(w waitqueue.Waiter) bool { return w.Node == thisNode })
 }
 
 func (u *memoryUplink) CheckOwner(ctx context.Context, scopes []string) (owner bool, whyNot string, err error) {
