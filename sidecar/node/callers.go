@@ -130,6 +130,7 @@ type Held struct {
 	Lineage  string
 	Job      ownership.Job
 	Link     string // the link in the request's Origin
+	By       string // who has started the job, from the same Origin
 	InFlight int64
 	// Survivors names the processes that hold up the end of the hold; empty: none was found.
 	Survivors string

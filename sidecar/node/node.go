@@ -330,6 +330,7 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		Lineage:   r.Lineage,
 		Job:       r.Job,
 		Link:      r.Origin.Link,
+		By:        r.Origin.By,
 		Survivors: n.survivors.nameRemainingProcesses(h),
 	}, true
 }

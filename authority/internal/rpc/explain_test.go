@@ -70,7 +70,7 @@ func TestFC38_ExplainShowsTheHighestOrdinalThatSucceeded(t *testing.T) {
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released", Succeeded: true}}})
 	_, advice = b.explainScope(queued)
 	require.Contains(t, advice, "The highest successful ordinal is 7. Runs with a lower ordinal are refused.")
-	require.Contains(t, advice, "forgeyard concurrency lower-ordinal "+queued+" --from 7 ")
+	require.Contains(t, advice, "forgeyard lower-ordinal "+queued+" --from 7 ")
 }
 
 // A mistyped ordinal shuts everybody out for good, unless somebody takes it back.

@@ -199,7 +199,7 @@ func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	advice := strings.Join(got.GetAdvice(), "\n")
 	require.Contains(t, advice, `controller:deployer on node node-a has held the scope since`)
 	require.Contains(t, advice, "Its sidecar reports: owned, writes in flight: 2")
-	require.Contains(t, advice, fmt.Sprintf(`forgeyard concurrency force-release %s --epoch %d --reason "<why>"`, prod, held.GetEpoch()))
+	require.Contains(t, advice, fmt.Sprintf(`forgeyard force-release %s --epoch %d --reason "<why>"`, prod, held.GetEpoch()))
 
 	b.advanceClock(ttl + time.Second)
 	got = explain()

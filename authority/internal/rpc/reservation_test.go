@@ -199,7 +199,7 @@ func TestFC85_ExplainSaysWhatKeepsOthersOutAndHowToLiftIt(t *testing.T) {
 	require.Contains(t, explain(), "Acquire it with", "nobody is kept out yet")
 	_, err = b.createReservation(&pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "unhealthy", Why: "no console"})
 	require.NoError(t, err)
-	require.Contains(t, explain(), "drained by person:planner without an end: unhealthy, no console. To lift the drain: forgeyard concurrency undrain acme/device:board-1")
+	require.Contains(t, explain(), "drained by person:planner without an end: unhealthy, no console. To lift the drain: forgeyard undrain acme/device:board-1")
 	require.NotContains(t, explain(), "Acquire it with")
 }
 

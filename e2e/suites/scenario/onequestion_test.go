@@ -50,7 +50,7 @@ func TestReopen_EightConnectionsNeedOneShortCommand(t *testing.T) {
 	for _, way := range b.bothWays() {
 		b.cancelWithEightConnections(t, node, prod, "")
 		advised := findAdvisedReopen(t, b.runAsJob(node, 0, "forgeyard explain "+prod+way))
-		require.Regexp(t, `^forgeyard reopen \S+ --epoch \d+ --seen TEXT$`, advised)
+		require.Regexp(t, `^forgeyard reopen \S+ --epoch [\d.]+ --seen TEXT$`, advised)
 		require.Equal(t, advised, findAdvisedReopen(t, b.runAsJob(node, 0, "forgeyard blocked"+way)))
 		require.Contains(t, b.runAsJob(node, 0, "forgeyard reopen 'acme/*' --seen x"+way), "left out: 1")
 		require.Contains(t, b.runAsJob(node, 0, advised+way), "effects whose outcome stays unknown: 8")
@@ -92,7 +92,7 @@ func TestReopen_ACommandFromBeforeTheReportOpensNothing(t *testing.T) {
 	b.waitUntilExplained(prod, "went silent")
 	b.waitUntilExplained(staging, "went silent")
 	stale := findAdvisedReopen(t, b.runAsJob(other, 0, "forgeyard explain "+prod))
-	require.Regexp(t, `--epoch \d+ --without node-a --seen TEXT$`, stale)
+	require.Regexp(t, `--epoch [\d.]+ --without node-a --seen TEXT$`, stale)
 	require.Equal(t, stale, findAdvisedReopen(t, b.runAsOperator("explain", prod)))
 	b.runAsJob(other, 0, findAdvisedReopen(t, b.runAsJob(other, 0, "forgeyard explain "+staging)))
 

@@ -34,6 +34,19 @@ func serveAuthority(t *testing.T) string { return serveService(t, scripted{}) }
 
 func serveService(t *testing.T, service pb.ConcurrencyServiceServer) string {
 	t.Helper()
+	return serveOverTLS(t, grpc.UnaryInterceptor(authorized), func(srv *grpc.Server) {
+		pb.RegisterConcurrencyServiceServer(srv, service)
+		if blocked, ok := service.(pb.BlockedServiceServer); ok {
+			pb.RegisterBlockedServiceServer(srv, blocked)
+		}
+		if sites, ok := service.(pb.SiteServiceServer); ok {
+			pb.RegisterSiteServiceServer(srv, sites)
+		}
+	})
+}
+
+func serveOverTLS(t *testing.T, option grpc.ServerOption, register func(*grpc.Server)) string {
+	t.Helper()
 	ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)
 	require.NoError(t, err)
 	cert, err := ca.IssueServer([]string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)}, time.Now(), time.Hour)
@@ -42,14 +55,8 @@ func serveService(t *testing.T, service pb.ConcurrencyServiceServer) string {
 	require.NoError(t, ca.Save(dir))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	srv := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13})), grpc.UnaryInterceptor(authorized))
-	pb.RegisterConcurrencyServiceServer(srv, service)
-	if blocked, ok := service.(pb.BlockedServiceServer); ok {
-		pb.RegisterBlockedServiceServer(srv, blocked)
-	}
-	if sites, ok := service.(pb.SiteServiceServer); ok {
-		pb.RegisterSiteServiceServer(srv, sites)
-	}
+	srv := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13})), option)
+	register(srv)
 	go func() { _ = srv.Serve(l) }() // ends with Stop
 	t.Cleanup(srv.Stop)
 	return operatorFile(t, dir, l.Addr().String(), token)

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -22,30 +20,21 @@ import (
 type crowded struct {
 	scripted
 	leases int
-	first  bool // it answers as the first release does: without tokens, totals and abilities
 }
 
-func (c crowded) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
-	if c.first {
-		return &pb.GetStatusResponse{}, nil
-	}
+func (crowded) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
 	return &pb.GetStatusResponse{Abilities: ability.List()}, nil
 }
 
 func (c crowded) ListLeases(_ context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
 	list := &pb.ListLeasesResponse{}
-	if c.first && strings.Contains(r.GetScope(), "*") {
-		return nil, status.Error(codes.InvalidArgument, "scope must read tenant/kind:name")
-	}
 	if r.GetScope() != "" {
 		return list, nil
 	}
 	from, _ := strconv.Atoi(r.GetPageToken())
-	to := min(from+int(cmp.Or(r.GetLimit(), 1000)), c.leases)
-	if !c.first {
-		to, list.Total = min(to, from+1200), int32(c.leases)
-	}
-	if !c.first && to < c.leases {
+	to := min(from+int(cmp.Or(r.GetLimit(), 1000)), from+1200, c.leases)
+	list.Total = int32(c.leases)
+	if to < c.leases {
 		list.NextPageToken = strconv.Itoa(to)
 	}
 	for i := from; i < to; i++ {
@@ -60,7 +49,7 @@ func (crowded) ForceRelease(_ context.Context, r *pb.ForceReleaseRequest) (*pb.F
 
 func TestAListIsPrintedWholeOrSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
-	paged, first, huge := serveService(t, crowded{leases: 2950}), serveService(t, crowded{leases: 2950, first: true}), serveService(t, crowded{leases: 10001, first: true})
+	paged := serveService(t, crowded{leases: 2950})
 	for _, c := range []struct {
 		config, args string
 		rows         int
@@ -70,10 +59,6 @@ func TestAListIsPrintedWholeOrSaysWhatIsMissing(t *testing.T) {
 		{paged, "leases --limit 2950", 2950, "acme/custom:2949", ""},
 		{paged, "leases --limit 1300", 1300, "acme/custom:1299", "1,300 of 2,950; --limit 0 prints all, and --page-token 1300 the next ones"},
 		{paged, "leases --page-token 1300", 1650, "acme/custom:2949", ""},
-		{first, "leases", 2950, "acme/custom:2949", ""},
-		{first, "leases --limit 5", 5, "acme/custom:4", "the first 5; there may be more: --limit 0 prints all"},
-		{huge, "leases", 10000, "acme/custom:9999", "the first 10,000; there may be more, but this authority has no pagination. Use a filter, or upgrade the authority"},
-		{first, "nodes --limit 1", 2, "node-a", "1 of 2; --limit 0 prints all"}, // with the line about its revocation
 		{paged, "leases --scope acme/environment:staging", 0, "SCOPE", "scope acme/environment:staging: not found"},
 		{paged, "leases --scope " + prod, 0, "SCOPE", ""},
 		{paged, "leases --scope acem/*", 0, "SCOPE", "pattern acem/*: no lease is on record for a scope that matches it and that you can see; check the spelling"},
@@ -103,23 +88,12 @@ func TestJSONHasTheTotalAndTheTokenOfTheLastPage(t *testing.T) {
 	}
 }
 
-func TestAFilterThatAnOlderAuthorityLacksIsRefused(t *testing.T) {
-	t.Parallel()
-	config := serveService(t, crowded{leases: 3, first: true})
-	for _, filter := range []string{"--search=web", "--scope=acme/*"} {
-		code, out, errOut := forgeyard(t, "concurrency", "leases", filter, "--config", config)
-		require.Equal(t, 1, code)
-		require.Empty(t, out)
-		require.Contains(t, errOut, "upgrade the authority")
-	}
-}
-
 func TestForceReleaseTakesTheShortFormOfAnEpoch(t *testing.T) {
 	t.Parallel()
 	config := serveService(t, crowded{})
 	for text, want := range map[string]int{"1·7": cli.ExitRefused, "1.7": cli.ExitRefused, "1,7": cli.ExitUsage} {
 		code, _, errOut := forgeyard(t, "concurrency", "force-release", prod, "--epoch", text, "--reason", "r", "--config", config)
 		require.Equal(t, want, code, errOut)
-		require.Contains(t, errOut, map[int]string{cli.ExitRefused: "epoch 1099511627783:", cli.ExitUsage: "such as 101038.15"}[want])
+		require.Contains(t, errOut, map[int]string{cli.ExitRefused: "epoch 1·7:", cli.ExitUsage: "such as 101038.15"}[want])
 	}
 }

@@ -18,7 +18,7 @@ func main() {
 		return
 	}
 	if text := show.FormatError(err); text != "" {
-		fmt.Fprintln(os.Stderr, "forgeyard:", text)
+		fmt.Fprintln(os.Stderr, "forgeyard:", show.ShortenEpochs(text))
 	}
 	if exit, ok := errors.AsType[*cli.ExitError](err); ok && exit.Die != nil {
 		exit.Die()

@@ -86,7 +86,7 @@ func TestTokenCreate_PrintsAJoinLine(t *testing.T) {
 
 func TestTokenCreate_PrintsNoLineThatCannotWork(t *testing.T) {
 	t.Parallel()
-	for want, e := range map[string]*pb.JoinEndpoint{"too old for --join-line": nil, "does not have the CA": {NodePort: 7400}} {
+	for want, e := range map[string]*pb.JoinEndpoint{"does not have the CA": {NodePort: 7400}} {
 		code, out, errOut := forgeyard(t, "token", "create", "--tenant", "acme", "--join-line", "--config", serveService(t, joinable{endpoint: e}))
 		require.Equal(t, 1, code)
 		require.Empty(t, out)

@@ -12,7 +12,7 @@ import (
 )
 
 func (scripted) ListReservations(context.Context, *pb.ListReservationsRequest) (*pb.ListReservationsResponse, error) {
-	return &pb.ListReservationsResponse{Reservations: []*pb.Reservation{
+	return &pb.ListReservationsResponse{Total: 5, Reservations: []*pb.Reservation{
 		{Id: "01JF8Z6M0000000000000000R4", Kind: "units", On: "acme/device:board-1", Owner: "nightly run", Units: 1, Hard: true, StartsAt: at(30), ExpiresAt: at(50), State: "pending", Why: "release tests"},
 		{Id: "01JF8Z6M0000000000000000R3", Kind: "freeze", On: "acme/environment:prod-*", Owner: "person:op2", StartsAt: at(1), ExpiresAt: at(59), State: "active", Why: "no deployments until Monday"},
 		{Id: "01JF8Z6M0000000000000000R2", Kind: "drain", On: "acme/device:board-2", Owner: "person:ann", StartsAt: at(2), State: "active", Cause: "unhealthy", Why: "no console since noon"},

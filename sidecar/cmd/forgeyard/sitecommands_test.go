@@ -17,13 +17,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-func TestAnAuthorityWithoutSitesIsCalledTooOld(t *testing.T) {
+func TestAnAuthorityThatLacksACallIsCalledTooOld(t *testing.T) {
 	t.Parallel()
 	config := serveAuthority(t)
 	for _, line := range []string{"sites", "domains", "domains ask west", "handover acme/* --to west --reason r", "take-over acme/* --down-since 14:02 --reason r"} {
 		code, _, said := forgeyard(t, append(strings.Fields(line), "-c", config)...)
-		require.Equal(t, 117, code, line)
-		require.Equal(t, "forgeyard: this authority is too old: it does not know sites; upgrade the authority\n", said, line)
+		require.Equal(t, 1, code, line)
+		require.Contains(t, said, "is too old for this command: upgrade it", line)
 	}
 }
 

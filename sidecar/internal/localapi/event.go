@@ -130,6 +130,9 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 			if peer.canUseHoldOf(h.UID) {
 				e.Lineage, e.Link, e.DetachedFor = h.Lineage, h.Link, v.remainingDetachTime(h.Binding)
 				e.Job = string(h.Job)
+				if h.By != "" {
+					e.By = &h.By
+				}
 			}
 			out.Holds = append(out.Holds, e)
 		}

@@ -38,7 +38,7 @@ func adviseSilentNodes(x Explanation) []string {
 	const listed = 10
 	return []string{
 		"These nodes have not reported since the data loss: " + textlist.JoinFirst(x.Silent, listed, ", ") + ". The scope reopens by itself if they report nothing open.",
-		fmt.Sprintf("If a node is gone for good, check what its jobs did. Then excuse it for all scopes: forgeyard concurrency nodes remove %s --reason \"<what you checked>\"", x.Silent[0]),
+		fmt.Sprintf("If a node is gone for good, check what its jobs did. Then excuse it for all scopes: forgeyard nodes remove %s --reason \"<what you checked>\"", x.Silent[0]),
 	}
 }
 
@@ -49,7 +49,7 @@ func adviseOrdinal(x Explanation) []string {
 	}
 	return []string{
 		fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused. A run with --operation rollback is not.", x.Ordinal),
-		fmt.Sprintf("If that ordinal was a mistake, lower it: forgeyard concurrency lower-ordinal %s --from %d --to <last correct ordinal> --reason \"<why>\"", x.Scope, x.Ordinal),
+		fmt.Sprintf("If that ordinal was a mistake, lower it: forgeyard lower-ordinal %s --from %d --to <last correct ordinal> --reason \"<why>\"", x.Scope, x.Ordinal),
 	}
 }
 
@@ -59,7 +59,7 @@ func adviseQueue(x Explanation) []string {
 		return nil
 	}
 	next := x.Queue[0].Waiter
-	out := []string{fmt.Sprintf("Waiting requests: %d. The next one is %s on node %s, since %s. List them: forgeyard concurrency waiters --scope %s",
+	out := []string{fmt.Sprintf("Waiting requests: %d. The next one is %s on node %s, since %s. List them: forgeyard waiters --scope %s",
 		x.Queued, next.Holder, next.Node, formatTime(next.EnqueuedAt), x.Scope)}
 	if next.Parked != "" {
 		out = append(out, "That request cannot be granted yet, and lets others pass: "+next.Parked+".")
@@ -268,7 +268,7 @@ func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
 }
 
 func forceReleaseCommandLine(x Explanation, epoch fmt.Stringer) string {
-	return fmt.Sprintf("forgeyard concurrency force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
+	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
@@ -327,7 +327,8 @@ func describeBlock(x Explanation) string { return fmt.Sprintf("%s is blocked: %s
 func adviseBlocked(x Explanation) []string {
 	out := []string{describeBlock(x)}
 	if slices.ContainsFunc(x.Unsettled, func(l lease.Lease) bool { return !l.Accounted }) {
-		out = append(out, "When its node comes back and every write has an outcome, the scope reopens by itself.")
+		out = append(out, "If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. "+
+			"If the runner has died during `forgeyard run`, do not wait for that: the killed command keeps the scope blocked.")
 	}
 	awaitsReports := len(x.Silent) > 0 && x.TimePause > 0 // every node counts as silent during the pause
 	if awaitsReports {
@@ -353,9 +354,13 @@ func adviseBlocked(x Explanation) []string {
 	return out
 }
 
+func describeQuarantine(x Explanation) string {
+	return fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason)
+}
+
 func adviseQuarantined(x Explanation) []string {
 	return []string{
-		fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason),
+		describeQuarantine(x),
 		adviseReopen(x, "Repair it"),
 	}
 }
@@ -409,13 +414,13 @@ func adviseAwaitingReset(x Explanation) []string {
 	case r.IsStopped:
 		return []string{
 			"No job gets the scope: " + r.String() + ".",
-			fmt.Sprintf("To continue the retries: forgeyard concurrency undrain %s --reason \"<why>\"", x.Scope),
+			fmt.Sprintf("To continue the retries: forgeyard undrain %s --reason \"<why>\"", x.Scope),
 		}
 	case r.IsFailing:
 		return []string{
 			"No job gets the scope: " + r.String() + ".",
 			"Repair it. It returns to service when a retry succeeds, and waiting jobs keep their positions.",
-			fmt.Sprintf("To stop the retries and reject the jobs: forgeyard concurrency drain %s --cause unhealthy --reason \"<why>\"", x.Scope),
+			fmt.Sprintf("To stop the retries and reject the jobs: forgeyard drain %s --cause unhealthy --reason \"<why>\"", x.Scope),
 		}
 	case r.IsAutomatic:
 		out := []string{

@@ -343,6 +343,6 @@ func adviseLabelQueue(x Explanation) []string {
 		return []string{text + " You cannot see their queue."}
 	}
 	w := q.First[0].Waiter
-	return []string{fmt.Sprintf("%s The first one is %s on node %s, which wants %s. Another device may serve it. List them: forgeyard concurrency waiters --scope %s",
+	return []string{fmt.Sprintf("%s The first one is %s on node %s, which wants %s. Another device may serve it. List them: forgeyard waiters --scope %s",
 		text, w.Holder, w.Node, strings.Join(w.Selectors(), " and "), w.Asks[0].Scope)}
 }

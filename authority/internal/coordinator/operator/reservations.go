@@ -329,7 +329,7 @@ func adviseReservations(x Explanation) []string {
 			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the freeze: forgeyard unfreeze %s --reason \"<why>\"", r, r.ID),
 				fmt.Sprintf("To run in spite of the freeze, with an entry in the audit log: forgeyard run --override-freeze \"<why>\" --scope %s -- <command>", x.Scope))
 		case reservation.Drain:
-			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the drain: forgeyard concurrency undrain %s --reason \"<why>\"", r, x.Scope))
+			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the drain: forgeyard undrain %s --reason \"<why>\"", r, x.Scope))
 		}
 	}
 	return out

@@ -1020,6 +1020,7 @@ type ExplainScopeResponse struct {
 	Finished []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
 	// About how long it takes until the scope reopens by itself, under the policy reopen_after. Absent: it does not.
 	ReopensIn     *durationpb.Duration `protobuf:"bytes,1001,opt,name=reopens_in,json=reopensIn,proto3" json:"reopens_in,omitempty"`
+	Brief         *Brief               `protobuf:"bytes,1002,opt,name=brief,proto3,oneof" json:"brief,omitempty"` // The advice for a terminal. An authority of 0.5 sends none.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1215,6 +1216,66 @@ func (x *ExplainScopeResponse) GetReopensIn() *durationpb.Duration {
 	return nil
 }
 
+func (x *ExplainScopeResponse) GetBrief() *Brief {
+	if x != nil {
+		return x.Brief
+	}
+	return nil
+}
+
+// Brief is the advice about a scope for a reader who also sees its reason and its queue.
+type Brief struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Advice        []string               `protobuf:"bytes,1,rep,name=advice,proto3" json:"advice,omitempty"`   // The sentences that repeat neither.
+	Command       string                 `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"` // The command to run next, with which one of the sentences ends. Empty if there is none.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Brief) Reset() {
+	*x = Brief{}
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Brief) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Brief) ProtoMessage() {}
+
+func (x *Brief) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Brief.ProtoReflect.Descriptor instead.
+func (*Brief) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Brief) GetAdvice() []string {
+	if x != nil {
+		return x.Advice
+	}
+	return nil
+}
+
+func (x *Brief) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 // PendingForceRelease is a force release that one person has requested. Another person completes it
 // with a force release of the same epoch and the same accept_unreconciled.
 type PendingForceRelease struct {
@@ -1231,7 +1292,7 @@ type PendingForceRelease struct {
 
 func (x *PendingForceRelease) Reset() {
 	*x = PendingForceRelease{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1304,7 @@ func (x *PendingForceRelease) String() string {
 func (*PendingForceRelease) ProtoMessage() {}
 
 func (x *PendingForceRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1317,7 @@ func (x *PendingForceRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingForceRelease.ProtoReflect.Descriptor instead.
 func (*PendingForceRelease) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PendingForceRelease) GetEpoch() uint64 {
@@ -1318,7 +1379,7 @@ type ListWaitersRequest struct {
 
 func (x *ListWaitersRequest) Reset() {
 	*x = ListWaitersRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1391,7 @@ func (x *ListWaitersRequest) String() string {
 func (*ListWaitersRequest) ProtoMessage() {}
 
 func (x *ListWaitersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1404,7 @@ func (x *ListWaitersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersRequest.ProtoReflect.Descriptor instead.
 func (*ListWaitersRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListWaitersRequest) GetScope() string {
@@ -1420,7 +1481,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1432,7 +1493,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1445,7 +1506,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListWaitersResponse) GetWaiters() []*Waiting {
@@ -1488,7 +1549,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1561,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1574,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Policy) GetRequirement() string {
@@ -1591,7 +1652,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1603,7 +1664,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1616,7 +1677,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PreviewRequest) GetScopes() []string {
@@ -1661,7 +1722,7 @@ type PreviewResponse struct {
 
 func (x *PreviewResponse) Reset() {
 	*x = PreviewResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1734,7 @@ func (x *PreviewResponse) String() string {
 func (*PreviewResponse) ProtoMessage() {}
 
 func (x *PreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1747,7 @@ func (x *PreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewResponse.ProtoReflect.Descriptor instead.
 func (*PreviewResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PreviewResponse) GetMode() string {
@@ -1750,7 +1811,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1823,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1836,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Decision) GetScope() string {
@@ -1866,7 +1927,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +1939,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +1952,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AuditEntry) GetAt() *timestamppb.Timestamp {
@@ -1970,7 +2031,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2043,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2056,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForceReleaseRequest) GetCommandId() string {
@@ -2042,7 +2103,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2115,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2128,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForceReleaseResponse) GetAnswer() *Answer {
@@ -2090,7 +2151,7 @@ type LowerOrdinalRequest struct {
 
 func (x *LowerOrdinalRequest) Reset() {
 	*x = LowerOrdinalRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2163,7 @@ func (x *LowerOrdinalRequest) String() string {
 func (*LowerOrdinalRequest) ProtoMessage() {}
 
 func (x *LowerOrdinalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2176,7 @@ func (x *LowerOrdinalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LowerOrdinalRequest.ProtoReflect.Descriptor instead.
 func (*LowerOrdinalRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LowerOrdinalRequest) GetCommandId() string {
@@ -2162,7 +2223,7 @@ type LowerOrdinalResponse struct {
 
 func (x *LowerOrdinalResponse) Reset() {
 	*x = LowerOrdinalResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2235,7 @@ func (x *LowerOrdinalResponse) String() string {
 func (*LowerOrdinalResponse) ProtoMessage() {}
 
 func (x *LowerOrdinalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2248,7 @@ func (x *LowerOrdinalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LowerOrdinalResponse.ProtoReflect.Descriptor instead.
 func (*LowerOrdinalResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LowerOrdinalResponse) GetAnswer() *Answer {
@@ -2211,7 +2272,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2284,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2297,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateJoinTokenRequest) GetTenants() []string {
@@ -2278,14 +2339,14 @@ type CreateJoinTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`             // The secret.
 	Fingerprint   string                 `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // The name of the token in lists and in the audit log.
-	Endpoint      *JoinEndpoint          `protobuf:"bytes,3,opt,name=endpoint,proto3" json:"endpoint,omitempty"`       // An older authority sends none.
+	Endpoint      *JoinEndpoint          `protobuf:"bytes,3,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2358,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2371,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateJoinTokenResponse) GetToken() string {
@@ -2350,7 +2411,7 @@ type JoinEndpoint struct {
 
 func (x *JoinEndpoint) Reset() {
 	*x = JoinEndpoint{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2423,7 @@ func (x *JoinEndpoint) String() string {
 func (*JoinEndpoint) ProtoMessage() {}
 
 func (x *JoinEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2436,7 @@ func (x *JoinEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinEndpoint.ProtoReflect.Descriptor instead.
 func (*JoinEndpoint) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JoinEndpoint) GetHosts() []string {
@@ -2416,7 +2477,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2489,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2502,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListJoinTokensRequest) GetPageToken() string {
@@ -2469,7 +2530,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2542,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2555,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListJoinTokensResponse) GetTokens() []*JoinToken {
@@ -2534,7 +2595,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2607,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2620,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JoinToken) GetFingerprint() string {
@@ -2620,7 +2681,7 @@ type RevokeJoinTokenRequest struct {
 
 func (x *RevokeJoinTokenRequest) Reset() {
 	*x = RevokeJoinTokenRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2693,7 @@ func (x *RevokeJoinTokenRequest) String() string {
 func (*RevokeJoinTokenRequest) ProtoMessage() {}
 
 func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2706,7 @@ func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RevokeJoinTokenRequest) GetFingerprint() string {
@@ -2663,7 +2724,7 @@ type RevokeJoinTokenResponse struct {
 
 func (x *RevokeJoinTokenResponse) Reset() {
 	*x = RevokeJoinTokenResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2736,7 @@ func (x *RevokeJoinTokenResponse) String() string {
 func (*RevokeJoinTokenResponse) ProtoMessage() {}
 
 func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2749,7 @@ func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{32}
 }
 
 type RevokeNodeRequest struct {
@@ -2704,7 +2765,7 @@ type RevokeNodeRequest struct {
 
 func (x *RevokeNodeRequest) Reset() {
 	*x = RevokeNodeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2777,7 @@ func (x *RevokeNodeRequest) String() string {
 func (*RevokeNodeRequest) ProtoMessage() {}
 
 func (x *RevokeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2790,7 @@ func (x *RevokeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeNodeRequest.ProtoReflect.Descriptor instead.
 func (*RevokeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RevokeNodeRequest) GetNode() string {
@@ -2772,7 +2833,7 @@ type RevokeNodeResponse struct {
 
 func (x *RevokeNodeResponse) Reset() {
 	*x = RevokeNodeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2784,7 +2845,7 @@ func (x *RevokeNodeResponse) String() string {
 func (*RevokeNodeResponse) ProtoMessage() {}
 
 func (x *RevokeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2797,7 +2858,7 @@ func (x *RevokeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeNodeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RevokeNodeResponse) GetLeases() int32 {
@@ -2834,7 +2895,7 @@ type RestoreNodeRequest struct {
 
 func (x *RestoreNodeRequest) Reset() {
 	*x = RestoreNodeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +2907,7 @@ func (x *RestoreNodeRequest) String() string {
 func (*RestoreNodeRequest) ProtoMessage() {}
 
 func (x *RestoreNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +2920,7 @@ func (x *RestoreNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNodeRequest.ProtoReflect.Descriptor instead.
 func (*RestoreNodeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RestoreNodeRequest) GetNode() string {
@@ -2898,7 +2959,7 @@ type RestoreNodeResponse struct {
 
 func (x *RestoreNodeResponse) Reset() {
 	*x = RestoreNodeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2971,7 @@ func (x *RestoreNodeResponse) String() string {
 func (*RestoreNodeResponse) ProtoMessage() {}
 
 func (x *RestoreNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +2984,7 @@ func (x *RestoreNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNodeResponse.ProtoReflect.Descriptor instead.
 func (*RestoreNodeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{36}
 }
 
 type ListAuditRequest struct {
@@ -2947,7 +3008,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3020,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3033,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListAuditRequest) GetScope() string {
@@ -3057,7 +3118,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3130,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3143,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -3126,7 +3187,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3138,7 +3199,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3151,7 +3212,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{38}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -3192,7 +3253,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3204,7 +3265,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3217,7 +3278,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{39}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveNodeResponse) GetLeases() int32 {
@@ -3247,7 +3308,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3320,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3333,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{40}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *EnrollRequest) GetToken() string {
@@ -3321,7 +3382,7 @@ type EnrollResponse struct {
 
 func (x *EnrollResponse) Reset() {
 	*x = EnrollResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +3394,7 @@ func (x *EnrollResponse) String() string {
 func (*EnrollResponse) ProtoMessage() {}
 
 func (x *EnrollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +3407,7 @@ func (x *EnrollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollResponse.ProtoReflect.Descriptor instead.
 func (*EnrollResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{41}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *EnrollResponse) GetCertificateChainDer() [][]byte {
@@ -3381,7 +3442,7 @@ type ListBlockedRequest struct {
 
 func (x *ListBlockedRequest) Reset() {
 	*x = ListBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3393,7 +3454,7 @@ func (x *ListBlockedRequest) String() string {
 func (*ListBlockedRequest) ProtoMessage() {}
 
 func (x *ListBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3406,7 +3467,7 @@ func (x *ListBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ListBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{42}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListBlockedRequest) GetScope() string {
@@ -3441,7 +3502,7 @@ type ListBlockedResponse struct {
 
 func (x *ListBlockedResponse) Reset() {
 	*x = ListBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3514,7 @@ func (x *ListBlockedResponse) String() string {
 func (*ListBlockedResponse) ProtoMessage() {}
 
 func (x *ListBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3527,7 @@ func (x *ListBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlockedResponse.ProtoReflect.Descriptor instead.
 func (*ListBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{43}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListBlockedResponse) GetScopes() []*ClosedState {
@@ -3499,7 +3560,7 @@ type GetEvidenceRequest struct {
 
 func (x *GetEvidenceRequest) Reset() {
 	*x = GetEvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3572,7 @@ func (x *GetEvidenceRequest) String() string {
 func (*GetEvidenceRequest) ProtoMessage() {}
 
 func (x *GetEvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3585,7 @@ func (x *GetEvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEvidenceRequest.ProtoReflect.Descriptor instead.
 func (*GetEvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{44}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetEvidenceRequest) GetScope() string {
@@ -3543,7 +3604,7 @@ type GetEvidenceResponse struct {
 
 func (x *GetEvidenceResponse) Reset() {
 	*x = GetEvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3616,7 @@ func (x *GetEvidenceResponse) String() string {
 func (*GetEvidenceResponse) ProtoMessage() {}
 
 func (x *GetEvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[45]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3629,7 @@ func (x *GetEvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEvidenceResponse.ProtoReflect.Descriptor instead.
 func (*GetEvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{45}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetEvidenceResponse) GetEvidence() *Evidence {
@@ -3591,7 +3652,7 @@ type ReconcileScopeRequest struct {
 
 func (x *ReconcileScopeRequest) Reset() {
 	*x = ReconcileScopeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3603,7 +3664,7 @@ func (x *ReconcileScopeRequest) String() string {
 func (*ReconcileScopeRequest) ProtoMessage() {}
 
 func (x *ReconcileScopeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[46]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3616,7 +3677,7 @@ func (x *ReconcileScopeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcileScopeRequest.ProtoReflect.Descriptor instead.
 func (*ReconcileScopeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{46}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReconcileScopeRequest) GetCommandId() string {
@@ -3657,7 +3718,7 @@ type ReconcileScopeResponse struct {
 
 func (x *ReconcileScopeResponse) Reset() {
 	*x = ReconcileScopeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3730,7 @@ func (x *ReconcileScopeResponse) String() string {
 func (*ReconcileScopeResponse) ProtoMessage() {}
 
 func (x *ReconcileScopeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[47]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3743,7 @@ func (x *ReconcileScopeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcileScopeResponse.ProtoReflect.Descriptor instead.
 func (*ReconcileScopeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{47}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReconcileScopeResponse) GetAnswer() *Answer {
@@ -3715,7 +3776,7 @@ type ResolveScopeRequest struct {
 
 func (x *ResolveScopeRequest) Reset() {
 	*x = ResolveScopeRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3788,7 @@ func (x *ResolveScopeRequest) String() string {
 func (*ResolveScopeRequest) ProtoMessage() {}
 
 func (x *ResolveScopeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[48]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3801,7 @@ func (x *ResolveScopeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveScopeRequest.ProtoReflect.Descriptor instead.
 func (*ResolveScopeRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{48}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ResolveScopeRequest) GetCommandId() string {
@@ -3801,7 +3862,7 @@ type ResolveScopeResponse struct {
 
 func (x *ResolveScopeResponse) Reset() {
 	*x = ResolveScopeResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3813,7 +3874,7 @@ func (x *ResolveScopeResponse) String() string {
 func (*ResolveScopeResponse) ProtoMessage() {}
 
 func (x *ResolveScopeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[49]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3826,7 +3887,7 @@ func (x *ResolveScopeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveScopeResponse.ProtoReflect.Descriptor instead.
 func (*ResolveScopeResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{49}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResolveScopeResponse) GetAnswer() *Answer {
@@ -3851,7 +3912,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +3924,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[50]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +3937,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{50}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListReservationsRequest) GetScope() string {
@@ -3932,7 +3993,7 @@ type ListReservationsResponse struct {
 
 func (x *ListReservationsResponse) Reset() {
 	*x = ListReservationsResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4005,7 @@ func (x *ListReservationsResponse) String() string {
 func (*ListReservationsResponse) ProtoMessage() {}
 
 func (x *ListReservationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[51]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4018,7 @@ func (x *ListReservationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsResponse.ProtoReflect.Descriptor instead.
 func (*ListReservationsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{51}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListReservationsResponse) GetReservations() []*Reservation {
@@ -3999,7 +4060,7 @@ type CreateReservationRequest struct {
 
 func (x *CreateReservationRequest) Reset() {
 	*x = CreateReservationRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4011,7 +4072,7 @@ func (x *CreateReservationRequest) String() string {
 func (*CreateReservationRequest) ProtoMessage() {}
 
 func (x *CreateReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[52]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4024,7 +4085,7 @@ func (x *CreateReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReservationRequest.ProtoReflect.Descriptor instead.
 func (*CreateReservationRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{52}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CreateReservationRequest) GetCommandId() string {
@@ -4106,7 +4167,7 @@ type CreateReservationResponse struct {
 
 func (x *CreateReservationResponse) Reset() {
 	*x = CreateReservationResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4179,7 @@ func (x *CreateReservationResponse) String() string {
 func (*CreateReservationResponse) ProtoMessage() {}
 
 func (x *CreateReservationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[53]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4192,7 @@ func (x *CreateReservationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReservationResponse.ProtoReflect.Descriptor instead.
 func (*CreateReservationResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{53}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CreateReservationResponse) GetReservation() *Reservation {
@@ -4153,7 +4214,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4226,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[54]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4239,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{54}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RenewReservationRequest) GetCommandId() string {
@@ -4218,7 +4279,7 @@ type RenewReservationResponse struct {
 
 func (x *RenewReservationResponse) Reset() {
 	*x = RenewReservationResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +4291,7 @@ func (x *RenewReservationResponse) String() string {
 func (*RenewReservationResponse) ProtoMessage() {}
 
 func (x *RenewReservationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[55]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +4304,7 @@ func (x *RenewReservationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationResponse.ProtoReflect.Descriptor instead.
 func (*RenewReservationResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{55}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RenewReservationResponse) GetReservation() *Reservation {
@@ -4264,7 +4325,7 @@ type ReleaseReservationRequest struct {
 
 func (x *ReleaseReservationRequest) Reset() {
 	*x = ReleaseReservationRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4337,7 @@ func (x *ReleaseReservationRequest) String() string {
 func (*ReleaseReservationRequest) ProtoMessage() {}
 
 func (x *ReleaseReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[56]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4350,7 @@ func (x *ReleaseReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseReservationRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseReservationRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{56}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReleaseReservationRequest) GetCommandId() string {
@@ -4322,7 +4383,7 @@ type ReleaseReservationResponse struct {
 
 func (x *ReleaseReservationResponse) Reset() {
 	*x = ReleaseReservationResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4334,7 +4395,7 @@ func (x *ReleaseReservationResponse) String() string {
 func (*ReleaseReservationResponse) ProtoMessage() {}
 
 func (x *ReleaseReservationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[57]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4347,7 +4408,7 @@ func (x *ReleaseReservationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseReservationResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseReservationResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{57}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReleaseReservationResponse) GetReservation() *Reservation {
@@ -4370,7 +4431,7 @@ type ListIdempotencyRequest struct {
 
 func (x *ListIdempotencyRequest) Reset() {
 	*x = ListIdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4443,7 @@ func (x *ListIdempotencyRequest) String() string {
 func (*ListIdempotencyRequest) ProtoMessage() {}
 
 func (x *ListIdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[58]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4456,7 @@ func (x *ListIdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*ListIdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{58}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListIdempotencyRequest) GetState() string {
@@ -4444,7 +4505,7 @@ type ListIdempotencyResponse struct {
 
 func (x *ListIdempotencyResponse) Reset() {
 	*x = ListIdempotencyResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4517,7 @@ func (x *ListIdempotencyResponse) String() string {
 func (*ListIdempotencyResponse) ProtoMessage() {}
 
 func (x *ListIdempotencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[59]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4530,7 @@ func (x *ListIdempotencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIdempotencyResponse.ProtoReflect.Descriptor instead.
 func (*ListIdempotencyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{59}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListIdempotencyResponse) GetRecords() []*IdempotencyRecord {
@@ -4506,7 +4567,7 @@ type ResolveIdempotencyRequest struct {
 
 func (x *ResolveIdempotencyRequest) Reset() {
 	*x = ResolveIdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4518,7 +4579,7 @@ func (x *ResolveIdempotencyRequest) String() string {
 func (*ResolveIdempotencyRequest) ProtoMessage() {}
 
 func (x *ResolveIdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[60]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4531,7 +4592,7 @@ func (x *ResolveIdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveIdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*ResolveIdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{60}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ResolveIdempotencyRequest) GetAttempt() string {
@@ -4578,7 +4639,7 @@ type ResolveIdempotencyResponse struct {
 
 func (x *ResolveIdempotencyResponse) Reset() {
 	*x = ResolveIdempotencyResponse{}
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[61]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4651,7 @@ func (x *ResolveIdempotencyResponse) String() string {
 func (*ResolveIdempotencyResponse) ProtoMessage() {}
 
 func (x *ResolveIdempotencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[61]
+	mi := &file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4664,7 @@ func (x *ResolveIdempotencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveIdempotencyResponse.ProtoReflect.Descriptor instead.
 func (*ResolveIdempotencyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{61}
+	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ResolveIdempotencyResponse) GetRecord() *IdempotencyRecord {
@@ -4711,7 +4772,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xe7\b\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xae\t\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4737,7 +4798,12 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\rdevice_reason\x183 \x01(\tR\fdeviceReason\x12E\n" +
 	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\x129\n" +
 	"\n" +
-	"reopens_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\treopensIn\"\x84\x02\n" +
+	"reopens_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\treopensIn\x12;\n" +
+	"\x05brief\x18\xea\a \x01(\v2\x1f.forgeyard.concurrency.v1.BriefH\x00R\x05brief\x88\x01\x01B\b\n" +
+	"\x06_brief\"9\n" +
+	"\x05Brief\x12\x16\n" +
+	"\x06advice\x18\x01 \x03(\tR\x06advice\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\tR\acommand\"\x84\x02\n" +
 	"\x13PendingForceRelease\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12/\n" +
 	"\x13accept_unreconciled\x18\x02 \x01(\bR\x12acceptUnreconciled\x12\x14\n" +
@@ -5064,7 +5130,7 @@ func file_forgeyard_concurrency_v1_concurrency_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_concurrency_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_concurrency_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_forgeyard_concurrency_v1_concurrency_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 	(*GetStatusRequest)(nil),           // 0: forgeyard.concurrency.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),          // 1: forgeyard.concurrency.v1.GetStatusResponse
@@ -5078,206 +5144,208 @@ var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 	(*ListEffectsResponse)(nil),        // 9: forgeyard.concurrency.v1.ListEffectsResponse
 	(*ExplainScopeRequest)(nil),        // 10: forgeyard.concurrency.v1.ExplainScopeRequest
 	(*ExplainScopeResponse)(nil),       // 11: forgeyard.concurrency.v1.ExplainScopeResponse
-	(*PendingForceRelease)(nil),        // 12: forgeyard.concurrency.v1.PendingForceRelease
-	(*ListWaitersRequest)(nil),         // 13: forgeyard.concurrency.v1.ListWaitersRequest
-	(*ListWaitersResponse)(nil),        // 14: forgeyard.concurrency.v1.ListWaitersResponse
-	(*Policy)(nil),                     // 15: forgeyard.concurrency.v1.Policy
-	(*PreviewRequest)(nil),             // 16: forgeyard.concurrency.v1.PreviewRequest
-	(*PreviewResponse)(nil),            // 17: forgeyard.concurrency.v1.PreviewResponse
-	(*Decision)(nil),                   // 18: forgeyard.concurrency.v1.Decision
-	(*AuditEntry)(nil),                 // 19: forgeyard.concurrency.v1.AuditEntry
-	(*ForceReleaseRequest)(nil),        // 20: forgeyard.concurrency.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil),       // 21: forgeyard.concurrency.v1.ForceReleaseResponse
-	(*LowerOrdinalRequest)(nil),        // 22: forgeyard.concurrency.v1.LowerOrdinalRequest
-	(*LowerOrdinalResponse)(nil),       // 23: forgeyard.concurrency.v1.LowerOrdinalResponse
-	(*CreateJoinTokenRequest)(nil),     // 24: forgeyard.concurrency.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),    // 25: forgeyard.concurrency.v1.CreateJoinTokenResponse
-	(*JoinEndpoint)(nil),               // 26: forgeyard.concurrency.v1.JoinEndpoint
-	(*ListJoinTokensRequest)(nil),      // 27: forgeyard.concurrency.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),     // 28: forgeyard.concurrency.v1.ListJoinTokensResponse
-	(*JoinToken)(nil),                  // 29: forgeyard.concurrency.v1.JoinToken
-	(*RevokeJoinTokenRequest)(nil),     // 30: forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	(*RevokeJoinTokenResponse)(nil),    // 31: forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	(*RevokeNodeRequest)(nil),          // 32: forgeyard.concurrency.v1.RevokeNodeRequest
-	(*RevokeNodeResponse)(nil),         // 33: forgeyard.concurrency.v1.RevokeNodeResponse
-	(*RestoreNodeRequest)(nil),         // 34: forgeyard.concurrency.v1.RestoreNodeRequest
-	(*RestoreNodeResponse)(nil),        // 35: forgeyard.concurrency.v1.RestoreNodeResponse
-	(*ListAuditRequest)(nil),           // 36: forgeyard.concurrency.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),          // 37: forgeyard.concurrency.v1.ListAuditResponse
-	(*RemoveNodeRequest)(nil),          // 38: forgeyard.concurrency.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 39: forgeyard.concurrency.v1.RemoveNodeResponse
-	(*EnrollRequest)(nil),              // 40: forgeyard.concurrency.v1.EnrollRequest
-	(*EnrollResponse)(nil),             // 41: forgeyard.concurrency.v1.EnrollResponse
-	(*ListBlockedRequest)(nil),         // 42: forgeyard.concurrency.v1.ListBlockedRequest
-	(*ListBlockedResponse)(nil),        // 43: forgeyard.concurrency.v1.ListBlockedResponse
-	(*GetEvidenceRequest)(nil),         // 44: forgeyard.concurrency.v1.GetEvidenceRequest
-	(*GetEvidenceResponse)(nil),        // 45: forgeyard.concurrency.v1.GetEvidenceResponse
-	(*ReconcileScopeRequest)(nil),      // 46: forgeyard.concurrency.v1.ReconcileScopeRequest
-	(*ReconcileScopeResponse)(nil),     // 47: forgeyard.concurrency.v1.ReconcileScopeResponse
-	(*ResolveScopeRequest)(nil),        // 48: forgeyard.concurrency.v1.ResolveScopeRequest
-	(*ResolveScopeResponse)(nil),       // 49: forgeyard.concurrency.v1.ResolveScopeResponse
-	(*ListReservationsRequest)(nil),    // 50: forgeyard.concurrency.v1.ListReservationsRequest
-	(*ListReservationsResponse)(nil),   // 51: forgeyard.concurrency.v1.ListReservationsResponse
-	(*CreateReservationRequest)(nil),   // 52: forgeyard.concurrency.v1.CreateReservationRequest
-	(*CreateReservationResponse)(nil),  // 53: forgeyard.concurrency.v1.CreateReservationResponse
-	(*RenewReservationRequest)(nil),    // 54: forgeyard.concurrency.v1.RenewReservationRequest
-	(*RenewReservationResponse)(nil),   // 55: forgeyard.concurrency.v1.RenewReservationResponse
-	(*ReleaseReservationRequest)(nil),  // 56: forgeyard.concurrency.v1.ReleaseReservationRequest
-	(*ReleaseReservationResponse)(nil), // 57: forgeyard.concurrency.v1.ReleaseReservationResponse
-	(*ListIdempotencyRequest)(nil),     // 58: forgeyard.concurrency.v1.ListIdempotencyRequest
-	(*ListIdempotencyResponse)(nil),    // 59: forgeyard.concurrency.v1.ListIdempotencyResponse
-	(*ResolveIdempotencyRequest)(nil),  // 60: forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	(*ResolveIdempotencyResponse)(nil), // 61: forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	nil,                                // 62: forgeyard.concurrency.v1.Decision.WhyEntry
-	(*durationpb.Duration)(nil),        // 63: google.protobuf.Duration
-	(*Lease)(nil),                      // 64: forgeyard.concurrency.v1.Lease
-	(*SetVersion)(nil),                 // 65: forgeyard.concurrency.v1.SetVersion
-	(*timestamppb.Timestamp)(nil),      // 66: google.protobuf.Timestamp
-	(*NodeHealth)(nil),                 // 67: forgeyard.concurrency.v1.NodeHealth
-	(*Effect)(nil),                     // 68: forgeyard.concurrency.v1.Effect
-	(*Summary)(nil),                    // 69: forgeyard.concurrency.v1.Summary
-	(*Hold)(nil),                       // 70: forgeyard.concurrency.v1.Hold
-	(*Waiting)(nil),                    // 71: forgeyard.concurrency.v1.Waiting
-	(*Reservation)(nil),                // 72: forgeyard.concurrency.v1.Reservation
-	(*ReportedEffect)(nil),             // 73: forgeyard.concurrency.v1.ReportedEffect
-	(*Answer)(nil),                     // 74: forgeyard.concurrency.v1.Answer
-	(*ClosedState)(nil),                // 75: forgeyard.concurrency.v1.ClosedState
-	(*Evidence)(nil),                   // 76: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),                 // 77: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyRecord)(nil),          // 78: forgeyard.concurrency.v1.IdempotencyRecord
+	(*Brief)(nil),                      // 12: forgeyard.concurrency.v1.Brief
+	(*PendingForceRelease)(nil),        // 13: forgeyard.concurrency.v1.PendingForceRelease
+	(*ListWaitersRequest)(nil),         // 14: forgeyard.concurrency.v1.ListWaitersRequest
+	(*ListWaitersResponse)(nil),        // 15: forgeyard.concurrency.v1.ListWaitersResponse
+	(*Policy)(nil),                     // 16: forgeyard.concurrency.v1.Policy
+	(*PreviewRequest)(nil),             // 17: forgeyard.concurrency.v1.PreviewRequest
+	(*PreviewResponse)(nil),            // 18: forgeyard.concurrency.v1.PreviewResponse
+	(*Decision)(nil),                   // 19: forgeyard.concurrency.v1.Decision
+	(*AuditEntry)(nil),                 // 20: forgeyard.concurrency.v1.AuditEntry
+	(*ForceReleaseRequest)(nil),        // 21: forgeyard.concurrency.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil),       // 22: forgeyard.concurrency.v1.ForceReleaseResponse
+	(*LowerOrdinalRequest)(nil),        // 23: forgeyard.concurrency.v1.LowerOrdinalRequest
+	(*LowerOrdinalResponse)(nil),       // 24: forgeyard.concurrency.v1.LowerOrdinalResponse
+	(*CreateJoinTokenRequest)(nil),     // 25: forgeyard.concurrency.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),    // 26: forgeyard.concurrency.v1.CreateJoinTokenResponse
+	(*JoinEndpoint)(nil),               // 27: forgeyard.concurrency.v1.JoinEndpoint
+	(*ListJoinTokensRequest)(nil),      // 28: forgeyard.concurrency.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),     // 29: forgeyard.concurrency.v1.ListJoinTokensResponse
+	(*JoinToken)(nil),                  // 30: forgeyard.concurrency.v1.JoinToken
+	(*RevokeJoinTokenRequest)(nil),     // 31: forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	(*RevokeJoinTokenResponse)(nil),    // 32: forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	(*RevokeNodeRequest)(nil),          // 33: forgeyard.concurrency.v1.RevokeNodeRequest
+	(*RevokeNodeResponse)(nil),         // 34: forgeyard.concurrency.v1.RevokeNodeResponse
+	(*RestoreNodeRequest)(nil),         // 35: forgeyard.concurrency.v1.RestoreNodeRequest
+	(*RestoreNodeResponse)(nil),        // 36: forgeyard.concurrency.v1.RestoreNodeResponse
+	(*ListAuditRequest)(nil),           // 37: forgeyard.concurrency.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),          // 38: forgeyard.concurrency.v1.ListAuditResponse
+	(*RemoveNodeRequest)(nil),          // 39: forgeyard.concurrency.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 40: forgeyard.concurrency.v1.RemoveNodeResponse
+	(*EnrollRequest)(nil),              // 41: forgeyard.concurrency.v1.EnrollRequest
+	(*EnrollResponse)(nil),             // 42: forgeyard.concurrency.v1.EnrollResponse
+	(*ListBlockedRequest)(nil),         // 43: forgeyard.concurrency.v1.ListBlockedRequest
+	(*ListBlockedResponse)(nil),        // 44: forgeyard.concurrency.v1.ListBlockedResponse
+	(*GetEvidenceRequest)(nil),         // 45: forgeyard.concurrency.v1.GetEvidenceRequest
+	(*GetEvidenceResponse)(nil),        // 46: forgeyard.concurrency.v1.GetEvidenceResponse
+	(*ReconcileScopeRequest)(nil),      // 47: forgeyard.concurrency.v1.ReconcileScopeRequest
+	(*ReconcileScopeResponse)(nil),     // 48: forgeyard.concurrency.v1.ReconcileScopeResponse
+	(*ResolveScopeRequest)(nil),        // 49: forgeyard.concurrency.v1.ResolveScopeRequest
+	(*ResolveScopeResponse)(nil),       // 50: forgeyard.concurrency.v1.ResolveScopeResponse
+	(*ListReservationsRequest)(nil),    // 51: forgeyard.concurrency.v1.ListReservationsRequest
+	(*ListReservationsResponse)(nil),   // 52: forgeyard.concurrency.v1.ListReservationsResponse
+	(*CreateReservationRequest)(nil),   // 53: forgeyard.concurrency.v1.CreateReservationRequest
+	(*CreateReservationResponse)(nil),  // 54: forgeyard.concurrency.v1.CreateReservationResponse
+	(*RenewReservationRequest)(nil),    // 55: forgeyard.concurrency.v1.RenewReservationRequest
+	(*RenewReservationResponse)(nil),   // 56: forgeyard.concurrency.v1.RenewReservationResponse
+	(*ReleaseReservationRequest)(nil),  // 57: forgeyard.concurrency.v1.ReleaseReservationRequest
+	(*ReleaseReservationResponse)(nil), // 58: forgeyard.concurrency.v1.ReleaseReservationResponse
+	(*ListIdempotencyRequest)(nil),     // 59: forgeyard.concurrency.v1.ListIdempotencyRequest
+	(*ListIdempotencyResponse)(nil),    // 60: forgeyard.concurrency.v1.ListIdempotencyResponse
+	(*ResolveIdempotencyRequest)(nil),  // 61: forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	(*ResolveIdempotencyResponse)(nil), // 62: forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	nil,                                // 63: forgeyard.concurrency.v1.Decision.WhyEntry
+	(*durationpb.Duration)(nil),        // 64: google.protobuf.Duration
+	(*Lease)(nil),                      // 65: forgeyard.concurrency.v1.Lease
+	(*SetVersion)(nil),                 // 66: forgeyard.concurrency.v1.SetVersion
+	(*timestamppb.Timestamp)(nil),      // 67: google.protobuf.Timestamp
+	(*NodeHealth)(nil),                 // 68: forgeyard.concurrency.v1.NodeHealth
+	(*Effect)(nil),                     // 69: forgeyard.concurrency.v1.Effect
+	(*Summary)(nil),                    // 70: forgeyard.concurrency.v1.Summary
+	(*Hold)(nil),                       // 71: forgeyard.concurrency.v1.Hold
+	(*Waiting)(nil),                    // 72: forgeyard.concurrency.v1.Waiting
+	(*Reservation)(nil),                // 73: forgeyard.concurrency.v1.Reservation
+	(*ReportedEffect)(nil),             // 74: forgeyard.concurrency.v1.ReportedEffect
+	(*Answer)(nil),                     // 75: forgeyard.concurrency.v1.Answer
+	(*ClosedState)(nil),                // 76: forgeyard.concurrency.v1.ClosedState
+	(*Evidence)(nil),                   // 77: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),                 // 78: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyRecord)(nil),          // 79: forgeyard.concurrency.v1.IdempotencyRecord
 }
 var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
-	63, // 0: forgeyard.concurrency.v1.GetStatusResponse.time_pause_remaining:type_name -> google.protobuf.Duration
-	4,  // 1: forgeyard.concurrency.v1.ListLeasesResponse.leases:type_name -> forgeyard.concurrency.v1.LeaseRow
-	64, // 2: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
-	63, // 3: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
-	63, // 4: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
-	7,  // 5: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
-	63, // 6: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
-	65, // 7: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	65, // 8: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	66, // 9: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	63, // 10: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
-	66, // 11: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
-	66, // 12: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	67, // 13: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
-	63, // 14: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
-	68, // 15: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	69, // 16: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
-	70, // 17: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
-	64, // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
-	19, // 19: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
-	15, // 20: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
-	71, // 21: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
-	72, // 22: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	12, // 23: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
-	63, // 24: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
-	71, // 25: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
-	73, // 26: forgeyard.concurrency.v1.ExplainScopeResponse.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	63, // 27: forgeyard.concurrency.v1.ExplainScopeResponse.reopens_in:type_name -> google.protobuf.Duration
-	66, // 28: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	66, // 29: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	71, // 30: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	63, // 31: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	63, // 32: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	63, // 33: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	63, // 34: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	63, // 35: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	63, // 36: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
-	18, // 37: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	63, // 38: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	62, // 39: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	63, // 40: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	66, // 41: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	74, // 42: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74, // 43: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	63, // 44: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	26, // 45: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
-	29, // 46: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	66, // 47: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	66, // 48: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	63, // 49: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	66, // 50: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	66, // 51: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	19, // 52: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	63, // 53: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	75, // 54: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	76, // 55: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	63, // 56: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	74, // 57: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	76, // 58: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	77, // 59: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	74, // 60: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	72, // 61: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	66, // 62: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	66, // 63: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	63, // 64: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	72, // 65: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	66, // 66: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	63, // 67: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	72, // 68: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	72, // 69: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	78, // 70: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	78, // 71: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,  // 72: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,  // 73: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,  // 74: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,  // 75: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10, // 76: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	16, // 77: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	13, // 78: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	20, // 79: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	22, // 80: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	42, // 81: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	44, // 82: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	46, // 83: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	48, // 84: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	24, // 85: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	27, // 86: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	30, // 87: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	32, // 88: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	34, // 89: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	38, // 90: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	36, // 91: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	50, // 92: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	52, // 93: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	54, // 94: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	56, // 95: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	58, // 96: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	60, // 97: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	40, // 98: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,  // 99: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,  // 100: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,  // 101: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,  // 102: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11, // 103: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	17, // 104: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	14, // 105: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	21, // 106: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	23, // 107: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	43, // 108: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	45, // 109: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	47, // 110: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	49, // 111: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	25, // 112: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	28, // 113: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	31, // 114: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	33, // 115: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	35, // 116: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	39, // 117: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	37, // 118: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	51, // 119: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	53, // 120: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	55, // 121: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	57, // 122: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	59, // 123: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	61, // 124: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	41, // 125: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	99, // [99:126] is the sub-list for method output_type
-	72, // [72:99] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	64,  // 0: forgeyard.concurrency.v1.GetStatusResponse.time_pause_remaining:type_name -> google.protobuf.Duration
+	4,   // 1: forgeyard.concurrency.v1.ListLeasesResponse.leases:type_name -> forgeyard.concurrency.v1.LeaseRow
+	65,  // 2: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
+	64,  // 3: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
+	64,  // 4: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
+	7,   // 5: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
+	64,  // 6: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
+	66,  // 7: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	66,  // 8: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	67,  // 9: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	64,  // 10: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
+	67,  // 11: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
+	67,  // 12: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	68,  // 13: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
+	64,  // 14: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
+	69,  // 15: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	70,  // 16: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
+	71,  // 17: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
+	65,  // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
+	20,  // 19: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
+	16,  // 20: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
+	72,  // 21: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
+	73,  // 22: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	13,  // 23: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
+	64,  // 24: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
+	72,  // 25: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
+	74,  // 26: forgeyard.concurrency.v1.ExplainScopeResponse.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	64,  // 27: forgeyard.concurrency.v1.ExplainScopeResponse.reopens_in:type_name -> google.protobuf.Duration
+	12,  // 28: forgeyard.concurrency.v1.ExplainScopeResponse.brief:type_name -> forgeyard.concurrency.v1.Brief
+	67,  // 29: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	67,  // 30: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	72,  // 31: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	64,  // 32: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	64,  // 33: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	64,  // 34: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	64,  // 35: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	64,  // 36: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	64,  // 37: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	19,  // 38: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
+	64,  // 39: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	63,  // 40: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	64,  // 41: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	67,  // 42: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	75,  // 43: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	75,  // 44: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	64,  // 45: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	27,  // 46: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
+	30,  // 47: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	67,  // 48: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	67,  // 49: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	64,  // 50: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	67,  // 51: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	67,  // 52: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	20,  // 53: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	64,  // 54: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	76,  // 55: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	77,  // 56: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	64,  // 57: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	75,  // 58: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	77,  // 59: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	78,  // 60: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	75,  // 61: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	73,  // 62: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	67,  // 63: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	67,  // 64: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 65: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	73,  // 66: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	67,  // 67: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 68: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	73,  // 69: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	73,  // 70: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	79,  // 71: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	79,  // 72: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,   // 73: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,   // 74: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,   // 75: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,   // 76: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10,  // 77: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	17,  // 78: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	14,  // 79: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	21,  // 80: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	23,  // 81: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	43,  // 82: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	45,  // 83: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	47,  // 84: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	49,  // 85: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	25,  // 86: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	28,  // 87: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	31,  // 88: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	33,  // 89: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	35,  // 90: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	39,  // 91: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	37,  // 92: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	51,  // 93: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	53,  // 94: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	55,  // 95: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	57,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	59,  // 97: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	61,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	41,  // 99: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,   // 100: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,   // 101: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,   // 102: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,   // 103: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11,  // 104: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	18,  // 105: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	15,  // 106: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	22,  // 107: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	24,  // 108: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	44,  // 109: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	46,  // 110: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	48,  // 111: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	50,  // 112: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	26,  // 113: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	29,  // 114: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	32,  // 115: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	34,  // 116: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	36,  // 117: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	40,  // 118: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	38,  // 119: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	52,  // 120: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	54,  // 121: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	56,  // 122: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	58,  // 123: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	60,  // 124: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	62,  // 125: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	42,  // 126: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	100, // [100:127] is the sub-list for method output_type
+	73,  // [73:100] is the sub-list for method input_type
+	73,  // [73:73] is the sub-list for extension type_name
+	73,  // [73:73] is the sub-list for extension extendee
+	0,   // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }
@@ -5290,18 +5358,19 @@ func file_forgeyard_concurrency_v1_concurrency_proto_init() {
 	file_forgeyard_concurrency_v1_lease_proto_init()
 	file_forgeyard_concurrency_v1_node_proto_init()
 	file_forgeyard_concurrency_v1_reservation_proto_init()
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[32].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[34].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[38].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[11].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[23].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[25].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[35].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_concurrency_proto_rawDesc), len(file_forgeyard_concurrency_v1_concurrency_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

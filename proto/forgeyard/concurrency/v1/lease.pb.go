@@ -260,7 +260,7 @@ type Lease struct {
 	SupersededByHolder *Holder                `protobuf:"bytes,25,opt,name=superseded_by_holder,json=supersededByHolder,proto3" json:"superseded_by_holder,omitempty"` // The same as superseded_by, for programs.
 	Origin             *Origin                `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                                                     // The page of the job and the person who started it, if the job has told them.
 	ClaimBy            *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=claim_by,json=claimBy,proto3" json:"claim_by,omitempty"`                                    // a grant that nobody has taken by then goes back
-	// True if a newer request can replace it. An older authority leaves it out.
+	// True if a newer request can replace it.
 	Supersedable *bool             `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
 	Labels       map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
 	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
@@ -853,8 +853,7 @@ type Waiting struct {
 	Position int32    `protobuf:"varint,14,opt,name=position,proto3" json:"position,omitempty"`
 	Ahead    []*Ahead `protobuf:"bytes,15,rep,name=ahead,proto3" json:"ahead,omitempty"`                 // The nearest requests that are served before it.
 	HeldBy   *Summary `protobuf:"bytes,16,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"` // The holder that it waits for. Set together with position.
-	// The reason in parked as one word for programs, such as blocked, frozen or cleaning. Older
-	// authorities leave it empty.
+	// The reason in parked as one word for programs, such as blocked, frozen or cleaning.
 	ParkedReason string `protobuf:"bytes,17,opt,name=parked_reason,json=parkedReason,proto3" json:"parked_reason,omitempty"`
 	// How long the scope of held_by is usually held. Only the node of the request gets it, and only if
 	// enough leases were released.

@@ -324,7 +324,7 @@ type HoldRequest struct {
 	ConfinedBy string `protobuf:"bytes,61,opt,name=confined_by,json=confinedBy,proto3" json:"confined_by,omitempty"`
 	// Hold: the caller answers a grant, an event with a lease in the state acquiring, with
 	// Claim. Without that answer the grant goes back after the claim timeout, so that a
-	// process that stands still keeps no scope. An older sidecar takes the grant by itself.
+	// process that stands still keeps no scope.
 	Claims bool   `protobuf:"varint,1000,opt,name=claims,proto3" json:"claims,omitempty"`
 	Link   string `protobuf:"bytes,1001,opt,name=link,proto3" json:"link,omitempty"` // the page of the job, for people: an http or https URL without credentials
 	By     string `protobuf:"bytes,1002,opt,name=by,proto3" json:"by,omitempty"`     // the person or team that started the job
@@ -335,16 +335,15 @@ type HoldRequest struct {
 	// With waited: the id under which the same job was queued until now. It keeps that queue position.
 	FormerRequest string `protobuf:"bytes,1011,opt,name=former_request,json=formerRequest,proto3" json:"former_request,omitempty"`
 	// The caller states that its job has no network but the sidecar, as the policy confine: required
-	// demands. An older sidecar drops the statement, and the authority then refuses such a scope.
+	// demands.
 	Confined bool `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`
 	// The id of the job on this machine, such as FORGEYARD_JOB_ID. Jobs with one lineage have different
 	// ids, and share a lease only by parent. A job includes its parts: ci-7 includes ci-7/a. Two requests
-	// count as one job if neither has an id and the later one has no parent. An older sidecar ignores it.
+	// count as one job if neither has an id and the later one has no parent.
 	Job string `protobuf:"bytes,1041,opt,name=job,proto3" json:"job,omitempty"`
 	// The hold asks for session.grace. In an outage of the authority it is then suspended at its hard deadline,
 	// and not lost: its writes and its release wait until the authority has confirmed it. Nothing stops what the
-	// caller does without the sidecar. While the hold has work, only paused work has a grace. An older sidecar
-	// ignores this field over gRPC, and rejects it in JSON.
+	// caller does without the sidecar. While the hold has work, only paused work has a grace.
 	Grace bool `protobuf:"varint,1042,opt,name=grace,proto3" json:"grace,omitempty"`
 	// A random id of the calling process, the same for all of its holds. The caller then calls KeepAlive once in
 	// each keep_alive_interval. If it stays silent for longer than a hard deadline, the hold is lost with the reason
@@ -740,13 +739,13 @@ type HoldEvent struct {
 	// it is given back. Release has returned by then.
 	Cleaning bool `protobuf:"varint,24,opt,name=cleaning,proto3" json:"cleaning,omitempty"`
 	// The authority's own word for why it did not grant the request, or has ended the lease: busy,
-	// frozen, site-waits, force-released, ... Empty if it gave none, or the sidecar is older than 0.4.
+	// frozen, site-waits, force-released, ... Empty if it gave none.
 	Cause string `protobuf:"bytes,25,opt,name=cause,proto3" json:"cause,omitempty"`
 	// After a release that has blocked the scope: why, and what to do next. For people.
 	BlockNotice string `protobuf:"bytes,26,opt,name=block_notice,json=blockNotice,proto3" json:"block_notice,omitempty"`
 	// After the release of a command, or of the steps of a job: the scope has the policy reconcile, but the job
 	// was not confined, and the sidecar fenced no request or effect. Of nested runs, only one gets it. False if
-	// that is unknown, because the sidecar was restarted or is older than 0.5.
+	// that is unknown, because the sidecar was restarted.
 	LackedFence bool `protobuf:"varint,27,opt,name=lacked_fence,json=lackedFence,proto3" json:"lacked_fence,omitempty"`
 	// While it waits in the authority's queue:
 	Request  string   `protobuf:"bytes,30,opt,name=request,proto3" json:"request,omitempty"`    // its name there: what a holder hands the scope on to
@@ -770,7 +769,7 @@ type HoldEvent struct {
 	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                                                               // the page of the job that has asked for it
 	Labels      map[string]string    `protobuf:"bytes,53,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of a device in the inventory, once it is granted
 	// In Status: the writes, gated reads, raw connections and declared effects that the sidecar has admitted
-	// under the lease. Absent if that is unknown, because the sidecar was restarted or is older.
+	// under the lease. Absent if that is unknown, because the sidecar was restarted.
 	FencedRequests *int64 `protobuf:"varint,54,opt,name=fenced_requests,json=fencedRequests,proto3,oneof" json:"fenced_requests,omitempty"`
 	Job            string `protobuf:"bytes,55,opt,name=job,proto3" json:"job,omitempty"`         // in Status, for the caller's own holds: the id of the job that has asked for it
 	Warning        string `protobuf:"bytes,56,opt,name=warning,proto3" json:"warning,omitempty"` // for the user, once it is granted: the name may be a misspelt device, or the last job has ended uncleanly
@@ -785,9 +784,10 @@ type HoldEvent struct {
 	// The client libraries ask the sidecar to listen in theirs too, if that is another one.
 	NetworkNamespace uint64 `protobuf:"varint,1005,opt,name=network_namespace,json=networkNamespace,proto3" json:"network_namespace,omitempty"`
 	// With parked: opaque. It names the block of the scope, and stays the same when only the text changes.
-	// Absent if the scope is not blocked, or the sidecar or the authority is older than 0.5.
+	// Absent if the scope is not blocked.
 	BlockId           *string              `protobuf:"bytes,1006,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
 	KeepAliveInterval *durationpb.Duration `protobuf:"bytes,1007,opt,name=keep_alive_interval,json=keepAliveInterval,proto3" json:"keep_alive_interval,omitempty"` // how often to call KeepAlive; absent: the hold names no client
+	By                *string              `protobuf:"bytes,1008,opt,name=by,proto3,oneof" json:"by,omitempty"`                                                    // who has started the job that link names; absent after a restart of the sidecar
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1205,6 +1205,13 @@ func (x *HoldEvent) GetKeepAliveInterval() *durationpb.Duration {
 		return x.KeepAliveInterval
 	}
 	return nil
+}
+
+func (x *HoldEvent) GetBy() string {
+	if x != nil && x.By != nil {
+		return *x.By
+	}
+	return ""
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -1818,8 +1825,8 @@ type StatusResponse struct {
 	Proxy         string                 `protobuf:"bytes,9,opt,name=proxy,proto3" json:"proxy,omitempty"` // address of the base-URL listener
 	Detail        string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`
 	Warning       string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`     // a promise that this sidecar cannot keep here, and what to do
-	Abilities     []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them; the first release sends none
-	Providers     []string               `protobuf:"bytes,13,rep,name=providers,proto3" json:"providers,omitempty"` // the names of the configured providers; an older sidecar sends none
+	Abilities     []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them
+	Providers     []string               `protobuf:"bytes,13,rep,name=providers,proto3" json:"providers,omitempty"` // the names of the configured providers
 	Site          string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`         // authority.site of the sidecar, or else the site that its authority has named
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2410,7 +2417,6 @@ type BeginKeyRequest struct {
 	// did not execute, or ask again for the same answer. Empty: one is made.
 	Attempt string `protobuf:"bytes,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Execute the request again if its stored outcome is a failure, unless the policy forbids that.
-	// An older sidecar or authority answers with the stored failure.
 	RetryFailed bool `protobuf:"varint,1000,opt,name=retry_failed,json=retryFailed,proto3" json:"retry_failed,omitempty"`
 	// The operation that this belongs to; default: that of hold_key. One that holds or keeps a scope
 	// may begin a request while a handover waits for it.
@@ -3175,7 +3181,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xef\x12\n" +
+	"\x11_expected_version\"\x8c\x13\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3235,7 +3241,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"hostsProxy\x12,\n" +
 	"\x11network_namespace\x18\xed\a \x01(\x04R\x10networkNamespace\x12\x1f\n" +
 	"\bblock_id\x18\xee\a \x01(\tH\x01R\ablockId\x88\x01\x01\x12J\n" +
-	"\x13keep_alive_interval\x18\xef\a \x01(\v2\x19.google.protobuf.DurationR\x11keepAliveInterval\x1a;\n" +
+	"\x13keep_alive_interval\x18\xef\a \x01(\v2\x19.google.protobuf.DurationR\x11keepAliveInterval\x12\x14\n" +
+	"\x02by\x18\xf0\a \x01(\tH\x02R\x02by\x88\x01\x01\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3246,7 +3253,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
 	"\x10_fenced_requestsB\v\n" +
-	"\t_block_id\"\xb6\x02\n" +
+	"\t_block_idB\x05\n" +
+	"\x03_by\"\xb6\x02\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +

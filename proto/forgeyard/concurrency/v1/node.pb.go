@@ -272,7 +272,7 @@ type InspectResponse struct {
 	Holds   []*Hold                `protobuf:"bytes,3,rep,name=holds,proto3" json:"holds,omitempty"`
 	Effects []*Effect              `protobuf:"bytes,4,rep,name=effects,proto3" json:"effects,omitempty"`
 	// The node knows of every effect since its first lease, and effects has all that were
-	// asked for. Sidecars of earlier versions never say so.
+	// asked for.
 	Complete      bool `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

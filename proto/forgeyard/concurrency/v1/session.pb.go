@@ -672,15 +672,15 @@ type UpFrame_Waiting struct {
 }
 
 type UpFrame_Owner struct {
-	Owner *CheckOwnerRequest `protobuf:"bytes,20,opt,name=owner,proto3,oneof"` // an older authority responds with a fault
+	Owner *CheckOwnerRequest `protobuf:"bytes,20,opt,name=owner,proto3,oneof"`
 }
 
 type UpFrame_Explain struct {
-	Explain *ExplainRequest `protobuf:"bytes,21,opt,name=explain,proto3,oneof"` // a request or a lease of this node; an older authority responds with a fault
+	Explain *ExplainRequest `protobuf:"bytes,21,opt,name=explain,proto3,oneof"` // a request or a lease of this node
 }
 
 type UpFrame_DevicePaths struct {
-	DevicePaths *DevicePathsQuery `protobuf:"bytes,22,opt,name=device_paths,json=devicePaths,proto3,oneof"` // an older authority responds with a fault
+	DevicePaths *DevicePathsQuery `protobuf:"bytes,22,opt,name=device_paths,json=devicePaths,proto3,oneof"`
 }
 
 type UpFrame_Idempotency struct {
@@ -1298,7 +1298,7 @@ type Registered struct {
 	RetryAfter       *durationpb.Duration   `protobuf:"bytes,8,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	LockDelay        *durationpb.Duration   `protobuf:"bytes,9,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	RenewCertificate bool                   `protobuf:"varint,10,opt,name=renew_certificate,json=renewCertificate,proto3" json:"renew_certificate,omitempty"` // it was signed by a CA that is being retired: renew soon
-	Abilities        []string               `protobuf:"bytes,11,rep,name=abilities,proto3" json:"abilities,omitempty"`                                        // of the authority; the first release sends none
+	Abilities        []string               `protobuf:"bytes,11,rep,name=abilities,proto3" json:"abilities,omitempty"`                                        // of the authority
 	Site             string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                                // of the authority; empty: it has no name
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1680,8 +1680,7 @@ type LeaseSet struct {
 	Detail    string                 `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"` // of a rejection
 	// The requests of the session that wait, and those asked for that the authority
 	// knows. One that was asked for and is missing was forgotten: it is to be made
-	// again. One that the sidecar does not know is to be cancelled. An older authority
-	// lists only those asked for.
+	// again. One that the sidecar does not know is to be cancelled.
 	Waiting []*Waiting `protobuf:"bytes,10,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	// Opaque. If two sets have the same token, the store has lost no data between them. Empty: not known.
 	History       string `protobuf:"bytes,1000,opt,name=history,proto3" json:"history,omitempty"`
@@ -2295,7 +2294,7 @@ type Acquire struct {
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
 	FormerRequest string               `protobuf:"bytes,1011,opt,name=former_request,json=formerRequest,proto3" json:"former_request,omitempty"` // under which the job was queued before; it proves waited
 	MissedTurn    bool                 `protobuf:"varint,1012,opt,name=missed_turn,json=missedTurn,proto3" json:"missed_turn,omitempty"`         // the job has left a grant unclaimed, so waited gives it no queue position
-	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest; an older authority has no policy that asks for it
+	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest
 	Enclosed      bool                 `protobuf:"varint,1045,opt,name=enclosed,proto3" json:"enclosed,omitempty"`                               // with any: its job runs inside the hold of a device, which may have the same lineage
 	Covered       bool                 `protobuf:"varint,1050,opt,name=covered,proto3" json:"covered,omitempty"`                                 // with live: the node has stored the ids of these leases, and can account for them after a crash
 	unknownFields protoimpl.UnknownFields
@@ -2879,8 +2878,7 @@ type Release struct {
 	// The request that gets the scope next, whoever else waits: in one step with
 	// the end of this lease, or nothing changes.
 	HandOnTo string `protobuf:"bytes,7,opt,name=hand_on_to,json=handOnTo,proto3" json:"hand_on_to,omitempty"`
-	// The scope stays with the lineage of the lease. The answer has that keep as its holder. An older
-	// authority releases without one.
+	// The scope stays with the lineage of the lease. The answer has that keep as its holder.
 	KeepFor  *durationpb.Duration `protobuf:"bytes,1000,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
 	Unfenced bool                 `protobuf:"varint,1001,opt,name=unfenced,proto3" json:"unfenced,omitempty"` // the sidecar admitted no request of the job; false if that is unknown. It is only shown to users
 	// A fresh ULID, and a number of uses: the node asks for a delegation. The response has it in `more`. An
@@ -3761,7 +3759,7 @@ type BlockedQuery struct {
 	Kinds []string               `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"` // of scopes
 	// Instead of kinds: patterns of the scopes that this node has reset hooks for.
 	Cleaning []string `protobuf:"bytes,2,rep,name=cleaning,proto3" json:"cleaning,omitempty"`
-	// With cleaning: list the idle devices instead of the blocked scopes. An older authority lists none.
+	// With cleaning: list the idle devices instead of the blocked scopes.
 	Idle          bool `protobuf:"varint,1000,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

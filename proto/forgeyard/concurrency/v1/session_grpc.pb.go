@@ -224,7 +224,7 @@ const (
 // HistoryService is served beside SessionService. It takes facts that only users read.
 type HistoryServiceClient interface {
 	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
-	// A repeated report changes nothing. An older authority does not implement it.
+	// A repeated report changes nothing.
 	ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error)
 }
 
@@ -253,7 +253,7 @@ func (c *historyServiceClient) ReportRejectedWrites(ctx context.Context, in *Rep
 // HistoryService is served beside SessionService. It takes facts that only users read.
 type HistoryServiceServer interface {
 	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
-	// A repeated report changes nothing. An older authority does not implement it.
+	// A repeated report changes nothing.
 	ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error)
 	mustEmbedUnimplementedHistoryServiceServer()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
 // Process is what a command knows of the process it runs in.
@@ -54,7 +55,7 @@ type App struct {
 
 // Say tells users what happens to their command, in one line.
 func (a *App) Say(format string, args ...any) {
-	fmt.Fprintln(a.Err, "forgeyard:", plaintext.Visible(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(a.Err, "forgeyard:", show.ShortenEpochs(plaintext.Visible(fmt.Sprintf(format, args...))))
 }
 
 // IsTerminal reports whether a stream is a device other than the null device, which is as much as every

@@ -178,6 +178,8 @@ func toUserError(err error, who string) error {
 		return &ExitError{Code: ExitUnreachable, Text: fmt.Sprintf("%s cannot be reached: %s", who, s.Message())}
 	case codes.Unauthenticated, codes.PermissionDenied:
 		return &ExitError{Code: ExitRefused, Text: fmt.Sprintf("%s refuses: %s", who, s.Message())}
+	case codes.Unimplemented:
+		return fmt.Errorf("%s is too old for this command: upgrade it (%s)", who, s.Message())
 	case codes.InvalidArgument:
 		return cmdline.Usagef("%s", s.Message())
 	default:

@@ -48,7 +48,7 @@ func TestALineEscapesValuesOfEveryType(t *testing.T) {
 	type word string
 	g := &show.Grid{}
 	g.Line("%s %v %s %03d", word("a\nb"), errors.New("c\rd"), []string{"##[e]"}, 7)
-	require.Equal(t, []string{`a\nb c\rd [##\x5be]] 007`}, g.Lines)
+	require.Equal(t, []string{`a\nb c\rd [##\x5be]] 007`}, g.Lines())
 }
 
 // FuzzJSONAndYAML keep a text exactly for programs, and show nothing of it that could act.

@@ -110,8 +110,6 @@ func checkSidecarOwns(ctx context.Context, socket string, scopes []string) error
 	defer conn.Close()
 	r, err := pb.NewOwnerServiceClient(conn).CheckOwner(ctx, &pb.CheckOwnerRequest{Scopes: scopes})
 	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return errors.New("its sidecar is too old to say what its site owns; upgrade it, or use --site")
 	case status.Code(err) == codes.Unavailable && NoSidecar(socket) != "":
 		return status.Error(codes.Unavailable, "its sidecar accepts no connection")
 	case err == nil && !r.GetOwner():

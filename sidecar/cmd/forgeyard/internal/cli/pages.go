@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// maxPageSize is the most rows that an authority returns at once, also one of the first release.
+// maxPageSize is the most rows that an authority returns at once.
 const maxPageSize = 10000
 
 // Pages are the flags of a command that prints a list.
@@ -67,8 +66,6 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 		switch {
 		case err != nil:
 			return all, err
-		case token != "" && isUnpagedResponse(page):
-			return all, errors.New("a replica without pagination responded, and restarted the list; upgrade all replicas")
 		case token == p.Token:
 			all = page
 		default:
@@ -86,45 +83,24 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 
 // PrintList prints what ReadPages has returned, and says on standard error when rows are missing.
 func (a *App) PrintList(p Pages, list Page, rows func(*show.Grid)) error {
-	var missing string
-	read := rowsOf(list).Len()
-	if isUnpagedResponse(list) {
-		missing = applyLimitToUnpaged(p, list)
-	} else if next := list.GetNextPageToken(); next != "" {
-		missing = fmt.Sprintf("%s of %s; --limit 0 prints all, and --page-token %s the next ones", formatThousands(read), formatThousands(int(list.GetTotal())), next)
-	}
 	err := a.Print(list, rows)
-	if err == nil && missing != "" {
-		a.Say("%s", missing)
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-// applyLimitToUnpaged does for an authority of the first release what it leaves out: it sets the total
-// where that is certain, and applies the limit to a list that had none. It returns the message about
-// missing rows, or an empty text.
-func applyLimitToUnpaged(p Pages, list Page) string {
-	read, limit := rowsOf(list).Len(), int(p.Limit)
-	switch read {
-	case maxPageSize:
-		return fmt.Sprintf("the first %s; there may be more, but this authority has no pagination. Use a filter, or upgrade the authority", formatThousands(read))
-	case limit:
-		return fmt.Sprintf("the first %s; there may be more: --limit 0 prints all", formatThousands(read))
+	read := rowsOf(list).Len()
+	total := int(list.GetTotal())
+	counts := formatThousands(read) + " of " + formatThousands(total)
+	switch {
+	case list.GetNextPageToken() != "":
+		a.Say("%s; --limit 0 prints all, and --page-token %s the next ones", counts, list.GetNextPageToken())
+	case p.Token == "" && read == int(p.Limit) && read < total: // the list of a sidecar has no pages
+		a.Say("%s; --limit 0 prints all", counts)
 	}
-	setProtoField(list, "total", int32(read))
-	if limit == 0 || read < limit {
-		return ""
-	}
-	rowsOf(list).Truncate(limit)
-	return fmt.Sprintf("%s of %s; --limit 0 prints all", formatThousands(limit), formatThousands(read))
+	return nil
 }
 
 // Empty reports whether a list has no rows.
 func Empty(list Page) bool { return rowsOf(list).Len() == 0 }
-
-// isUnpagedResponse reports whether the response is from an authority of the first release, which
-// counts nothing.
-func isUnpagedResponse(page Page) bool { return page.GetTotal() == 0 && rowsOf(page).Len() > 0 }
 
 func rowsOf(page Page) protoreflect.List {
 	m := page.ProtoReflect()

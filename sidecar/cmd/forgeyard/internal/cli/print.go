@@ -32,7 +32,7 @@ func checkFormat(f string) error {
 // Print shows a response: as it is, or as the table that rows makes.
 func (a *App) Print(m proto.Message, rows func(*show.Grid)) error {
 	if a.Output == TableFormat {
-		g := &show.Grid{}
+		g := show.NewGrid(a.Out)
 		rows(g)
 		return g.Write(a.Out)
 	}

@@ -16,6 +16,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -39,9 +40,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 				}
 			}
 			var text bytes.Buffer
-			buffered := *a
-			buffered.Out = &text
-			if err := a.Local(func(c pb.LocalServiceClient) error { return printStatus(cmd.Context(), &buffered, c) }); err != nil {
+			if err := a.Local(func(c pb.LocalServiceClient) error { return printStatus(cmd.Context(), a, c, &text) }); err != nil {
 				return err
 			}
 			return redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}.PrintStatus(cmd.Flags(), text.Bytes())
@@ -57,7 +56,8 @@ func NewCommand(a *cli.App) *cobra.Command {
 // after which gRPC gives up a connection, so that a frozen sidecar gets the same message.
 const statusTimeout = 15 * time.Second
 
-func printStatus(ctx context.Context, a *cli.App, c pb.LocalServiceClient) error {
+// printStatus writes to text what belongs on the output of a.
+func printStatus(ctx context.Context, a *cli.App, c pb.LocalServiceClient, text *bytes.Buffer) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	r, err := c.Status(ctx, &pb.StatusRequest{})
@@ -68,7 +68,12 @@ func printStatus(ctx context.Context, a *cli.App, c pb.LocalServiceClient) error
 	if err != nil {
 		return err
 	}
-	return a.Print(r, func(g *show.Grid) { addStatusRows(g, r) })
+	buffered := *a
+	buffered.Out = text
+	return buffered.Print(r, func(g *show.Grid) {
+		g.Width = show.NewGrid(a.Out).Width
+		addStatusRows(g, r)
+	})
 }
 
 func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
@@ -110,7 +115,7 @@ func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 
 func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 	g.Line("")
-	g.Row("SCOPE", "HOLDER", "EPOCH", "STATE", "WHY", "CERTAIN FOR", "DEADLINE IN", "IN FLIGHT", "UNKNOWN")
+	g.Header("SCOPE", "HOLDER", "EPOCH", "STATE", "WHY", "CERTAIN FOR", "DEADLINE IN", "IN FLIGHT", "UNKNOWN")
 	for _, h := range held {
 		state := h.GetState()
 		if h.GetCleaning() {
@@ -121,7 +126,8 @@ func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 			state = "suspended"
 			deadline = wrap.GraceLeft(h, clock.System().Boot()).Round(time.Second).String() + " (grace)"
 		}
-		g.Row(h.GetScope(), show.Holder(h.GetOwner()), h.GetEpoch(), state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline, h.GetInFlight(), h.GetUnknownEffects())
+		g.Row(h.GetScope(), show.Holder(h.GetOwner()), epoch.Epoch(h.GetEpoch()), state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline, h.GetInFlight(), h.GetUnknownEffects())
+		g.Job(originOf(h))
 	}
 }
 
@@ -137,15 +143,18 @@ func addWaitingRows(g *show.Grid, waiting []*pb.HoldEvent) {
 		scopes[h.GetRequest()] = append(scopes[h.GetRequest()], h.GetScope())
 	}
 	g.Line("\nwaiting (%d):", len(first))
-	g.Row("POS", "SCOPES", "HOLDER", "FOR", "REQUEST")
+	g.Header("POS", "SCOPES", "HOLDER", "FOR", "REQUEST")
 	for _, h := range first {
 		what := h.GetScope()
 		if h.GetRequest() != "" {
 			what = strings.Join(scopes[h.GetRequest()], " + ")
 		}
 		g.Row(show.Number(h.GetPosition()), what, show.Holder(h.GetOwner()), describeWaitReason(h), h.GetRequest())
+		g.Job(originOf(h))
 	}
 }
+
+func originOf(h *pb.HoldEvent) *pb.Origin { return &pb.Origin{By: h.GetBy(), Link: h.GetLink()} }
 
 // describeWaitReason returns the holder that a request waits for, or another reason for the wait.
 func describeWaitReason(h *pb.HoldEvent) string {

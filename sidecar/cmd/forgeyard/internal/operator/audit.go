@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -52,7 +52,8 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 					return addFilterAdvice(err, r.GetScope() == "" && !mixed)
 				}
 				printPeriod(a, r)
-				return f.printEntries(a, list, mixed)
+				jobs := newJobFinder(cmd.Context(), c, &pb.ListLeasesRequest{Scope: r.GetScope(), Node: r.GetNode(), Ended: true})
+				return f.printEntries(a, list, jobs, mixed)
 			})
 		},
 	}
@@ -104,17 +105,18 @@ func printPeriod(a *cli.App, r *pb.ListAuditRequest) {
 }
 
 // printEntries adds the column SCOPE if the lines can be about several scopes.
-func (f *auditFlags) printEntries(a *cli.App, list *pb.ListAuditResponse, mixed bool) error {
+func (f *auditFlags) printEntries(a *cli.App, list *pb.ListAuditResponse, jobs *jobFinder, mixed bool) error {
 	err := a.PrintList(f.pages, list, func(g *show.Grid) {
-		row := func(scope, reason any, cells ...any) {
+		withLast := func(scope, reason any, cells ...any) []any {
 			if mixed {
 				cells = append(cells, scope)
 			}
-			g.Row(append(cells, reason)...)
+			return append(cells, reason)
 		}
-		row("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")
+		g.Header(withLast("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")...)
 		for _, e := range list.GetEntries() {
-			row(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))
+			g.Row(withLast(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))...)
+			jobs.writeOnce(g, e.GetLease())
 		}
 	})
 	switch {
@@ -132,7 +134,7 @@ func formatEpochCell(e uint64) any {
 	if e == 0 {
 		return ""
 	}
-	return e
+	return epoch.Epoch(e)
 }
 
 const (
@@ -152,7 +154,7 @@ func newVerifyAuditCommand(a *cli.App) *cobra.Command {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				v, err := verifyAllPages(cmd.Context(), pb.NewAuditServiceClient(conn), r)
 				if err != nil {
-					return toOutdatedIfUnimplemented(err, "audit verify")
+					return err
 				}
 				if err := a.Print(v, func(g *show.Grid) { writeVerifyResult(g, v) }); err != nil || v.GetIntact() {
 					return err
@@ -204,12 +206,4 @@ func writeVerifyResult(g *show.Grid, v *pb.VerifyAuditResponse) {
 	if line := v.GetLostBeforeLine(); line > 0 {
 		g.Line("note: a restore or a failover has lost the lines before line %d; see `forgeyard audit --action audit-tail-lost`", line)
 	}
-}
-
-// toOutdatedIfUnimplemented says which side to upgrade if the authority does not have a call.
-func toOutdatedIfUnimplemented(err error, what string) error {
-	if status.Code(err) == codes.Unimplemented {
-		return &ability.OutdatedError{Side: ability.Authority, Unknown: what}
-	}
-	return err
 }

@@ -12,6 +12,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -87,18 +88,19 @@ func compareByUrgency(a, b *pb.ClosedState) int {
 	return cmp.Or(cmp.Compare(len(y.GetCalls()), len(x.GetCalls())), cmp.Compare(y.GetWaiting(), x.GetWaiting()), cmp.Compare(y.GetTurnedAway(), x.GetTurnedAway()))
 }
 
-// writeBlockedRows keeps the released columns first. An authority of the first release fills only those.
+// writeBlockedRows keeps the released columns first.
 func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState, knowsQueues bool) {
-	g.Row("SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY")
+	g.Header("SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY")
 	for _, s := range scopes {
 		c := s.GetClosure()
 		if c == nil {
-			g.Row(s.GetScope(), s.GetState(), s.GetEpoch(), s.GetReason())
+			g.Row(s.GetScope(), s.GetState(), epoch.Epoch(s.GetEpoch()), s.GetReason())
 			continue
 		}
 		calls := fmt.Sprint(len(c.GetCalls())) + show.Yes(len(c.GetUnreportedNodes()) > 0, " known", "")
 		waiting, turnedAway := show.Yes(knowsQueues, fmt.Sprint(c.GetWaiting()), ""), show.Yes(knowsQueues, fmt.Sprint(c.GetTurnedAway()), "")
-		g.Row(s.GetScope(), s.GetState(), s.GetEpoch(), s.GetReason(), c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, waiting, turnedAway)
+		g.Row(s.GetScope(), s.GetState(), epoch.Epoch(s.GetEpoch()), s.GetReason(), c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, waiting, turnedAway)
+		g.Job(c.GetLast().GetOrigin())
 	}
 }
 
@@ -122,6 +124,15 @@ func printFailedResetAdvice(a *cli.App, scopes []*pb.ClosedState) {
 // printScopeAdvice says why s is closed, and gives the next step that `explain` gives.
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
+	g := show.NewGrid(a.Err)
+	if g.IsTerminal() && show.NewGrid(a.Out).IsTerminal() { // the table above has the reason
+		g.Line("\n%s:", s.GetScope())
+		brief := buildReopenBrief(s, calls, s.GetClosure().GetSilentNodes())
+		brief.Advice = slices.Concat(describeSeveralEffects(calls), brief.GetAdvice())
+		writeBrief(g, brief)
+		_ = g.Write(a.Err) // there is no other place to report a failure of standard error
+		return
+	}
 	for _, line := range describeClosure(s) {
 		a.Say("%s", line)
 	}
@@ -219,6 +230,35 @@ func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []stri
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }
 
+// buildReopenBrief returns the sentences of adviseReopen with their command.
+func buildReopenBrief(s *pb.ClosedState, calls []*pb.Effect, silent []string) *pb.Brief {
+	return &pb.Brief{Advice: adviseReopen(s, calls, silent), Command: formatReopenCommand(s, readChecklist(s, calls, silent))}
+}
+
+// formatReopenCommand returns the command that reopens s. It is empty for a response that it cannot read.
+func formatReopenCommand(s *pb.ClosedState, list lease.Checklist) string {
+	record, err := wire.FromClosed(s)
+	if err != nil {
+		return ""
+	}
+	return list.Command(record)
+}
+
+// describeSeveralEffects names effects without an outcome. It leaves out a single one, which the reason names.
+func describeSeveralEffects(calls []*pb.Effect) []string {
+	if len(calls) < 2 {
+		return nil
+	}
+	var lines []string
+	for _, e := range calls[:min(len(calls), maxBriefRows)] {
+		lines = append(lines, describeUnknownEffect(e))
+	}
+	if len(calls) > maxBriefRows {
+		lines = append(lines, fmt.Sprintf("%d more effects have no outcome. List them: forgeyard evidence %s", len(calls)-maxBriefRows, calls[0].GetScope()))
+	}
+	return lines
+}
+
 // writeEvidenceNextStep ends the evidence of a blocked scope that nobody holds and no reset hook takes.
 // reportsDue is what is left of the pause after a data loss.
 func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duration) {
@@ -233,7 +273,12 @@ func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duratio
 		return
 	}
 	g.Line("")
-	for _, line := range adviseReopen(e.GetScope(), listUnknownEffects(e), e.GetSilentNodes()) {
+	brief := buildReopenBrief(e.GetScope(), listUnknownEffects(e), e.GetSilentNodes())
+	if g.IsTerminal() {
+		writeBrief(g, brief)
+		return
+	}
+	for _, line := range brief.GetAdvice() {
 		g.Line("%s", line)
 	}
 }
@@ -271,7 +316,8 @@ func newEffectsCommand(a *cli.App) *cobra.Command {
 				if cli.Empty(list) {
 					defer warnOfUnusedScope(a, cmd, c, r.GetScope())
 				}
-				return printEffects(a, list)
+				jobs := newJobFinder(cmd.Context(), c, &pb.ListLeasesRequest{Scope: r.GetScope(), Node: r.GetNode(), Ended: true})
+				return printEffects(a, list, jobs)
 			})
 		}}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "only this scope")
@@ -282,12 +328,12 @@ func newEffectsCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func printEffects(a *cli.App, list *pb.ListEffectsResponse) error {
+func printEffects(a *cli.App, list *pb.ListEffectsResponse, jobs *jobFinder) error {
 	for _, nodes := range []*[]string{&list.UnreachableNodes, &list.CutNodes} { // every page names them
 		*nodes = slices.Compact(slices.Sorted(slices.Values(*nodes)))
 	}
 	err := a.Print(list, func(g *show.Grid) {
-		writeEffectRows(g, list.GetEffects())
+		writeEffectRows(g, list.GetEffects(), jobs)
 		for _, n := range list.GetUnreachableNodes() {
 			g.Line("no response from node %s; its effects are missing from this list", n)
 		}
@@ -299,9 +345,10 @@ func printEffects(a *cli.App, list *pb.ListEffectsResponse) error {
 	return err
 }
 
-func writeEffectRows(g *show.Grid, effects []*pb.Effect) {
-	g.Row("EFFECT", "SCOPE", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "REASON", "STATUS", "STARTED")
+func writeEffectRows(g *show.Grid, effects []*pb.Effect, jobs *jobFinder) {
+	g.Header("EFFECT", "SCOPE", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "REASON", "STATUS", "STARTED")
 	for _, e := range effects {
-		g.Row(e.GetId(), e.GetScope(), e.GetEpoch(), e.GetNode(), e.GetProvider(), e.GetOperation(), e.GetState(), e.GetReason(), show.Number(e.GetStatus()), show.When(e.GetStartedAt()))
+		g.Row(e.GetId(), e.GetScope(), epoch.Epoch(e.GetEpoch()), e.GetNode(), e.GetProvider(), e.GetOperation(), e.GetState(), e.GetReason(), show.Number(e.GetStatus()), show.When(e.GetStartedAt()))
+		jobs.writeOnce(g, e.GetLease())
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/subject"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -139,7 +138,7 @@ func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command
 		return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 			list, err := cli.ReadPages(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })
 			if err != nil {
-				return toOutdatedFilterError(cmd.Context(), c, scopeFilterOf(request), err)
+				return err
 			}
 			if err := a.PrintList(pages, list, func(g *show.Grid) { table(g, list) }); err != nil {
 				return err
@@ -159,18 +158,6 @@ func scopeFilterOf(request proto.Message) string {
 		return r.GetScope()
 	}
 	return ""
-}
-
-// toOutdatedFilterError replaces the error with which an authority of the first release refuses a pattern
-// as a malformed scope.
-func toOutdatedFilterError(ctx context.Context, c pb.ConcurrencyServiceClient, filter string, refusal error) error {
-	if status.Code(refusal) != codes.InvalidArgument || !strings.Contains(filter, "*") {
-		return refusal
-	}
-	if st, err := c.GetStatus(ctx, &pb.GetStatusRequest{}); err != nil || slices.Contains(st.GetAbilities(), string(ability.ListFilters)) {
-		return refusal
-	}
-	return &ability.OutdatedError{Side: ability.Authority, Unknown: "patterns in lists"}
 }
 
 // The help of the filters that several lists have.
@@ -256,7 +243,7 @@ func (w originColumns) writeHeader(g *show.Grid, titles ...any) {
 	if w {
 		titles = append(titles, "BY", "LINK")
 	}
-	g.Row(titles...)
+	g.Header(titles...)
 }
 
 // writeRow writes the cells of a holder with this origin.
@@ -265,6 +252,9 @@ func (w originColumns) writeRow(g *show.Grid, o *pb.Origin, cells ...any) {
 		cells = append(cells, o.GetBy(), o.GetLink())
 	}
 	g.Row(cells...)
+	if !w {
+		g.Job(o)
+	}
 }
 
 // writeOriginLines names the job of each waiter that has an origin.

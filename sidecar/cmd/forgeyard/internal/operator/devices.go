@@ -7,11 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -30,9 +27,6 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewDeviceServiceClient(conn).ListDevices)
-				if status.Code(err) == codes.Unimplemented {
-					return &ability.OutdatedError{Side: ability.Authority, Unknown: "an inventory (" + string(ability.Devices) + ")"}
-				}
 				if err != nil {
 					return err
 				}
@@ -51,7 +45,7 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 }
 
 func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
-	g.Row("DEVICE", "LABELS", "STATE", "HOLDER", "HOST", "WHY", "FAILED JOBS")
+	g.Header("DEVICE", "LABELS", "STATE", "HOLDER", "HOST", "WHY", "FAILED JOBS")
 	for _, d := range devices {
 		var holders, hosts []string
 		for _, l := range d.GetLeases() {
@@ -62,6 +56,9 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 		}
 		labels, _ := device.NewLabels(d.GetLabels()) // the authority has checked them
 		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), describeDevice(d), formatFailedJobs(d))
+		for _, l := range d.GetLeases() {
+			g.Job(l.GetOrigin())
+		}
 	}
 }
 

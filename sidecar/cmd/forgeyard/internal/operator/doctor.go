@@ -6,8 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
@@ -38,9 +36,6 @@ func newDoctorCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				r, err := pb.NewDoctorServiceClient(conn).RunChecks(cmd.Context(), &pb.RunChecksRequest{Software: buildinfo.Software("forgeyard")})
-				if status.Code(err) == codes.Unimplemented {
-					return &cli.ExitError{Code: exitUnknown, Text: "no check could run: the authority is older than this command, and has no health checks. Upgrade the authority"}
-				}
 				if err != nil {
 					return err
 				}
@@ -67,7 +62,7 @@ func exitErrorForSeverity(severity string) error {
 
 // writeDoctorReport prints the findings after the table, so that they are what a terminal shows last.
 func writeDoctorReport(g *show.Grid, r *pb.RunChecksResponse) {
-	g.Row("RESULT", "CHECK", "SUMMARY")
+	g.Header("RESULT", "CHECK", "SUMMARY")
 	failed := 0
 	for _, c := range r.GetChecks() {
 		g.Row(show.Yes(c.GetIgnored(), "off", c.GetSeverity()), c.GetId(), c.GetSummary())
@@ -76,7 +71,7 @@ func writeDoctorReport(g *show.Grid, r *pb.RunChecksResponse) {
 		}
 	}
 	g.Line("")
-	g.Row("REPLICA", "SOFTWARE", "UP SINCE")
+	g.Header("REPLICA", "SOFTWARE", "UP SINCE")
 	for _, v := range r.GetReplicas() {
 		g.Row(show.Yes(v.GetName() == "", v.GetId(), v.GetName())+show.Yes(v.GetAnswering(), " (this one)", ""), v.GetSoftware(), show.When(v.GetStartedAt()))
 	}

@@ -20,7 +20,7 @@ func TestEvidenceOfARunningJobWithoutEffects(t *testing.T) {
 		Complete: true, Scope: &pb.ClosedState{Scope: prod, State: "open", Epoch: 8},
 		Holder: &pb.Lease{Holder: &pb.Holder{Kind: "run", Id: "web-42"}, Epoch: 8},
 	})
-	require.Equal(t, prod+" is open (epoch 8)\n  held by run:web-42\n\neffects reported: none", strings.Join(g.Lines, "\n"))
+	require.Equal(t, prod+" is open (epoch 8)\n  held by run:web-42\n\neffects reported: none", strings.Join(g.Lines(), "\n"))
 }
 
 func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
@@ -29,7 +29,7 @@ func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
 	due := &pb.Lease{Scope: board, Holder: &pb.Holder{Kind: "run", Id: "night"}, Epoch: 8, Unsettled: true, Marks: map[string]string{"reset-due": ""}}
 	g := &show.Grid{}
 	writeEvidence(g, &pb.Evidence{Complete: true, Scope: &pb.ClosedState{Scope: board, State: "blocked", Epoch: 8}, Unsettled: []*pb.Lease{due}})
-	text := strings.Join(g.Lines, "\n")
+	text := strings.Join(g.Lines(), "\n")
 	require.Contains(t, text, "no reset has followed run:night (epoch 8")
 	require.NotContains(t, text, "unclean")
 }

@@ -26,6 +26,7 @@ import (
 func newExplainCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope and what you can do, or what has become of a request", Args: cobra.ExactArgs(1),
 		Long: "For a scope, shows its holder, whether that is alive, its queue, and what you can do.\n" +
+			"A terminal gets a summary that ends with the next command. A pipe also gets the policy and the history.\n" +
 			"The argument can also be the id of a request or a lease. For a request that was refused or\n" +
 			"still waits, the command shows which job waited for which.\n\n" + sidecarHelp + "\n" +
 			"It then explains the requests and leases of this machine, the leases that block a scope,\n" +
@@ -52,7 +53,7 @@ func explainScope(cmd *cobra.Command, a *cli.App, c pb.ConcurrencyServiceClient,
 	if err != nil {
 		return err
 	}
-	return a.Print(r, func(g *show.Grid) { writeScopeExplanation(g, r) })
+	return printExplanation(a, r)
 }
 
 func formatScopeState(r *pb.ExplainScopeResponse) string {
@@ -107,21 +108,21 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 	}
 	if recent := r.GetRecent(); len(recent) > 0 {
 		g.Line("\nformer leases:")
-		g.Row(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
+		g.Header(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
 			why := formatEndAndBlock(l)
 			if l.GetEndDetail() != "" {
 				why += ": " + l.GetEndDetail()
 			}
-			cells := []any{show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
+			cells := []any{show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
 			g.Row(withHistoryCells(l, cells...)...)
 		}
 	}
 	if audit := r.GetAudit(); len(audit) > 0 {
 		g.Line("\naudit:")
-		g.Row("AT", "ACTOR", "ACTION", "EPOCH", "REASON")
+		g.Header("AT", "ACTOR", "ACTION", "EPOCH", "REASON")
 		for _, e := range audit {
-			g.Row(show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetEpoch(), e.GetReason())
+			g.Row(show.When(e.GetAt()), e.GetActor(), e.GetAction(), epoch.Epoch(e.GetEpoch()), e.GetReason())
 		}
 	}
 }

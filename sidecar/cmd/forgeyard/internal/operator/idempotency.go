@@ -32,7 +32,7 @@ func newIdempotencyCommand(a *cli.App) *cobra.Command {
 }
 
 func writeKeyRows(g *show.Grid, records []*pb.IdempotencyRecord) {
-	g.Row("OPERATION", "SUBJECT", "KEY", "STATE", "RESULT", "NODE", "SINCE", "ATTEMPT")
+	g.Header("OPERATION", "SUBJECT", "KEY", "STATE", "RESULT", "NODE", "SINCE", "ATTEMPT")
 	for _, r := range records {
 		n := r.GetName()
 		g.Row(n.GetTenant()+"/"+n.GetOperation(), n.GetSubject(), n.GetKey(), r.GetState(), r.GetRef(), r.GetNode(), show.When(r.GetBegunAt()), r.GetAttempt())

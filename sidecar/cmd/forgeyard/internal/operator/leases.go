@@ -8,12 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -58,14 +56,15 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 	origins.writeHeader(g, titles...)
 	for _, r := range rows {
 		l := r.GetLease()
-		alive, expires := show.Yes(r.GetAlive(), "yes", "no"), show.Span(cmp.Or(r.GetEndsIn(), r.GetExpiresIn())) // an older authority has no ends_in
-		if isOperatorHolder(l.GetHolder()) && r.GetAlive() {                                                      // it has no heartbeat
+		alive := show.Yes(r.GetAlive(), "yes", "no")
+		expires := show.Span(cmp.Or(r.GetEndsIn(), r.GetExpiresIn()))
+		if isOperatorHolder(l.GetHolder()) && r.GetAlive() { // it has no heartbeat
 			alive, expires = "claimed", expires+", at "+show.When(l.GetMaxUntil())
 		}
 		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
-		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
+		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
 		if showsPlannedEnd {
 			cells = append(cells, show.When(l.GetPlannedEnd()))
 		}
@@ -153,13 +152,11 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 			r.Scope = cmp.Or(strings.Join(args, ""), r.Scope) // unlike other lists, it accepts an empty argument
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewScopeServiceClient(conn).ListScopes)
-				if status.Code(err) == codes.Unimplemented {
-					return &ability.OutdatedError{Side: ability.Authority, Unknown: "the list of scopes"}
-				}
 				if err != nil {
 					return err
 				}
-				return a.PrintList(pages, list, func(g *show.Grid) { writeScopeRows(g, list.GetScopes()) })
+				jobs := newJobFinder(cmd.Context(), pb.NewConcurrencyServiceClient(conn), &pb.ListLeasesRequest{Scope: r.GetScope()})
+				return a.PrintList(pages, list, func(g *show.Grid) { writeScopeRows(g, list.GetScopes(), jobs) })
 			})
 		},
 	}
@@ -169,10 +166,12 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope) {
-	g.Row("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT")
+func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope, jobs *jobFinder) {
+	g.Header("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT")
 	for _, s := range scopes {
 		g.Row(s.GetScope(), s.GetState(), joinFirstHolders(s.GetHolders()), show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()))
+		named := s.GetHolders()[:min(len(s.GetHolders()), maxNamedHolders)]
+		jobs.writeHolders(g, s.GetScope(), named)
 	}
 }
 

@@ -29,5 +29,5 @@ func TestTheHealthOfNodesIsListedWorstFirst(t *testing.T) {
 		"a\tstopped\t-\t0\t-\t-\t-\t-\t-\t-",
 		"\nuncertain in the last hour:", "NODE\tFROM\tFOR\tCAUSE\tPAST DEADLINE",
 		"b\t-\t7s\tstood-still\tyes",
-	}, g.Lines[1:])
+	}, g.Lines()[1:])
 }

@@ -57,7 +57,7 @@ func listAllNodes(ctx context.Context, c pb.ConcurrencyServiceClient, r *pb.List
 }
 
 func writeNodeRows(g *show.Grid, nodes []*pb.Node) {
-	g.Row("NODE", "STATE", "ALIVE", "CONNECTED VIA", "EXPIRES IN", "LEASES", "TTL", "SINCE", "CERTIFICATE UNTIL", "SOFTWARE", "TENANTS", "HEALTH", "LEASES END IN")
+	g.Header("NODE", "STATE", "ALIVE", "CONNECTED VIA", "EXPIRES IN", "LEASES", "TTL", "SINCE", "CERTIFICATE UNTIL", "SOFTWARE", "TENANTS", "HEALTH", "LEASES END IN")
 	for _, n := range nodes {
 		g.Row(n.GetName(), n.GetState(), show.Yes(n.GetAlive(), "yes", "no"), formatConnectedReplica(n), show.Span(n.GetExpiresIn()),
 			n.GetLeases(), show.Span(n.GetTtl()), show.When(n.GetRegisteredAt()), show.When(n.GetCertificateExpiresAt()), n.GetSoftware(), strings.Join(n.GetTenants(), ","),
@@ -72,13 +72,10 @@ func writeNodeRows(g *show.Grid, nodes []*pb.Node) {
 
 // formatConnectedReplica is the replica that the node is connected to.
 func formatConnectedReplica(n *pb.Node) string {
-	switch {
-	case !n.GetConnected():
-		return "-"
-	case n.GetVia() == "":
-		return "yes" // an authority of an earlier version
+	if !n.GetConnected() {
+		return ""
 	}
-	return n.GetVia()
+	return cmp.Or(n.GetVia(), "yes")
 }
 
 // warnIfTenantHasNoNode reports a scope or pattern whose tenant has no node, while other tenants have some.
@@ -103,7 +100,7 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b *pb.Node) int {
 		return cmp.Or(conditionOf(a).Compare(conditionOf(b)), cmp.Compare(a.GetHealth().GetPlace(), b.GetHealth().GetPlace()))
 	})
-	g.Row("NODE", "HEALTH", "PLACE", "LEASES", "RENEWED", "USUAL DELAY", "SLOWEST", "UNCERTAIN", "CLOCK", "LEASES END IN")
+	g.Header("NODE", "HEALTH", "PLACE", "LEASES", "RENEWED", "USUAL DELAY", "SLOWEST", "UNCERTAIN", "CLOCK", "LEASES END IN")
 	for _, n := range nodes {
 		h := n.GetHealth()
 		g.Row(n.GetName(), h.GetCondition(), h.GetPlace(), n.GetLeases(), show.Yes(h.GetRenewedAgo() == nil, "", show.Span(h.GetRenewedAgo())+" ago"),
@@ -114,7 +111,7 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 		return
 	}
 	g.Line("\nuncertain in the last hour:")
-	g.Row("NODE", "FROM", "FOR", "CAUSE", "PAST DEADLINE")
+	g.Header("NODE", "FROM", "FOR", "CAUSE", "PAST DEADLINE")
 	for _, n := range nodes {
 		for _, p := range n.GetHealth().GetUncertain() {
 			g.Row(n.GetName(), show.When(p.GetStartedAt()), show.Span(p.GetLasted()), p.GetCause(), show.Yes(p.GetLost(), "yes", "no"))

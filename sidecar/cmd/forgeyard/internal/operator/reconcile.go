@@ -13,6 +13,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -171,7 +172,7 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 	s := e.GetScope()
 	g.Line("%s is %s (epoch %d)", s.GetScope(), s.GetState(), s.GetEpoch())
 	if s.GetReason() != "" {
-		g.Line("  because: %s", s.GetReason())
+		g.Paragraph("  because: ", s.GetReason())
 	}
 	if h := e.GetHolder(); h != nil {
 		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + show.Holder(h.GetHolder())
@@ -197,7 +198,7 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 }
 
 func writeReportedEffects(g *show.Grid, effects []*pb.ReportedEffect) {
-	g.Row("EFFECT", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "STARTED", "RESOLUTION", "STATUS")
+	g.Header("EFFECT", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "STARTED", "RESOLUTION", "STATUS")
 	for _, r := range effects {
 		f := r.GetEffect()
 		note := r.GetResolution().GetSeen()
@@ -205,7 +206,7 @@ func writeReportedEffects(g *show.Grid, effects []*pb.ReportedEffect) {
 			note = r.GetResolution().GetOutcome() + ": " + note + " (" + r.GetResolvedBy() + ")"
 		}
 		status := show.Yes(f.GetStatus() != 0, fmt.Sprint(f.GetStatus()), "")
-		g.Row(f.GetId(), f.GetEpoch(), f.GetNode(), f.GetProvider(), f.GetOperation(), f.GetState(), show.When(f.GetStartedAt()), note, status)
+		g.Row(f.GetId(), epoch.Epoch(f.GetEpoch()), f.GetNode(), f.GetProvider(), f.GetOperation(), f.GetState(), show.When(f.GetStartedAt()), note, status)
 	}
 }
 
@@ -223,9 +224,10 @@ func writeUnsettledLeases(g *show.Grid, unsettled []*pb.Lease) {
 		return
 	}
 	g.Line("\nleases with an unclean end:")
-	g.Row("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "UNKNOWN EFFECTS", "NODE REPORT")
+	g.Header("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "UNKNOWN EFFECTS", "NODE REPORT")
 	for _, l := range unclean {
-		g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), formatEndReason(l), formatUnknownEffectCount(l), show.Yes(l.GetAccounted(), "complete", "missing"))
+		g.Row(show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), formatEndReason(l), formatUnknownEffectCount(l), show.Yes(l.GetAccounted(), "complete", "missing"))
+		g.Job(l.GetOrigin())
 	}
 }
 

@@ -27,9 +27,9 @@ func endRecovery(ctx context.Context, a *cli.App, seen string) error {
 	})
 }
 
-// writeRecoveryEnd says what opens. end is nil if the authority is of an earlier release.
+// writeRecoveryEnd says what opens.
 func writeRecoveryEnd(g *show.Grid, end *pb.RecoveryEnd) {
-	if end != nil && !end.GetWasNeeded() {
+	if !end.GetWasNeeded() {
 		g.Line("no recovery waits for an operator, so nothing was changed")
 		return
 	}

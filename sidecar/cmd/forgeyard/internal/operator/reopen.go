@@ -256,7 +256,7 @@ func (r *reopenRun) printResults(a *cli.App, got *pb.ReopenScopesResponse) error
 		}
 	}
 	err := a.Print(got, func(g *show.Grid) {
-		g.Row("SCOPE", "RESULT", "DETAIL")
+		g.Header("SCOPE", "RESULT", "DETAIL")
 		for _, s := range got.GetScopes() {
 			g.Row(s.GetScope(), show.Yes(s.GetOpen(), "open", "refused"), formatReopenDetail(s.GetAnswer()))
 		}

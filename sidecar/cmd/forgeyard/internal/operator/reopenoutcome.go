@@ -123,11 +123,11 @@ func (r *reopenRun) printCommandsPerScope(a *cli.App) {
 // printEffectsAndCommand lists the effects without an outcome on standard error, and the command
 // that reopens their scope.
 func (r *reopenRun) printEffectsAndCommand(a *cli.App, s *pb.ClosedState) {
-	g := &show.Grid{}
+	g := show.NewGrid(a.Err)
 	effects := s.GetClosure().GetCalls()
 	list := readChecklist(s, effects, r.without)
 	if len(effects) > 0 {
-		g.Row("EFFECT", "OPERATION", "PROVIDER", "STATUS", "STARTED")
+		g.Header("EFFECT", "OPERATION", "PROVIDER", "STATUS", "STARTED")
 	}
 	for _, e := range effects {
 		status := show.Yes(e.GetStatus() != 0, fmt.Sprint(e.GetStatus()), "")
@@ -141,36 +141,21 @@ func (r *reopenRun) printEffectsAndCommand(a *cli.App, s *pb.ClosedState) {
 	default:
 		g.Line("Check what happened. Then run this, with succeeded, failed or unknown for OUTCOME:")
 	}
-	g.Line("  %s", r.formatCommand(s, list))
+	g.Line("  %s", show.ShortenEpochs(r.formatCommand(s, list)))
 	_ = g.Write(a.Err) // there is no other place to report a failure of standard error
 }
 
 // formatCommand returns the command that reopens s as it was listed, with the text of --seen. It names each
 // effect that gets an outcome, so that the user finds it in the list above.
 func (r *reopenRun) formatCommand(s *pb.ClosedState, list lease.Checklist) string {
-	words := []string{"forgeyard", "reopen", s.GetScope(), "--epoch", fmt.Sprint(s.GetEpoch())}
-	for _, id := range list.ListRequired(nil) {
-		words = append(words, "--effect", id, "--outcome", "OUTCOME")
-	}
-	without := list.Unreported
 	if s.GetForgotten() { // only the user decides to do without those reports
-		without = r.without
+		list.Unreported = r.without
 	}
-	if len(without) > 0 {
-		words = append(words, "--without", strings.Join(without, ","))
+	seen := r.seen
+	if strings.ContainsFunc(seen, needsShellQuotes) {
+		seen = show.QuoteForShell(seen)
 	}
-	return joinShellWords(append(words, "--seen", r.seen))
-}
-
-// joinShellWords quotes each word that a shell would not take literally.
-func joinShellWords(words []string) string {
-	quoted := slices.Clone(words)
-	for i, word := range words {
-		if word == "" || strings.ContainsFunc(word, needsShellQuotes) {
-			quoted[i] = show.QuoteForShell(word)
-		}
-	}
-	return strings.Join(quoted, " ")
+	return strings.TrimSuffix(formatReopenCommand(s, list), "TEXT") + seen
 }
 
 func needsShellQuotes(r rune) bool {

@@ -35,7 +35,7 @@ func isRequestOrLeaseID(text string) bool {
 func explainRequestOrLease(ctx context.Context, a *cli.App, id string) error {
 	return askAuthorityOrSidecar(a,
 		func(conn grpc.ClientConnInterface) error {
-			return toOutdatedIfUnimplemented(printRequest(ctx, a, conn, id), "the ids of requests, but it explains a scope")
+			return printRequest(ctx, a, conn, id)
 		},
 		func(conn grpc.ClientConnInterface) error { return explainIDAtSidecar(ctx, a, conn, id) })
 }
@@ -165,7 +165,7 @@ func newPrioritizeCommand(a *cli.App) *cobra.Command {
 				requests := pb.NewRequestServiceClient(conn)
 				got, err := requests.Prioritize(cmd.Context(), r)
 				if err != nil {
-					return toOutdatedIfUnimplemented(err, "prioritize")
+					return err
 				}
 				return a.Print(got, func(g *show.Grid) {
 					g.Line("%s", got.GetAnswer().GetDetail())

@@ -44,7 +44,7 @@ func newReservationsCommand(a *cli.App) *cobra.Command {
 }
 
 func writeReservationRows(g *show.Grid, rs []*pb.Reservation) {
-	g.Row("RESERVATION", "KIND", "ON", "UNITS", "OWNER", "STATE", "FROM", "UNTIL", "WHY")
+	g.Header("RESERVATION", "KIND", "ON", "UNITS", "OWNER", "STATE", "FROM", "UNTIL", "WHY")
 	for _, r := range rs {
 		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), formatReservedScopes(r), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
 			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "lifted", show.When(r.GetExpiresAt())), formatReservationReason(r))

@@ -34,13 +34,7 @@ func askAuthorityOrSidecar(a *cli.App, atAuthority, atSidecar func(grpc.ClientCo
 	if why := cli.NoSidecar(a.Socket); why != "" {
 		return fmt.Errorf("%w. A job can ask its sidecar instead, but %s", denied, why)
 	}
-	return a.LocalConn(func(conn grpc.ClientConnInterface) error {
-		err := atSidecar(conn)
-		if status.Code(err) == codes.Unimplemented {
-			return fmt.Errorf("%w. The sidecar is too old to be asked instead: upgrade it", denied)
-		}
-		return err
-	})
+	return a.LocalConn(atSidecar)
 }
 
 // withBlockedScopes calls f with a client of which ListBlocked and GetEvidence work for any user.
@@ -81,7 +75,10 @@ func (c sidecarClient) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest
 		return nil, status.Error(codes.InvalidArgument, "--page-token: needs an operator's file, because the list of a sidecar has no pages")
 	}
 	closed, err := c.listClosedScopes(ctx, r.GetScope())
-	list := &pb.ListBlockedResponse{}
+	list := &pb.ListBlockedResponse{Total: int32(len(closed))}
+	if r.GetLimit() > 0 {
+		closed = closed[:min(len(closed), int(r.GetLimit()))]
+	}
 	for _, e := range closed {
 		e.GetScope().Closure = toClosure(e)
 		list.Scopes = append(list.Scopes, e.GetScope())
@@ -143,7 +140,7 @@ func (c sidecarClient) expandFilter(ctx context.Context, filter string) ([]strin
 }
 
 // toClosure returns as much of a closure as the evidence tells. It lacks the queue, and the time of a data loss.
-// The authority sends a node no closure, and one of an earlier release cannot learn to.
+// The authority sends a node no closure.
 func toClosure(e *pb.Evidence) *pb.Closure {
 	c := &pb.Closure{Present: e.GetHolder(), Calls: listUnknownEffects(e)}
 	hasUnknown := len(c.GetCalls()) > 0
@@ -206,13 +203,17 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	for _, l := range e.GetUnsettled() {
 		x.Advice = append(x.Advice, "It was left by "+describeLeaseHolder(l))
 	}
-	for _, unknown := range listUnknownEffects(e) {
-		x.Advice = append(x.Advice, describeUnknownEffect(unknown))
+	unknown := listUnknownEffects(e)
+	x.Brief = buildBriefAtClosedScope(e)
+	steps := x.GetBrief().GetAdvice()
+	x.Brief.Advice = slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown), steps)
+	for _, call := range unknown {
+		x.Advice = append(x.Advice, describeUnknownEffect(call))
 	}
-	x.Advice = append(x.Advice, adviseAtClosedScope(e)...)
+	x.Advice = append(x.Advice, steps...)
 	x.Finished, _ = splitFinishedSteps(e)
 	x.ReopensIn = s.GetReopensIn()
-	return a.Print(x, func(g *show.Grid) { writeScopeExplanation(g, x) })
+	return printExplanation(a, x)
 }
 
 func formatOpenState(holder *pb.Lease) string {
@@ -233,14 +234,14 @@ func describeLeaseHolder(l *pb.Lease) string {
 	return text
 }
 
-func adviseAtClosedScope(e *pb.Evidence) []string {
+func buildBriefAtClosedScope(e *pb.Evidence) *pb.Brief {
 	switch {
 	case !isClosed(e) || e.GetHolder() != nil:
-		return nil
+		return &pb.Brief{}
 	case toClosure(e).GetResetting():
-		return []string{"It opens when its reset hook has run."}
+		return &pb.Brief{Advice: []string{"It opens when its reset hook has run."}}
 	}
-	return adviseReopen(e.GetScope(), listUnknownEffects(e), nil)
+	return buildReopenBrief(e.GetScope(), listUnknownEffects(e), nil)
 }
 
 // findBlockOfLease returns the evidence of the scope that a lease keeps blocked, or nil.

@@ -88,7 +88,7 @@ func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 	case s.GetReopenDenied():
 		return newRejection(lease.NotAllowed, "only an operator may reopen it from here, as under the policy `reopen: operators`. Name an operator's file with --config")
 	case s.GetEpoch() != checked.GetEpoch():
-		return newRejection(lease.WrongEpoch, fmt.Sprintf("the scope has epoch %d now, not %d, so check it again", s.GetEpoch(), checked.GetEpoch()))
+		return newRejection(lease.WrongEpoch, fmt.Sprintf("the scope has epoch %d now, not epoch %d, so check it again", s.GetEpoch(), checked.GetEpoch()))
 	case e.GetHolder().GetExclusive():
 		return newRejection(lease.NoReason, describeLeaseHolder(e.GetHolder())+" holds it")
 	}

@@ -81,9 +81,6 @@ func createToken(ctx context.Context, a *cli.App, r *pb.CreateJoinTokenRequest, 
 
 func checkJoinEndpoint(e *pb.JoinEndpoint) error {
 	const instead = "leave out --join-line, and give the token to `forgeyard-sidecar init` with --authority and --ca-file"
-	if e == nil {
-		return errors.New("this authority is too old for --join-line: upgrade it, or " + instead)
-	}
 	if e.GetCaFingerprint() == "" {
 		return errors.New("the authority does not have the CA of its server certificate, so a runner could not verify it. " +
 			"Append that CA to the file tls.certificate and restart the authority, or " + instead)
@@ -108,7 +105,7 @@ func newListTokensCommand(a *cli.App) *cobra.Command {
 }
 
 func writeTokenRows(g *show.Grid, list *pb.ListJoinTokensResponse) {
-	g.Row("FINGERPRINT", "TENANTS", "USES LEFT", "OF", "EXPIRES", "MADE BY", "MADE")
+	g.Header("FINGERPRINT", "TENANTS", "USES LEFT", "OF", "EXPIRES", "MADE BY", "MADE")
 	for _, t := range list.GetTokens() {
 		g.Row(t.GetFingerprint(), strings.Join(t.GetTenants(), ","), t.GetUsesLeft(), show.Number(t.GetUses()), show.When(t.GetExpiresAt()), t.GetMadeBy(), show.When(t.GetMadeAt()))
 	}

@@ -7,27 +7,101 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// Grid is lines of cells; columns are aligned.
-type Grid struct{ Lines []string }
+// Grid is tables and the lines between them. In a pipe each row is one line, because scripts read it.
+type Grid struct {
+	// Width is the number of columns of the terminal, or 0 if the output is no terminal.
+	Width int
 
-// Row adds a line of cells. An empty cell is shown as a dash.
-func (g *Grid) Row(cells ...any) {
-	texts := make([]string, len(cells))
-	for i, c := range cells {
-		texts[i] = plaintext.Visible(fmt.Sprint(c))
-		if texts[i] == "" {
-			texts[i] = "-"
-		}
-	}
-	g.Lines = append(g.Lines, strings.Join(texts, "\t"))
+	lines []line
 }
 
-// Line is a line that is not part of the columns.
+// line is a row of a table if it has cells, and otherwise a text.
+type line struct {
+	text     string
+	cells    []string
+	isHeader bool
+	jobs     []string // shown below the row, on a terminal only
+}
+
+// emptyCell stands for a cell without a value.
+const emptyCell = "-"
+
+// IsTerminal reports whether a user reads the grid on a terminal.
+func (g *Grid) IsTerminal() bool { return g.Width > 0 }
+
+// Header begins a table with these titles. Put the columns that matter most first: a narrow terminal
+// moves the last ones below the row.
+func (g *Grid) Header(titles ...any) {
+	g.Row(titles...)
+	g.lines[len(g.lines)-1].isHeader = true
+}
+
+// Row adds a line of cells. An empty cell is shown as a dash. Rows without a Header are names with their values.
+func (g *Grid) Row(cells ...any) {
+	texts := make([]string, len(cells))
+	for i, cell := range cells {
+		texts[i] = g.formatCell(cell)
+	}
+	g.lines = append(g.lines, line{cells: texts})
+}
+
+func (g *Grid) formatCell(cell any) string {
+	e, isEpoch := cell.(epoch.Epoch)
+	if isEpoch && g.IsTerminal() {
+		return formatShortEpoch(e)
+	}
+	text := plaintext.Visible(fmt.Sprint(cell))
+	if text == "" {
+		return emptyCell
+	}
+	return g.adaptEpochs(text)
+}
+
+// Job says below the last row whose job it is, unless the row says that already.
+func (g *Grid) Job(o *pb.Origin) {
+	row := &g.lines[len(g.lines)-1]
+	said := strings.Join(slices.Concat(row.cells, row.jobs), " ")
+	job := plaintext.Visible(wire.FromOrigin(o).String())
+	isSaid := o.GetLink() != "" && containsWord(said, o.GetLink()) && strings.Contains(said, o.GetBy())
+	if job != "" && !isSaid {
+		row.jobs = append(row.jobs, job)
+	}
+}
+
+// containsWord reports whether text has word, and not only the beginning of a longer one.
+func containsWord(text, word string) bool {
+	return slices.ContainsFunc(strings.Fields(text), func(field string) bool { return strings.Trim(field, "(),;:") == word })
+}
+
+// Line is a line that is not part of the columns. It stays in one piece.
 func (g *Grid) Line(format string, args ...any) {
-	g.Lines = append(g.Lines, fmt.Sprintf(format, escapeArgs(args)...))
+	text := fmt.Sprintf(format, escapeArgs(args)...)
+	g.lines = append(g.lines, line{text: g.adaptEpochs(text)})
+}
+
+// Paragraph is a Line that a terminal breaks between words. Further lines are indented as far as prefix reaches.
+func (g *Grid) Paragraph(prefix, text string) {
+	if !g.IsTerminal() {
+		g.Line("%s%s", prefix, text)
+		return
+	}
+	pieces := splitPieces(ShortenEpochs(plaintext.Visible(text)))
+	for _, wrapped := range wrap(prefix, pieces, len(prefix), g.Width) {
+		g.lines = append(g.lines, line{text: wrapped})
+	}
+}
+
+func (g *Grid) adaptEpochs(text string) string {
+	if g.IsTerminal() {
+		return ShortenEpochs(text)
+	}
+	return text
 }
 
 // escapeArgs returns args with every value as plaintext.Visible shows it, whatever its type. Users
@@ -36,17 +110,31 @@ func escapeArgs(args []any) []any {
 	out := slices.Clone(args)
 	for i, arg := range out {
 		text := fmt.Sprint(arg)
-		if shown := plaintext.Visible(text); shown != text {
+		shown := plaintext.Visible(text)
+		if shown != text {
 			out[i] = shown
 		}
 	}
 	return out
 }
 
+// Lines returns the lines for a pipe, with a tab between two cells.
+func (g *Grid) Lines() []string {
+	var out []string
+	for _, l := range g.lines {
+		out = append(out, l.text+strings.Join(l.cells, "\t"))
+	}
+	return out
+}
+
 // Write prints the lines with their columns aligned.
 func (g *Grid) Write(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for _, l := range g.Lines {
+	if g.IsTerminal() {
+		_, err := io.WriteString(out, fit(g.lines, g.Width))
+		return err
+	}
+	w := tabwriter.NewWriter(out, 0, 0, len(gap), ' ', 0)
+	for _, l := range g.Lines() {
 		fmt.Fprintln(w, l)
 	}
 	return w.Flush()

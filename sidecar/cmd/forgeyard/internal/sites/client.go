@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -38,9 +37,6 @@ func withSiteClient(a *cli.App, f func(client) error) error {
 	var refused bool
 	err := a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 		err := f(client{pb.NewSiteServiceClient(retryingConn{conn, a}), conn})
-		if status.Code(err) == codes.Unimplemented {
-			err = &ability.OutdatedError{Side: ability.Authority, Unknown: "sites"}
-		}
 		refused = status.Code(err) == codes.FailedPrecondition
 		return err
 	})

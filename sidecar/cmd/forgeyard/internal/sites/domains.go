@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -79,7 +80,7 @@ func listDomains(ctx context.Context, a *cli.App, c client, pattern string) erro
 }
 
 func writeDomainRows(g *show.Grid, domains ...*pb.Domain) {
-	g.Row("DOMAIN", "SITE", "STANDBY", "GENERATION", "STATE")
+	g.Header("DOMAIN", "SITE", "STANDBY", "GENERATION", "STATE")
 	for _, d := range domains {
 		g.Row(d.GetPattern(), d.GetSite(), d.GetStandby(), d.GetGeneration(), d.GetState())
 	}
@@ -220,20 +221,23 @@ func writeOverlapRows(g *show.Grid, pattern string, got *pb.ListOverlapResponse)
 		g.Line("This site has had no lease in %s since %s.", pattern, show.When(got.GetSince()))
 		return
 	}
-	var calls show.Grid
+	var calls []*pb.Effect
 	g.Line("Leases that this site has had in %s since %s:", pattern, show.When(got.GetSince()))
-	g.Row("SCOPE", "HOLDER", "NODE", "EPOCH", "ACQUIRED", "ENDED", "END", "CALLS")
+	g.Header("SCOPE", "HOLDER", "NODE", "EPOCH", "ACQUIRED", "ENDED", "END", "CALLS")
 	for _, row := range got.GetLeases() {
 		l := row.GetLease()
-		g.Row(l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetAcquiredAt()), show.When(l.GetEndedAt()), l.GetEndReason(), len(row.GetEffects()))
+		g.Row(l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetAcquiredAt()), show.When(l.GetEndedAt()), l.GetEndReason(), len(row.GetEffects()))
+		g.Job(l.GetOrigin())
 		for _, reported := range row.GetEffects() {
-			e := reported.GetEffect()
-			calls.Row(e.GetId(), e.GetScope(), e.GetEpoch(), e.GetProvider(), e.GetOperation(), e.GetState(), show.When(e.GetStartedAt()))
+			calls = append(calls, reported.GetEffect())
 		}
 	}
-	if len(calls.Lines) > 0 {
-		g.Line("")
-		g.Row("EFFECT", "SCOPE", "EPOCH", "PROVIDER", "OPERATION", "STATE", "STARTED")
-		g.Lines = append(g.Lines, calls.Lines...)
+	if len(calls) == 0 {
+		return
+	}
+	g.Line("")
+	g.Header("EFFECT", "SCOPE", "EPOCH", "PROVIDER", "OPERATION", "STATE", "STARTED")
+	for _, e := range calls {
+		g.Row(e.GetId(), e.GetScope(), epoch.Epoch(e.GetEpoch()), e.GetProvider(), e.GetOperation(), e.GetState(), show.When(e.GetStartedAt()))
 	}
 }

@@ -45,9 +45,9 @@ func writeSiteRows(g *show.Grid, list *pb.ListSitesResponse) {
 		g.Line(noSiteText)
 		return
 	}
-	g.Row("SITE", "ADDRESS", "CODE", "STATE")
+	g.Header("SITE", "ADDRESS", "CODE", "STATE")
 	g.Row(list.GetName(), "", list.GetCode(), "this site")
-	var notes show.Grid
+	var notes []string
 	for _, s := range list.GetSites() {
 		state := "not heard yet"
 		if s.GetHeardAt() != nil {
@@ -56,12 +56,14 @@ func writeSiteRows(g *show.Grid, list *pb.ListSitesResponse) {
 		}
 		g.Row(s.GetName(), s.GetAddress(), s.GetCode(), state)
 		if why := s.GetFailure(); why != "" {
-			notes.Line("%s: %s; the last try: %s", s.GetName(), state, why)
+			notes = append(notes, s.GetName()+": "+state+"; the last try: "+why)
 		} else if s.GetSilent() {
-			notes.Line("%s: %s", s.GetName(), state)
+			notes = append(notes, s.GetName()+": "+state)
 		}
 	}
-	g.Lines = append(g.Lines, notes.Lines...)
+	for _, note := range notes {
+		g.Line("%s", note)
+	}
 	if len(list.GetSites()) == 0 {
 		g.Line("It knows no other site, and owns every scope. Add one with `forgeyard sites add`.")
 	}

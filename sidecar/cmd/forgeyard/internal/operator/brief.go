@@ -1,0 +1,81 @@
+package operator
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// maxBriefRows is how many waiters or effects a terminal shows above the next command.
+const maxBriefRows = 3
+
+// printExplanation prints all of r, or on a terminal what an operator needs first.
+func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
+	brief := cmp.Or(r.GetBrief(), &pb.Brief{Advice: r.GetAdvice()}) // Peer 0.5: it sends no brief.
+	r.Brief = nil                                                   // JSON and YAML have the advice once
+	return a.Print(r, func(g *show.Grid) {
+		if g.IsTerminal() {
+			writeBriefExplanation(g, r, brief)
+		} else {
+			writeScopeExplanation(g, r)
+		}
+	})
+}
+
+// writeBriefExplanation gives the state, the reason once, and the next command last.
+func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.Brief) {
+	g.Line("%s", formatScopeState(r))
+	hasReason := func(sentence string) bool { return strings.Contains(sentence, r.GetReason()) }
+	if r.GetReason() != "" && !slices.ContainsFunc(brief.GetAdvice(), hasReason) {
+		g.Paragraph("  because: ", r.GetReason())
+	}
+	job := wire.FromOrigin(r.GetHolder().GetOrigin()).String()
+	if job != "" {
+		g.Paragraph("  its job: ", job)
+	}
+	if len(r.GetFinished()) > 0 {
+		g.Line("  finished steps: %d. List them: forgeyard evidence %s", len(r.GetFinished()), r.GetScope())
+	}
+	if len(r.GetRecent()) > 0 {
+		g.Line("  history: forgeyard leases --ended --scope %s", r.GetScope())
+	}
+	writeFirstWaiters(g, r)
+	g.Line("")
+	writeBrief(g, brief)
+}
+
+func writeFirstWaiters(g *show.Grid, r *pb.ExplainScopeResponse) {
+	queue := slices.Concat(r.GetQueue(), r.GetQueueByLabel())
+	if len(queue) == 0 {
+		return
+	}
+	g.Line("\nwaiting: %d. Details: forgeyard waiters --scope %s", r.GetQueued()+r.GetQueuedByLabel(), r.GetScope())
+	g.Header("POS", "HOLDER", "NODE", "SINCE", "STATE")
+	for _, w := range queue[:min(len(queue), maxBriefRows)] {
+		state := show.Yes(w.GetParked() != "", "parked", w.GetState())
+		g.Row(show.Number(w.GetPosition()), show.Holder(w.GetHolder()), w.GetNode(), show.When(w.GetSince()), state)
+		g.Job(w.GetOrigin())
+	}
+}
+
+// writeBrief lists the advice. The sentence with the command goes last, and the command has a line of its own.
+func writeBrief(g *show.Grid, brief *pb.Brief) {
+	step := ""
+	for _, sentence := range brief.GetAdvice() {
+		before, hasCommand := strings.CutSuffix(sentence, " "+brief.GetCommand())
+		if hasCommand && brief.GetCommand() != "" && step == "" {
+			step = before
+		} else {
+			g.Paragraph("- ", sentence)
+		}
+	}
+	if step != "" {
+		g.Paragraph("- ", step)
+		g.Line("  %s", brief.GetCommand())
+	}
+}

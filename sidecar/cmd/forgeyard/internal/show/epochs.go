@@ -1,0 +1,43 @@
+package show
+
+import (
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// ShortenEpochs returns a message with each epoch in its short form. The daemons write the long form, because
+// programs and stored reasons have their messages too. A number counts as an epoch only if the words before it
+// say so, and if it has a generation.
+func ShortenEpochs(message string) string {
+	words := strings.Split(message, " ")
+	for i := 1; i < len(words); i++ {
+		digits := strings.TrimRight(words[i], ".,;:)`")
+		e, err := epoch.Parse(digits)
+		if err != nil || e.Generation() == 0 || !endsWithEpochLabel(words[:i]) {
+			continue
+		}
+		short := e.Short()
+		if words[i-1] == "--epoch" {
+			short = strings.Replace(short, "·", ".", 1) // every keyboard has the dot
+		}
+		words[i] = short + words[i][len(digits):]
+	}
+	return strings.Join(words, " ")
+}
+
+func endsWithEpochLabel(words []string) bool {
+	last := len(words) - 1
+	if last > 0 && words[last] == "is" {
+		last--
+	}
+	return strings.TrimLeft(words[last], "(-") == "epoch"
+}
+
+// formatShortEpoch leaves a number as it is that was never an epoch, such as 0 or a typing error.
+func formatShortEpoch(e epoch.Epoch) string {
+	if e.Generation() == 0 || e.Generation() > epoch.MaxGeneration {
+		return e.String()
+	}
+	return e.Short()
+}

@@ -1,0 +1,179 @@
+package show
+
+import (
+	"slices"
+	"strings"
+)
+
+const (
+	// gap separates two columns.
+	gap = "  "
+	// belowIndent begins the lines below a row.
+	belowIndent = "    "
+	// maxNarrowColumn is the width above which a column holds sentences, links or long names.
+	maxNarrowColumn = 36
+)
+
+// fit returns the lines as the text for a terminal of this width.
+func fit(lines []line, width int) string {
+	var out []string
+	for len(lines) > 0 {
+		n := countRows(lines)
+		switch {
+		case n == 0:
+			out = append(out, lines[0].text)
+			n = 1
+		case lines[0].isHeader:
+			out = append(out, fitTable(lines[:n], width)...)
+		default:
+			out = append(out, fitValues(lines[:n], width)...)
+		}
+		lines = lines[n:]
+	}
+	if len(out) == 0 {
+		return ""
+	}
+	return strings.Join(out, "\n") + "\n"
+}
+
+// countRows returns how many of the first lines are one table.
+func countRows(lines []line) int {
+	for i, l := range lines {
+		beginsNextTable := i > 0 && l.isHeader
+		if l.cells == nil || beginsNextTable {
+			return i
+		}
+	}
+	return len(lines)
+}
+
+// fitTable lays out a header and its rows. A column that does not fit stands below each row, with its title.
+func fitTable(rows []line, width int) []string {
+	titles := rows[0].cells
+	widths := measureColumns(rows)
+	kept := chooseColumns(rows, widths, width)
+	out := []string{alignCells(titles, kept, widths)}
+	for _, row := range rows[1:] {
+		first := alignCells(row.cells, kept, widths)
+		if measure(first) <= width {
+			out = append(out, first)
+		} else { // the first column alone is too wide
+			out = append(out, wrap("", splitPieces(first), len(belowIndent), width)...)
+		}
+		var moved []string
+		for i, cell := range row.cells {
+			if cell != emptyCell && !slices.Contains(kept, i) {
+				moved = append(moved, strings.ToLower(titles[i])+": "+cell)
+			}
+		}
+		out = append(out, packBelow(moved, width)...)
+		for _, job := range row.jobs {
+			out = append(out, packBelow([]string{"job: " + job}, width)...)
+		}
+	}
+	return out
+}
+
+// chooseColumns returns the columns that stay in the row. The first one always stays. Of the others, those
+// without a value leave first, then the wide ones, and then the last ones.
+func chooseColumns(rows []line, widths []int, width int) []int {
+	var kept []int
+	for i := range widths {
+		kept = append(kept, i)
+	}
+	if sumWidths(kept, widths) > width && len(rows) > 1 {
+		kept = slices.DeleteFunc(kept, func(i int) bool { return i > 0 && isEmptyColumn(rows[1:], i) })
+	}
+	for len(kept) > 1 && sumWidths(kept, widths) > width {
+		leaves := slices.MaxFunc(kept[1:], func(a, b int) int { return widths[a] - widths[b] })
+		if widths[leaves] <= maxNarrowColumn {
+			leaves = kept[len(kept)-1]
+		}
+		kept = slices.DeleteFunc(kept, func(i int) bool { return i == leaves })
+	}
+	return kept
+}
+
+func isEmptyColumn(rows []line, column int) bool {
+	return !slices.ContainsFunc(rows, func(row line) bool { return column < len(row.cells) && row.cells[column] != emptyCell })
+}
+
+func measureColumns(rows []line) []int {
+	var widths []int
+	for _, row := range rows {
+		for i, cell := range row.cells {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[i] = max(widths[i], measure(cell))
+		}
+	}
+	return widths
+}
+
+func sumWidths(columns, widths []int) int {
+	sum := len(gap) * (len(columns) - 1)
+	for _, i := range columns {
+		sum += widths[i]
+	}
+	return sum
+}
+
+// alignCells returns the cells of these columns as one line.
+func alignCells(cells []string, columns, widths []int) string {
+	var text strings.Builder
+	for _, i := range columns {
+		if i < len(cells) {
+			text.WriteString(pad(cells[i], widths[i]) + gap)
+		}
+	}
+	return strings.TrimRight(text.String(), " ")
+}
+
+func pad(text string, width int) string { return text + strings.Repeat(" ", width-measure(text)) }
+
+// packBelow returns the lines below a row. Short texts share a line, and a long one has lines of its own.
+func packBelow(texts []string, width int) []string {
+	const separator = "   "
+	var out []string
+	mayShare := false
+	for _, text := range texts {
+		if mayShare && measure(out[len(out)-1]+separator+text) <= width {
+			out[len(out)-1] += separator + text
+			continue
+		}
+		lines := wrap(belowIndent, splitPieces(text), len(belowIndent+gap), width)
+		out = append(out, lines...)
+		mayShare = len(lines) == 1
+	}
+	return out
+}
+
+// fitValues lays out rows that have a name and its values. Values that do not fit continue below the first one.
+func fitValues(rows []line, width int) []string {
+	var padded []line // as in a pipe, the last cell of a row widens no column
+	for _, row := range rows {
+		padded = append(padded, line{cells: row.cells[:max(len(row.cells)-1, 1)]})
+	}
+	widths := measureColumns(padded)
+	var out []string
+	for _, row := range rows {
+		last := len(row.cells) - 1
+		aligned := ""
+		for i, cell := range row.cells[:last] {
+			aligned += pad(cell, widths[i]) + gap
+		}
+		aligned += row.cells[last]
+		values := splitPieces(strings.Join(row.cells[1:], gap))
+		switch {
+		case measure(aligned) <= width:
+			out = append(out, aligned)
+		case widths[0] <= maxNarrowColumn:
+			out = append(out, wrap(pad(row.cells[0], widths[0])+gap, values, widths[0]+len(gap), width)...)
+		default:
+			out = append(out, row.cells[0])
+			out = append(out, wrap(belowIndent, values, len(belowIndent), width)...)
+		}
+	}
+	return out
+}

@@ -1,0 +1,220 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+const (
+	longScope  = "acme/environment:production-eu-central-1-payments-and-checkout"
+	longLink   = "https://ci.example.com/acme/payments-and-checkout/actions/runs/12345678901/attempts/2"
+	longEpoch  = 101038<<40 + 15
+	longReason = "the job was cancelled during POST /rollouts at the provider plans, so that work may still be running, " +
+		"and two more effects have an unknown outcome, which an operator has to check"
+)
+
+// longTexts has the values of the fields with these names. Other texts are a name of a usual length.
+func longTexts() map[protoreflect.Name]string {
+	texts := map[protoreflect.Name]string{
+		"link": longLink, "by": "ada", "kind": "run", "state": "ended", "next_page_token": "", "severity": "ok", "site": "",
+		"id": "01JF8Z6M000000000000000001", "lease": "01JF8Z6M000000000000000001", "request": "01JF8Z6M000000000000000002",
+	}
+	for _, name := range []protoreflect.Name{"scope", "scopes", "on", "pattern"} {
+		texts[name] = longScope
+	}
+	for _, name := range []protoreflect.Name{"reason", "detail", "why", "parked", "summary", "end_detail", "seen", "advice"} {
+		texts[name] = longReason
+	}
+	return texts
+}
+
+// fillMessage sets every field of m. A list gets one element.
+func fillMessage(m protoreflect.Message, depth int) {
+	const maxDepth = 4
+	switch m.Descriptor().Name() {
+	case "Timestamp":
+		proto.Merge(m.Interface(), at(4))
+		return
+	case "Duration":
+		proto.Merge(m.Interface(), durationpb.New(90*time.Minute))
+		return
+	}
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		switch {
+		case f.IsMap() || f.Message() != nil && depth == maxDepth:
+		case f.Name() == "abilities":
+			for _, name := range ability.List() {
+				m.Mutable(f).List().Append(protoreflect.ValueOfString(name))
+			}
+		case f.IsList() && f.Message() != nil:
+			fillMessage(m.Mutable(f).List().AppendMutable().Message(), depth+1)
+		case f.Message() != nil:
+			fillMessage(m.Mutable(f).Message(), depth+1)
+		case f.IsList():
+			m.Mutable(f).List().Append(longValue(f))
+		default:
+			m.Set(f, longValue(f))
+		}
+	}
+}
+
+func longValue(f protoreflect.FieldDescriptor) protoreflect.Value {
+	text, isListed := longTexts()[f.Name()]
+	if !isListed {
+		text = "runner-eu-central-17"
+	}
+	values := map[protoreflect.Kind]any{
+		protoreflect.StringKind: text, protoreflect.BoolKind: false, protoreflect.BytesKind: []byte{}, protoreflect.DoubleKind: 1.0,
+		protoreflect.Int32Kind: int32(1), protoreflect.Uint32Kind: uint32(1), protoreflect.Int64Kind: int64(0), protoreflect.Uint64Kind: uint64(longEpoch),
+	}
+	return protoreflect.ValueOf(values[f.Kind()])
+}
+
+// serveLongValues responds to every call of every service with a message that fillMessage has filled.
+func serveLongValues(t *testing.T) string {
+	t.Helper()
+	respond := func(_ any, stream grpc.ServerStream) error {
+		path, _ := grpc.MethodFromServerStream(stream)
+		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(path[1:], "/", ".")))
+		if err != nil {
+			return err
+		}
+		response := dynamicpb.NewMessage(found.(protoreflect.MethodDescriptor).Output())
+		fillMessage(response, 0)
+		return stream.SendMsg(response)
+	}
+	return serveOverTLS(t, grpc.UnknownServiceHandler(respond), func(*grpc.Server) {})
+}
+
+// readScreen runs the program on a terminal of this width, and returns the lines of both of its outputs.
+func readScreen(t *testing.T, width int, args ...string) []string {
+	t.Helper()
+	exectest.SkipIfShort(t)
+	user, side := terminal(t)
+	require.NoError(t, unix.IoctlSetWinsize(int(side.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: uint16(width)}))
+	self, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.Command(self, args...)
+	cmd.Env = append(os.Environ(), asProgram+"=1", "TZ=UTC", "XDG_STATE_HOME="+t.TempDir(), "FORGEYARD_CONFIG=")
+	cmd.Stdout = side
+	cmd.Stderr = side
+	require.NoError(t, cmd.Start())
+	require.NoError(t, side.Close())
+	text, _ := io.ReadAll(user) // it ends with EIO when the program has exited
+	_ = cmd.Wait()              // a refusal has a table too
+	return strings.Split(strings.TrimRight(string(text), "\r\n"), "\r\n")
+}
+
+// listTableCommands returns a command line for each table.
+func listTableCommands(t *testing.T) []string {
+	t.Helper()
+	var lines []string
+	config := serveLongValues(t)
+	for _, line := range []string{
+		"status", "doctor", "leases", "leases --wide", "scopes", "devices", "waiters", "blocked", "effects", "idempotency", "reservations",
+		"nodes", "nodes --health", "token list", "audit *", "audit verify", "sites", "domains", "domains overlap acme/*",
+		"explain " + longScope, "evidence " + longScope, "preview " + longScope, "reopen " + longScope + " --seen checked",
+		"reopen " + longScope + " --outcome failed --seen checked",
+	} {
+		lines = append(lines, line+" --config "+config)
+	}
+	s := sidecartest.Start(t, slow())
+	s.Authority.Occupy(parse(t, fleet))
+	job := []string{"--by", "ada", "--link", longLink, "--scope", longScope}
+	holder := startRun(t, s.Socket, job, "sh", "-c", "echo started; exec sleep 1000")
+	holder.hear(holder.lines)
+	waiter := startRun(t, s.Socket, []string{"--scope", fleet, "--wait", "10m"}, "true")
+	waiter.hear(waiter.errs)
+	return append(lines, "sidecar status --socket "+s.Socket)
+}
+
+// isTableLine reports whether a line is a row, or stands below one. Other lines are sentences and commands.
+func isTableLine(line string) bool {
+	hasColumns := strings.Contains(strings.TrimSpace(line), "  ")
+	isCommand := strings.HasPrefix(strings.TrimSpace(line), "$ ")
+	return hasColumns || strings.HasPrefix(line, "    ") && !isCommand && !strings.Contains(line, longReason)
+}
+
+func TestTables_FitTheTerminal(t *testing.T) {
+	t.Parallel()
+	commands := listTableCommands(t)
+	for _, width := range []int{100, 160} {
+		for _, command := range commands {
+			screen := readScreen(t, width, strings.Fields(command)...)
+			shown := fmt.Sprintf("%s at %d columns:\n%s", command, width, strings.Join(screen, "\n"))
+			t.Log(shown)
+			require.True(t, slices.ContainsFunc(screen, isTableLine), shown)
+			require.NotContains(t, shown, fmt.Sprint("epoch ", longEpoch))
+			for _, line := range screen {
+				if isTableLine(line) {
+					require.LessOrEqual(t, utf8.RuneCountInString(line), width, shown)
+				}
+			}
+		}
+	}
+}
+
+// Each list of titles in the source must be the header of a table that one of the commands prints.
+func TestTables_NoneIsLeftOut(t *testing.T) {
+	t.Parallel()
+	const widerThanAnyTable = 5000
+	var headers [][]string
+	for _, command := range listTableCommands(t) {
+		for _, line := range readScreen(t, widerThanAnyTable, strings.Fields(command)...) {
+			headers = append(headers, regexp.MustCompile(`  +`).Split(line, -1))
+		}
+	}
+	files, err := filepath.Glob("internal/*/*.go")
+	require.NoError(t, err)
+	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.True(t, file == "internal/show/grid.go" || !strings.Contains(string(source), "text/tabwriter"), "%s bypasses show.Grid", file)
+		if file == "internal/operator/explain.go" { // only a pipe gets its tables
+			continue
+		}
+		for _, list := range regexp.MustCompile(`("[A-Z][A-Z ]+", )+"[A-Z][A-Z ]+"`).FindAllString(string(source), -1) {
+			titles := strings.Split(strings.Trim(list, `"`), `", "`)
+			hasAll := func(header []string) bool {
+				return !slices.ContainsFunc(titles, func(title string) bool { return !slices.Contains(header, title) })
+			}
+			require.True(t, slices.ContainsFunc(headers, hasAll), "add the command with the table %s of %s to listTableCommands", list, file)
+		}
+	}
+}
+
+func TestTables_SayWhoseJobItIs(t *testing.T) {
+	t.Parallel()
+	withJobs := []string{"leases", "scopes", "devices", "waiters", "blocked", "effects", "audit *", "explain", "evidence", "domains overlap", "sidecar status"}
+	for _, command := range listTableCommands(t) {
+		hasJobs := slices.ContainsFunc(withJobs, func(name string) bool { return strings.HasPrefix(command, name) })
+		if hasJobs && !strings.Contains(command, "--wide") {
+			screen := strings.Join(readScreen(t, 160, strings.Fields(command)...), "\n")
+			require.Contains(t, screen, "job: started by ada, "+longLink, command)
+		}
+	}
+}
