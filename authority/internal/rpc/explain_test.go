@@ -1,6 +1,7 @@
 package rpc_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -186,4 +187,25 @@ func TestFC85_ExplainSaysThatASilentNodeCanStillReopenItsScope(t *testing.T) {
 	b.expire()
 	_, advice := b.explainScope(prod)
 	require.Contains(t, advice, "reopens by itself")
+}
+
+func TestExplain_BriefHasTheNextCommandAndNotTheReason(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.join("node-a", "acme").hold(prod)
+	explain := func() *pb.ExplainScopeResponse {
+		x, err := b.as("admin").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: prod})
+		require.NoError(t, err)
+		return x
+	}
+	x := explain()
+	require.Equal(t, fmt.Sprintf(`forgeyard force-release %s --epoch %d --reason "<why>"`, prod, x.GetEpoch()), x.GetBrief().GetCommand())
+
+	b.expire()
+	x = explain()
+	brief := strings.Join(x.GetBrief().GetAdvice(), "\n")
+	require.Contains(t, strings.Join(x.GetAdvice(), "\n"), x.GetReason())
+	require.NotContains(t, brief, x.GetReason())
+	require.Contains(t, brief, "the killed command keeps the scope blocked")
+	require.Equal(t, fmt.Sprintf("forgeyard reopen %s --epoch %d --without node-a --seen TEXT", prod, x.GetEpoch()), x.GetBrief().GetCommand())
 }

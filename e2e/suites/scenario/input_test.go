@@ -2,7 +2,6 @@ package scenario_test
 
 import (
 	"bufio"
-	"fmt"
 	"net"
 	"net/http/httptest"
 	"os"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -39,7 +39,7 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 		return string(out)
 	}
 	require.Contains(t, forgeyard("concurrency", "explain", "prod"), `"prod"`)
-	require.Contains(t, forgeyard("concurrency", "force-release", mergeTarget, "--epoch", "7", "--reason", "x"), fmt.Sprint(hold.GetEpoch()))
+	require.Contains(t, forgeyard("concurrency", "force-release", mergeTarget, "--epoch", "7", "--reason", "x"), epoch.Epoch(hold.GetEpoch()).Short())
 
 	base := strings.TrimPrefix(hold.GetBaseUrls()["plans"], "http://"+s.Proxy)
 	for name, tc := range map[string]struct{ request, status, refusal string }{

@@ -26,6 +26,7 @@ func (scripted) ListIdempotency(_ context.Context, r *pb.ListIdempotencyRequest)
 		done.Ref, done.EndedAt, done.KeepUntil = "web-41", at(2), at(59)
 		all.Records = append(all.Records, done)
 	}
+	all.Total = int32(len(all.Records))
 	return all, nil
 }
 

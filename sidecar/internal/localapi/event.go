@@ -128,11 +128,13 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 				e.FencedRequests = &n
 			}
 			if peer.canUseHoldOf(h.UID) {
-				e.Lineage, e.Link, e.DetachedFor = h.Lineage, h.Link, v.remainingDetachTime(h.Binding)
+				e.Lineage = h.Lineage
+				e.DetachedFor = v.remainingDetachTime(h.Binding)
 				e.Job = string(h.Job)
-				if h.By != "" {
-					e.By = &h.By
-				}
+			}
+			e.Link = h.Link
+			if h.By != "" {
+				e.By = &h.By
 			}
 			out.Holds = append(out.Holds, e)
 		}

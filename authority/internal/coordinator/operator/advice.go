@@ -134,7 +134,7 @@ func adviseOwned(x Explanation) []string {
 	return append(out,
 		"Wait until the holder releases the scope.",
 		"If the holder is stuck, end its lease: "+forceReleaseCommandLine(x, h.Epoch),
-		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+mayBlockWarning(x))
+		"After a force-release the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+mayBlockWarning(x))
 }
 
 // describePlannedEnd is for a lease that was acquired for a time, such as the loan of a device.
@@ -280,7 +280,7 @@ func advisePipelineKeep(x Explanation) []string {
 		fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s. Nothing runs under the keep.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until)),
 		"Wait until that job has ended, or until the keep has expired.",
 		"If the pipeline will not continue, end the keep: " + forceReleaseCommandLine(x, h.Epoch),
-		"The scope is then free at once, and a job of that pipeline with --if-kept is refused.",
+		"After a force-release the scope is free at once, and a job of that pipeline with --if-kept is refused.",
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 )
 
@@ -74,7 +75,7 @@ func (g *Group) End(now time.Time) {
 // title is the program's own text, without commas and colons.
 func (l Log) Failure(title, reason string) {
 	if l.system == github {
-		fmt.Fprintf(l.out, "::error title=%s::%s\n", title, escapeForGitHub(reason))
+		fmt.Fprintf(l.out, "::error title=%s::%s\n", title, escapeForGitHub(show.ShortenEpochs(reason)))
 	}
 }
 

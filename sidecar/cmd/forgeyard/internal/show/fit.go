@@ -54,12 +54,7 @@ func fitTable(rows []line, width int) []string {
 	kept := chooseColumns(rows, widths, width)
 	out := []string{alignCells(titles, kept, widths)}
 	for _, row := range rows[1:] {
-		first := alignCells(row.cells, kept, widths)
-		if measure(first) <= width {
-			out = append(out, first)
-		} else { // the first column alone is too wide
-			out = append(out, wrap("", splitPieces(first), len(belowIndent), width)...)
-		}
+		out = append(out, wrapLastColumn(row.cells, kept, widths, width)...)
 		var moved []string
 		for i, cell := range row.cells {
 			if cell != emptyCell && !slices.Contains(kept, i) {
@@ -74,14 +69,33 @@ func fitTable(rows []line, width int) []string {
 	return out
 }
 
-// chooseColumns returns the columns that stay in the row. The first one always stays. Of the others, those
-// without a value leave first, then the wide ones, and then the last ones.
+// wrapLastColumn aligns the cells of these columns. The last one continues below itself if it is too wide.
+func wrapLastColumn(cells []string, columns, widths []int, width int) []string {
+	aligned := alignCells(cells, columns, widths)
+	if measure(aligned) <= width {
+		return []string{aligned}
+	}
+	last := len(columns) - 1
+	if last == 0 {
+		return wrap("", splitPieces(aligned), len(belowIndent), width)
+	}
+	indent := sumWidths(columns[:last], widths) + len(gap)
+	before := pad(alignCells(cells, columns[:last], widths), indent)
+	return wrap(before, splitPieces(cells[columns[last]]), indent, width)
+}
+
+// chooseColumns returns the columns that stay in the row. All stay if the last one has room to wrap. Otherwise
+// those without a value leave first, then the wide ones, and then the last ones. The first one always stays.
 func chooseColumns(rows []line, widths []int, width int) []int {
 	var kept []int
 	for i := range widths {
 		kept = append(kept, i)
 	}
-	if sumWidths(kept, widths) > width && len(rows) > 1 {
+	roomOfLast := width - sumWidths(kept[:len(kept)-1], widths) - len(gap)
+	if sumWidths(kept, widths) <= width || roomOfLast > maxNarrowColumn {
+		return kept
+	}
+	if len(rows) > 1 {
 		kept = slices.DeleteFunc(kept, func(i int) bool { return i > 0 && isEmptyColumn(rows[1:], i) })
 	}
 	for len(kept) > 1 && sumWidths(kept, widths) > width {

@@ -63,20 +63,13 @@ func (g *Grid) formatCell(cell any) string {
 	return g.adaptEpochs(text)
 }
 
-// Job says below the last row whose job it is, unless the row says that already.
+// Job says below the last row whose job it is. Only a terminal shows that.
 func (g *Grid) Job(o *pb.Origin) {
 	row := &g.lines[len(g.lines)-1]
-	said := strings.Join(slices.Concat(row.cells, row.jobs), " ")
 	job := plaintext.Visible(wire.FromOrigin(o).String())
-	isSaid := o.GetLink() != "" && containsWord(said, o.GetLink()) && strings.Contains(said, o.GetBy())
-	if job != "" && !isSaid {
+	if job != "" && !slices.Contains(row.jobs, job) {
 		row.jobs = append(row.jobs, job)
 	}
-}
-
-// containsWord reports whether text has word, and not only the beginning of a longer one.
-func containsWord(text, word string) bool {
-	return slices.ContainsFunc(strings.Fields(text), func(field string) bool { return strings.Trim(field, "(),;:") == word })
 }
 
 // Line is a line that is not part of the columns. It stays in one piece.

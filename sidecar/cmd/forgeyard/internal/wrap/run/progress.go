@@ -147,7 +147,7 @@ func (p *waitProgress) formatWaited(now boottime.Instant) string {
 // printWaitLine writes one line with the reason and, without status lines, the time of the holder
 // and the queue position. In the log of a CI job the first line is the title of a group.
 func (p *waitProgress) printWaitLine(what string) {
-	line := fmt.Sprintf("forgeyard: %s: %s", what, p.lastReason)
+	line := fmt.Sprintf("forgeyard: %s: %s", what, show.ShortenEpochs(p.lastReason))
 	for _, more := range []string{p.formatHeldDuration(), formatQueuePosition(p.event.Place)} {
 		if !p.live && more != "" {
 			line += "; " + more
