@@ -16,8 +16,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/provider"
-	"github.com/forgeyard/concurrency/shared/epoch"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // Each bad input gives one clear answer that names field and value, and the

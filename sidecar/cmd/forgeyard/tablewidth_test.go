@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -38,7 +40,7 @@ const (
 // longTexts has the values of the fields with these names. Other texts are a name of a usual length.
 func longTexts() map[protoreflect.Name]string {
 	texts := map[protoreflect.Name]string{
-		"link": longLink, "by": "ada", "kind": "run", "state": "ended", "next_page_token": "", "severity": "ok", "site": "",
+		"link": longLink, "by": "ada", "kind": "run", "state": "ended", "next_page_token": "", "severity": "ok",
 		"id": "01JF8Z6M000000000000000001", "lease": "01JF8Z6M000000000000000001", "request": "01JF8Z6M000000000000000002",
 	}
 	for _, name := range []protoreflect.Name{"scope", "scopes", "on", "pattern"} {
@@ -166,7 +168,6 @@ func TestTables_FitTheTerminal(t *testing.T) {
 		for _, command := range commands {
 			screen := readScreen(t, width, strings.Fields(command)...)
 			shown := fmt.Sprintf("%s at %d columns:\n%s", command, width, strings.Join(screen, "\n"))
-			t.Log(shown)
 			require.True(t, slices.ContainsFunc(screen, isTableLine), shown)
 			require.NotContains(t, shown, fmt.Sprint("epoch ", longEpoch))
 			for _, line := range screen {
@@ -217,4 +218,32 @@ func TestTables_SayWhoseJobItIs(t *testing.T) {
 			require.Contains(t, screen, "job: started by ada, "+longLink, command)
 		}
 	}
+}
+
+// blockedWithHistory explains a blocked scope with a queue and a history.
+type blockedWithHistory struct{ scripted }
+
+func (blockedWithHistory) ExplainScope(context.Context, *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
+	command := fmt.Sprintf("forgeyard reopen %s --epoch %d --seen TEXT", prod, longEpoch)
+	advice := []string{"Check the provider, then: " + command, "A probe would prevent such a block."}
+	return &pb.ExplainScopeResponse{
+		Scope: prod, State: "blocked-for-reconciliation", Epoch: longEpoch, Reason: longReason,
+		Advice: append([]string{prod + " is blocked: " + longReason + "."}, advice...), Brief: &pb.Brief{Advice: advice, Command: command},
+		Queued: 10, Queue: slices.Repeat([]*pb.Waiting{{Holder: holder(), Parked: longReason}}, 10),
+		Recent: slices.Repeat([]*pb.Lease{endedLease()}, 10), Audit: slices.Repeat([]*pb.AuditEntry{{Reason: longReason}}, 10),
+	}, nil
+}
+
+func TestExplain_EndsWithTheCommandOnATerminal(t *testing.T) {
+	t.Parallel()
+	config := serveService(t, blockedWithHistory{})
+	screen := readScreen(t, 80, "explain", prod, "--config", config)
+	require.Less(t, len(screen), 24)
+	require.Equal(t, prod+" is blocked-for-reconciliation (epoch 101038·15)", screen[0])
+	require.Equal(t, 1, strings.Count(strings.Join(screen, "\n"), "was cancelled"))
+	require.Equal(t, "  forgeyard reopen "+prod+" --epoch 101038.15 --seen TEXT", screen[len(screen)-1])
+
+	_, out, _ := forgeyard(t, "explain", prod, "-o", "json", "--config", config)
+	require.NotContains(t, out, "brief")
+	require.Contains(t, out, fmt.Sprint("--epoch ", longEpoch))
 }

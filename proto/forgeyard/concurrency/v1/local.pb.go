@@ -766,7 +766,7 @@ type HoldEvent struct {
 	// In Status, for the caller's own holds:
 	Lineage     string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	DetachedFor *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"`                                              // the time left of a hold that is bound to a time; absent for others
-	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                                                               // the page of the job that has asked for it
+	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                                                               // the page of the job that has asked for it; root also gets that of other users
 	Labels      map[string]string    `protobuf:"bytes,53,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of a device in the inventory, once it is granted
 	// In Status: the writes, gated reads, raw connections and declared effects that the sidecar has admitted
 	// under the lease. Absent if that is unknown, because the sidecar was restarted.

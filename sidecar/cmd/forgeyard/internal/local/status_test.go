@@ -25,10 +25,10 @@ func TestStatusSaysWhyThereIsNoConnection(t *testing.T) {
 	t.Parallel()
 	g := &show.Grid{}
 	addStatusRows(g, &pb.StatusResponse{Node: "node-a", State: "registering", Detail: "dial authority: connection refused", Warning: "do not pause it"})
-	require.Contains(t, g.Lines, "authority\t-\tnot connected")
-	require.Contains(t, g.Lines, "reason\tdial authority: connection refused")
-	require.Contains(t, g.Lines, "confirmed\tnever")
-	require.Contains(t, g.Lines, "warning\tdo not pause it")
+	require.Contains(t, g.Lines(), "authority\t-\tnot connected")
+	require.Contains(t, g.Lines(), "reason\tdial authority: connection refused")
+	require.Contains(t, g.Lines(), "confirmed\tnever")
+	require.Contains(t, g.Lines(), "warning\tdo not pause it")
 }
 
 // statusOf runs the command against a sidecar that answers with handle.

@@ -151,11 +151,18 @@ func (r *reopenRun) formatCommand(s *pb.ClosedState, list lease.Checklist) strin
 	if s.GetForgotten() { // only the user decides to do without those reports
 		list.Unreported = r.without
 	}
-	seen := r.seen
-	if strings.ContainsFunc(seen, needsShellQuotes) {
-		seen = show.QuoteForShell(seen)
+	if len(list.Unreported) > 0 { // --without can have a pattern
+		list.Unreported = []string{quoteIfNeeded(strings.Join(list.Unreported, ","))}
 	}
-	return strings.TrimSuffix(formatReopenCommand(s, list), "TEXT") + seen
+	return strings.TrimSuffix(formatReopenCommand(s, list), "TEXT") + quoteIfNeeded(r.seen)
+}
+
+// quoteIfNeeded quotes a word that a shell would not take literally.
+func quoteIfNeeded(word string) string {
+	if strings.ContainsFunc(word, needsShellQuotes) {
+		return show.QuoteForShell(word)
+	}
+	return word
 }
 
 func needsShellQuotes(r rune) bool {

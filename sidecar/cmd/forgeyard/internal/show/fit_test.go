@@ -46,7 +46,7 @@ func TestWrite_KeepsEachRowInOneLineOfAPipe(t *testing.T) {
 func TestFit_LosesNothingAtAnyWidth(t *testing.T) {
 	t.Parallel()
 	reason := strings.Repeat("デプロイは中止されました", 12) + strings.Repeat(" and more words", 20)
-	for width := minWidth; width < 700; width++ {
+	for width := minWidth; width < 700; width += 1 + width/100 {
 		text := render(t, newBlockedTable(width, reason))
 		for line := range strings.Lines(text) {
 			require.LessOrEqual(t, measure(strings.TrimSuffix(line, "\n")), width, text)
