@@ -328,7 +328,7 @@ func adviseBlocked(x Explanation) []string {
 	out := []string{describeBlock(x)}
 	if slices.ContainsFunc(x.Unsettled, func(l lease.Lease) bool { return !l.Accounted }) {
 		out = append(out, "If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. "+
-			"If the runner has died during `forgeyard run`, do not wait for that: the killed command keeps the scope blocked.")
+			"If the runner has died while the command ran, do not wait for that: the killed command keeps the scope blocked.")
 	}
 	awaitsReports := len(x.Silent) > 0 && x.TimePause > 0 // every node counts as silent during the pause
 	if awaitsReports {
