@@ -2,7 +2,6 @@ package scenario_test
 
 import (
 	"bufio"
-	"fmt"
 	"net"
 	"net/http/httptest"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // Each bad input gives one clear answer that names field and value, and the
@@ -39,7 +39,7 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 		return string(out)
 	}
 	require.Contains(t, forgeyard("concurrency", "explain", "prod"), `"prod"`)
-	require.Contains(t, forgeyard("concurrency", "force-release", mergeTarget, "--epoch", "7", "--reason", "x"), fmt.Sprint(hold.GetEpoch()))
+	require.Contains(t, forgeyard("concurrency", "force-release", mergeTarget, "--epoch", "7", "--reason", "x"), epoch.Epoch(hold.GetEpoch()).Short())
 
 	base := strings.TrimPrefix(hold.GetBaseUrls()["plans"], "http://"+s.Proxy)
 	for name, tc := range map[string]struct{ request, status, refusal string }{
