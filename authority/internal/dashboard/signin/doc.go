@@ -11,8 +11,8 @@
 //     (TestAnIDTokenMustBelongToThisAttemptAndClient), and UserInfo only for the same subject
 //     (TestUserInfoSuppliesWhatTheIDTokenLacks).
 //   - An address is the name of a user only if it is verified, or the operator trusts the provider
-//     (TestAnUnverifiedAddressGivesNeitherRolesNorAName). That holds for cookies of and for an
-//     older release too (TestCookiesBetweenReleasesCarryNoUnverifiedAddress).
+//     (TestAnUnverifiedAddressGivesNeitherRolesNorAName). A cookie that names no provider gives no name
+//     (TestCookieWithoutProviderGivesNoName).
 //   - No sign-in succeeds with a cookie that browsers drop (TestManyGroupsFitIntoTheCookie).
 //
 // Not guaranteed: that signing out ends a copy of the cookie. Remove the token for that.

@@ -177,9 +177,9 @@ func TestSignInReturnsToItsPageIfThatFitsIntoTheCookie(t *testing.T) {
 	}
 }
 
-func TestCookiesBetweenReleasesCarryNoUnverifiedAddress(t *testing.T) {
+func TestCookieWithoutProviderGivesNoName(t *testing.T) {
 	b := setup(t)
-	var old struct { // the ticket of release 0.2
+	var old struct { // a ticket without its provider
 		Token   []byte    `json:"t,omitempty"`
 		Name    string    `json:"n,omitempty"`
 		Groups  []string  `json:"g,omitempty"`

@@ -68,7 +68,7 @@ func (s *Sessions) lookUpUser(t ticket) (access.Person, bool) {
 	if len(t.Token) == len([32]byte{}) {
 		return s.users.ByHash([32]byte(t.Token))
 	}
-	// An older release, or other settings, may have accepted a name that is not the user's own.
+	// A ticket without a provider, or one from other settings, may have a name that is not the user's own.
 	if t.Provider == "" || t.Provider != s.provider {
 		return access.Person{}, false
 	}

@@ -12,8 +12,7 @@ const (
 	hashSize      = 8
 )
 
-// ticket is what the session cookie contains: the hash of a token, or an identity. A replica of the
-// release before reads it too. It trusts Name, and ignores GroupHashes and Provider.
+// ticket is what the session cookie contains: the hash of a token, or an identity.
 type ticket struct {
 	Token       []byte    `json:"t,omitempty"`
 	Name        string    `json:"n,omitempty"`
