@@ -112,3 +112,12 @@ func TestDrain_WithoutAnEndDoesNotReadAsLifted(t *testing.T) {
 		require.NotContains(t, v.waitForText(path, "further notice").Text(), "is lifted", path)
 	}
 }
+
+func TestPreviews_CountTheLockDelayOfTheScope(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{Policy: policyOf(map[string]any{"match": prod, "lock_delay": "10m"})})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "run:first", prod)
+	v := s.signInAsAdmin()
+	require.Regexp(t, `after about 1\d min`, v.open("/force-release?s="+prod).Text())
+	require.Regexp(t, `within 1\d min`, v.waitForText("/revoke?n=node-a", "1 lease ends").Text())
+}

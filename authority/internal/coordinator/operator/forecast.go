@@ -222,8 +222,17 @@ func (c *Coordinator) ForecastRevokeNode(ctx context.Context, p access.Person, n
 	if err != nil {
 		return out, err
 	}
-	out.Within = results[0].Answer.RetryAfter
-	err = errors.Join(f.Settle(), f.Advance(out.Within+c.cfg.Policies.LongestDelay(), n.Session.ID))
+	err = f.Settle()
+	if err != nil {
+		return out, err
+	}
+	for _, l := range f.Leases {
+		if l.Session == n.Session.ID {
+			end := c.ForecastEnd(f.policy(f.Scopes[l.Scope]), l, f.Session(l.Session))
+			out.Within = max(out.Within, end.Sub(c.StoreNow()))
+		}
+	}
+	err = f.Advance(results[0].Answer.RetryAfter+c.cfg.Policies.LongestDelay(), n.Session.ID)
 	out.Forecast = f.buildForecast()
 	return out, err
 }
