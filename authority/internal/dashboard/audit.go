@@ -60,6 +60,10 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	if r.Value("as") == "text" {
 		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeAuditReport(w, data.Rows, lines) }}}, nil
 	}
+	err = d.addAffectedJobs(r, data.Rows)
+	if err != nil {
+		return view{}, err
+	}
 	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))
 	data.Pager, data.AtLeast = newStorePager(r, lines), lines.Total >= operator.MaxAuditTotal
 	data.Chain, err = d.Operator.AuditChain(r.Context(), r.Person)
@@ -105,6 +109,24 @@ func (d *Dashboard) listDecisionsSince(r *request, since time.Time) ([]auditRow,
 	return buildAuditRows(lines.Rows), err
 }
 
+// addAffectedJobs sets the Job of the rows that a page shows.
+func (d *Dashboard) addAffectedJobs(r *request, rows []auditRow) error {
+	var ids []string
+	for _, row := range rows {
+		if row.Lease != "" {
+			ids = append(ids, row.Lease)
+		}
+	}
+	leases, err := d.Operator.FindLeases(r.Context(), r.Person, ids)
+	for i, row := range rows {
+		l := leases[row.Lease]
+		if l != nil && l.Holder.Kind != lease.HolderPerson {
+			rows[i].Job = l
+		}
+	}
+	return err
+}
+
 func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLine]) error {
 	var text strings.Builder
 	for _, row := range slices.Backward(rows) {
@@ -137,6 +159,8 @@ type auditRow struct {
 	Verb   string
 	Scopes []string // or patterns
 	Key    string   // instead of Scopes
+
+	Job *lease.Lease // of the job that the entry is about; nil: there is none, or its retention is over
 }
 
 // IsActorLong reports whether the name of the actor needs more than one line in a table.
@@ -178,6 +202,11 @@ func reasonWithoutActor(a lease.Audit) string {
 		a.Reason = strings.TrimPrefix(a.Reason, start+a.Actor+" ")
 	}
 	return a.Reason
+}
+
+// isReopeningOnNode reports whether a decision is a reopening that no operator has signed in for.
+func (row auditRow) isReopeningOnNode() bool {
+	return row.Action == "scope-reopened" && !strings.HasPrefix(row.Actor, store.PersonPrefix)
 }
 
 func (row auditRow) isContinuedBy(a lease.Audit) bool {

@@ -132,47 +132,64 @@ func toPreview[T any](r *request, forecast T, err error) (*T, error) {
 	return nil, nil
 }
 
+// shownForecastItems is how many jobs or scopes one line of a preview names.
+const shownForecastItems = 4
+
 // forecastRow is one line of a preview.
 type forecastRow struct {
 	Label string
-	Names []string
+	Items []forecastItem
 	Note  string
 }
+
+// forecastItem is a job or a scope.
+type forecastItem struct {
+	Name   string
+	Origin lease.Origin
+}
+
+// Shown returns the items that the line names.
+func (row forecastRow) Shown() []forecastItem { return firstN(row.Items, shownForecastItems) }
+
+// Unlisted counts the others.
+func (row forecastRow) Unlisted() int { return len(row.Items) - len(row.Shown()) }
 
 // buildForecastRows returns the lines that name something.
 func buildForecastRows(f operator.Forecast) []forecastRow {
 	return filterRows([]forecastRow{
-		{Label: "Leases that end", Names: leaseHolderNames(f.Ended)},
-		{Label: "Leases that continue", Names: leaseHolderNames(f.Kept)},
-		{Label: "Scopes blocked", Names: scopeNames(f.Blocked), Note: "until what the holder left has been checked"},
-		{Label: "Scopes reset", Names: scopeNames(f.Reset), Note: "by a reset hook, before the next job starts"},
-		{Label: "Scopes reopened", Names: scopeNames(f.Reopened)},
-		{Label: "Jobs that start", Names: waiterNames(f.Granted)},
-		{Label: "Jobs that keep waiting", Names: waiterNames(f.Waiting)},
-		{Label: "Jobs that fail unless patient", Names: waiterNames(f.Parked), Note: "a job that was started with --patient keeps waiting"},
-		{Label: "Jobs that fail", Names: waiterNames(f.Failed)},
-	}, func(row forecastRow) bool { return len(row.Names) > 0 })
+		{Label: "Leases that end", Items: holderItems(f.Ended)},
+		{Label: "Leases that continue", Items: holderItems(f.Kept)},
+		{Label: "Scopes blocked", Items: scopeItems(f.Blocked), Note: "until what the holder left has been checked"},
+		{Label: "Scopes reset", Items: scopeItems(f.Reset), Note: "by a reset hook, before the next job starts"},
+		{Label: "Scopes reopened", Items: scopeItems(f.Reopened)},
+		{Label: "Jobs that start", Items: waiterItems(f.Granted)},
+		{Label: "Jobs that keep waiting", Items: waiterItems(f.Waiting)},
+		{Label: "Jobs that fail unless patient", Items: waiterItems(f.Parked), Note: "a job that was started with --patient keeps waiting"},
+		{Label: "Jobs that fail", Items: waiterItems(f.Failed)},
+	}, func(row forecastRow) bool { return len(row.Items) > 0 })
 }
 
-// leaseHolderNames names a holder of several scopes once.
-func leaseHolderNames(leases []lease.Lease) (names []string) {
+// holderItems names a holder of several scopes once.
+func holderItems(leases []lease.Lease) (items []forecastItem) {
 	for _, l := range leases {
-		names = append(names, formatShortHolder(l.Holder, l.Node))
+		items = append(items, forecastItem{Name: formatShortHolder(l.Holder, l.Node), Origin: l.Origin})
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.SortFunc(items, func(a, b forecastItem) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Origin.String(), b.Origin.String()))
+	})
+	return slices.Compact(items)
 }
 
-func scopeNames(scopes []scope.Scope) (names []string) {
+func scopeItems(scopes []scope.Scope) (items []forecastItem) {
 	for _, s := range scopes {
-		names = append(names, s.String())
+		items = append(items, forecastItem{Name: s.String()})
 	}
-	return names
+	return items
 }
 
-func waiterNames(waiters []waitqueue.Waiter) (names []string) {
+func waiterItems(waiters []waitqueue.Waiter) (items []forecastItem) {
 	for _, w := range waiters {
-		names = append(names, w.Holder.ID)
+		items = append(items, forecastItem{Name: w.Holder.ID, Origin: w.Origin})
 	}
-	return names
+	return items
 }

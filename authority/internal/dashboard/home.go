@@ -47,12 +47,36 @@ func (d *Dashboard) showHomePage(r *request) (view, error) {
 	}
 	day := picture.Last(b.Now, 24*time.Hour)
 	decided, err := d.listDecisionsSince(r, day.From)
+	if err != nil {
+		return view{}, err
+	}
 	lane := day.Lane(26).Box("ok", 0, 100, -2, 4)
 	for _, row := range decided {
 		lane.Box("held", day.X(row.At), day.X(row.At), -7, 14)
 	}
-	data.Decided, data.Day = firstN(decided, homeRows), dayPicture{Axis: day.Axis(), Lane: lane.HTML()}
+	data.Decided = selectHomeDecisions(decided)
+	data.Day = dayPicture{Axis: day.Axis(), Lane: lane.HTML()}
+	err = d.addAffectedJobs(r, data.Decided)
 	return view{Template: "home", Nav: "home", Shape: fixedShape, Data: data}, err
+}
+
+// selectHomeDecisions returns the latest decisions. A check or a controller can reopen scopes all day, so
+// reopenings on nodes leave half of the rows to the other decisions.
+func selectHomeDecisions(decided []auditRow) []auditRow {
+	onNodes := len(filterRows(decided, auditRow.isReopeningOnNode))
+	others := len(decided) - onNodes
+	room := max(homeRows/2, homeRows-others)
+	var rows []auditRow
+	for _, row := range decided {
+		if row.isReopeningOnNode() {
+			if room == 0 {
+				continue
+			}
+			room--
+		}
+		rows = append(rows, row)
+	}
+	return firstN(rows, homeRows)
 }
 
 // Failing returns the checks of the doctor that need somebody now.

@@ -52,6 +52,16 @@ func (d *Dashboard) showScopesPage(r *request) (view, error) {
 	return view{Template: "scopes", Nav: "scopes", Data: scopesData{Rows: found.Rows, Pager: newStorePager(r, found)}}, nil
 }
 
+// LeaseOfListed returns the lease of the only holder of a listed scope. It is nil if the Board, which may be
+// a moment older than the list, has another holder.
+func (r *request) LeaseOfListed(s operator.ListedScope) *lease.Lease {
+	l := r.Board.Scope(s.Scope).OnlyLease()
+	if l == nil || !slices.Contains(s.Holders, l.Holder) {
+		return nil
+	}
+	return l
+}
+
 // exportScopes returns the rows of all pages.
 func (d *Dashboard) exportScopes(r *request) (view, error) {
 	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at"}}

@@ -3,11 +3,14 @@ package dashboard
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jba/templatecheck"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // typeChecked is a frame whose Data has a type that the checker can follow.
@@ -41,5 +44,24 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 	require.ElementsMatch(t, slices.Collect(maps.Keys(pages)), slices.Collect(maps.Keys(data)))
 	for name, page := range pages {
 		assert.NoError(t, templatecheck.CheckHTML(page, data[name]), name)
+	}
+}
+
+func TestWhose_LinksOnlyToASafeAddress(t *testing.T) {
+	t.Parallel()
+	pages, err := parseTemplates((&Dashboard{}).templateFuncs())
+	require.NoError(t, err)
+	const link = `<a href="https://ci.example.com/1" rel="noreferrer" target="_top">CI job</a>`
+	for origin, want := range map[lease.Origin]string{
+		{}:                                 "",
+		{Link: "https://ci.example.com/1"}: " <small>(" + link + ")</small>",
+		{Link: "https://ci.example.com/1", By: "<b>ada"}: " <small>(" + link + " of &lt;b&gt;ada)</small>",
+		{Link: "javascript:alert(1)", By: "ada"}:         " <small>(started by ada)</small>",
+		{Link: "//ci.example.com/1"}:                     "",
+		{Link: "https://ada:secret@ci.example.com/1"}:    "",
+	} {
+		var got strings.Builder
+		require.NoError(t, pages["home"].ExecuteTemplate(&got, "whose-beside", origin))
+		assert.Equal(t, want, got.String(), origin)
 	}
 }

@@ -60,7 +60,7 @@ func TestLeasePage_ListsTheWritesOfASuccessfulJobWhoseNodeIsGone(t *testing.T) {
 	v := s.signInAs("developer")
 	for _, path := range []string{scopePage(prod), "/leases?state=ended"} {
 		list := v.open(path)
-		require.Contains(t, list.HTML, `<a href="https://ci.example.com/runs/48213" rel="noreferrer">CI job</a> of ada`, path)
+		require.Contains(t, list.HTML, `<a href="https://ci.example.com/runs/48213" rel="noreferrer" target="_top">CI job</a> of ada`, path)
 		p := v.click(list, "deployment web-6")
 		require.Regexp(t, `Started by ada .* Result succeeded .* 2 sent .* connect raw succeeded .* PUT /plans/web plans succeeded ?; status 20`, p.Text())
 		require.Contains(t, p.HTML, `href="https://ci.example.com/runs/48213"`)

@@ -137,6 +137,7 @@ func visitPages(b *browser, n *incidentStack) {
 	b.visitPage("/nodes", "nodes", "2 in eu-west-2c are silent")
 	b.runStep("click", "runner-eu-west-1-0412")
 	b.checkPage("node", "The sidecar was paused")
+	b.visitPage("/scopes", "scopes", "CI job")
 	b.visitPage("/devices", "devices", "model=pixel7")
 	b.runStep("open", "/no-such-page")
 	b.checkErrorPage("not-found", "To the first page", "404")

@@ -46,8 +46,10 @@ func (o outcome) sorted() outcome {
 func previewsOf(p *web.Page) (all []outcome) {
 	for _, list := range regexp.MustCompile(`(?s)<dl class="facts forecast">.*?</dl>`).FindAllString(p.HTML, -1) {
 		lines := outcome{}
-		for _, m := range regexp.MustCompile(`<dt>(.*?)</dt><dd><b>(.*?)</b>`).FindAllStringSubmatch(list, -1) {
-			lines[m[1]] = regexp.MustCompile(`, | and `).Split(html.UnescapeString(m[2]), -1)
+		for _, m := range regexp.MustCompile(`<dt>(.*?)</dt><dd>(.*?)</dd>`).FindAllStringSubmatch(list, -1) {
+			for _, name := range regexp.MustCompile(`<b>(.*?)</b>`).FindAllStringSubmatch(m[2], -1) {
+				lines[m[1]] = append(lines[m[1]], html.UnescapeString(name[1]))
+			}
 		}
 		all = append(all, lines)
 	}

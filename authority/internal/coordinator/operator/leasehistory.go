@@ -59,6 +59,22 @@ func (c *Coordinator) LeaseHistory(ctx context.Context, p access.Person, id stri
 	return h, err
 }
 
+// FindLeases returns those of the leases with these ids that are still stored, and that the user reads. It
+// reads one row for each id.
+func (c *Coordinator) FindLeases(ctx context.Context, p access.Person, ids []string) (map[string]*lease.Lease, error) {
+	found := map[string]*lease.Lease{}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		l, err := c.cfg.Store.Lease(ctx, id)
+		if err != nil {
+			return nil, fmt.Errorf("read lease: %w", err)
+		}
+		if l != nil && p.Reads(l.Scope) {
+			found[id] = new(ViewOf(p).Lease(*l))
+		}
+	}
+	return found, nil
+}
+
 // loadReadableLease returns the same error for an unknown lease and for one that the user may not read.
 func (c *Coordinator) loadReadableLease(ctx context.Context, p access.Person, id string) (lease.Lease, error) {
 	if err := cmp.Or(checkReadRole(p), input.CheckULID("id", id)); err != nil {

@@ -62,6 +62,14 @@ type Scope struct {
 // Waiting counts the requests that wait for the scope, as WaitingFor does.
 func (s *Scope) Waiting() int { return WaitingFor([]*Scope{s}) }
 
+// OnlyLease returns the lease of a scope that has exactly one holder, or nil.
+func (s *Scope) OnlyLease() *lease.Lease {
+	if len(s.Held) != 1 {
+		return nil
+	}
+	return s.Held[0].Lease
+}
+
 // IsDeviceQueue reports whether requests for any device wait here.
 func (s *Scope) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
 
@@ -104,6 +112,25 @@ func (b *Board) Scopes(yield func(*Scope) bool) {
 			return
 		}
 	}
+}
+
+// LeaseOf returns the lease under which a write was sent. It is nil unless that lease holds the scope,
+// or keeps it closed.
+func (b *Board) LeaseOf(e lease.Evidence) *lease.Lease {
+	s := b.Scope(e.Effect.Scope)
+	for _, h := range s.Held {
+		if h.Lease.ID == e.Effect.Lease {
+			return h.Lease
+		}
+	}
+	if s.Closure == nil {
+		return nil
+	}
+	l := s.Closure.LeaseOf(e)
+	if l.ID != e.Effect.Lease {
+		return nil
+	}
+	return &l
 }
 
 // NodeOf returns the node of a session, or nil.
