@@ -68,7 +68,7 @@ func TestIncidentA_AProductionDeploymentWaits(t *testing.T) {
 	s.startJob(node, "deployment:web-7", prod)
 
 	require.Regexp(t, `(?s)web-6.*storefront.*runs/48213.*usually.*web-7`, s.runShell("forgeyard concurrency explain "+prod))
-	require.Regexp(t, `held by deployment web-6 for .*, usually .* started by storefront.*1st deployment web-7`,
+	require.Regexp(t, `held by deployment web-6 for .*, usually .* CI job of storefront.*1st deployment web-7`,
 		s.signInAs("developer").followLinks("1 job waits", "Waiting", prod).Text())
 }
 
