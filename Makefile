@@ -151,11 +151,11 @@ mutant-texts: ## The quick part of `make mutants`: each guard that a mutant remo
 	@GO="$(GO)" TEST_FLAGS="-run=^TestMutantText_" .ci/test ./e2e/mutants
 
 .PHONY: lint
-lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard compiles for macOS
+lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard compiles for macOS and Windows
 	@deploy/deps install lint
 	@out=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	GOOS=darwin $(GO) build -o /dev/null ./sidecar/cmd/forgeyard
+	for os in darwin windows; do GOOS=$$os $(GO) build -o /dev/null ./sidecar/cmd/forgeyard; done
 	$(TOOL) staticcheck ./...
 	staticcheck=$$($(TOOL) -n staticcheck); for module in $(MODULES); do (cd $$module && $(GO) vet ./... && "$$staticcheck" ./...); done
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint

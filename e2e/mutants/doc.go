@@ -32,6 +32,7 @@
 // checks_test.go has the guards of `forgeyard run --check`.
 //
 // timedblocks_test.go has the conditions of the policy reopen_after.
+//
 // places_test.go has the choice between a team and a dev authority.
 //
 // checklist_test.go has the guards of a reopening that leaves out effects.

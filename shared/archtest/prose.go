@@ -29,7 +29,6 @@ func allowedProseReaders() map[string]string {
 		"sidecar/internal/egress/proxy/protocol/graphqlresponse.go matchesAny":         "some GraphQL servers name the kind of an error only in its message",
 		"sidecar/cmd/forgeyard/internal/show/escape.go FormatError":                    "it finds the joined errors in their wrapper's text, to escape each; it knows no wording",
 		"sidecar/cmd/forgeyard/internal/show/epochs.go ShortenEpochs":                  "stored reasons and the messages of daemons have the long epoch; it only shortens a message",
-		"sidecar/cmd/forgeyard/internal/operator/brief.go writeBriefExplanation":       "it only avoids printing a reason twice; it knows no wording",
 		"sidecar/internal/egress/proxy/grpc.go replayGRPCOutcome":                      "a stored effect has no field for a gRPC status; the outcome itself is typed",
 		"authority/internal/coordinator/operator/jointoken.go checkTokenRevokedBefore": "an audit line has no field for a token; the whole text is compared",
 	}

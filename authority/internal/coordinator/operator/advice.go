@@ -432,13 +432,17 @@ func adviseAwaitingReset(x Explanation) []string {
 		}
 		return out
 	}
-	out := []string{"The scope is blocked until it has been reset: " + x.Reason + ".", describeResetHooks(x)}
+	out := []string{describeResetBlock(x), describeResetHooks(x)}
 	if r.IsOverdue {
 		out = append(out, "The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
 	}
 	return append(out,
 		adviseReopen(x, "To open it without a hook, reset it by hand"),
 		"If the scope needs no reset, give it the policy on_unclean_end: free.")
+}
+
+func describeResetBlock(x Explanation) string {
+	return "The scope is blocked until it has been reset: " + x.Reason + "."
 }
 
 func describeResetHooks(x Explanation) string {

@@ -95,8 +95,12 @@ func (c Closure) Checklist() lease.Checklist {
 	return lease.NewChecklist(c.Record, c.Unsettled, lease.UnresolvedEffects(c.Calls), c.Silent)
 }
 
-// ReopenCommand returns the command with which an operator reopens the scope.
-func (c Closure) ReopenCommand() string { return c.Checklist().Command(c.Record) }
+// ReopenCommand returns the command with which an operator reopens the scope. It has the short epoch.
+func (c Closure) ReopenCommand() string {
+	e := c.Record.Epoch
+	short := fmt.Sprintf("--epoch %d.%d", e.Generation(), e.Counter())
+	return strings.Replace(c.Checklist().Command(c.Record), "--epoch "+e.String(), short, 1)
+}
 
 // ProbeAdvice says until when the block needs no operator. It is empty unless each call has a scheduled probe.
 func (c Closure) ProbeAdvice() string { return lease.AdviseAtProbe(lease.UnresolvedEffects(c.Calls)) }

@@ -9,7 +9,7 @@ import (
 
 // BriefAdvice returns the advice for a reader who also sees the reason and the queue of the scope.
 func (x Explanation) BriefAdvice() []string {
-	repeats := append(adviseQueue(x), describeBlock(x), describeQuarantine(x))
+	repeats := append(adviseQueue(x), describeBlock(x), describeQuarantine(x), describeResetBlock(x))
 	return slices.DeleteFunc(slices.Clone(x.Advice), func(sentence string) bool { return slices.Contains(repeats, sentence) })
 }
 

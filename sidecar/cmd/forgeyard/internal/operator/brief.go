@@ -16,8 +16,9 @@ const maxBriefRows = 3
 
 // printExplanation prints all of r, or on a terminal what an operator needs first.
 func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
-	brief := cmp.Or(r.GetBrief(), &pb.Brief{Advice: r.GetAdvice()}) // Peer 0.5: it sends no brief.
-	r.Brief = nil                                                   // JSON and YAML have the advice once
+	// Peer 0.5: it sends no brief.
+	brief := cmp.Or(r.GetBrief(), &pb.Brief{Advice: r.GetAdvice()})
+	r.Brief = nil // JSON and YAML have the advice once
 	return a.Print(r, func(g *show.Grid) {
 		if g.IsTerminal() {
 			writeBriefExplanation(g, r, brief)
@@ -30,8 +31,7 @@ func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
 // writeBriefExplanation gives the state, the reason once, and the next command last.
 func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.Brief) {
 	g.Line("%s", formatScopeState(r))
-	hasReason := func(sentence string) bool { return strings.Contains(sentence, r.GetReason()) }
-	if r.GetReason() != "" && !slices.ContainsFunc(brief.GetAdvice(), hasReason) {
+	if r.GetReason() != "" {
 		g.Paragraph("  because: ", r.GetReason())
 	}
 	job := wire.FromOrigin(r.GetHolder().GetOrigin()).String()

@@ -3,7 +3,7 @@ package show
 import (
 	"io"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
 const (
@@ -19,12 +19,12 @@ func NewGrid(out io.Writer) *Grid {
 	if !isFile {
 		return &Grid{}
 	}
-	size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
+	columns, _, err := term.GetSize(int(file.Fd()))
 	switch {
 	case err != nil:
 		return &Grid{}
-	case size.Col == 0:
+	case columns == 0:
 		return &Grid{Width: defaultWidth}
 	}
-	return &Grid{Width: max(int(size.Col), minWidth)}
+	return &Grid{Width: max(columns, minWidth)}
 }
