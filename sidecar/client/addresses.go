@@ -159,16 +159,11 @@ func (h *Hold) checkLoopbackAddresses() error {
 		return nil
 	}
 	h.mu.Lock()
-	last, err := h.last, h.listenErr
+	err := h.listenErr
 	h.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("this job has another network than its sidecar, and the sidecar cannot listen there on %w. "+
 			"Connections to that address do not reach the provider. Use the network of the machine, or start a sidecar in the container", err)
-	}
-	isOlderSidecar := last.GetNetworkNamespace() == 0
-	if isOlderSidecar && slices.ContainsFunc(listLoopbackAddresses(last), jobnet.IsUnused) {
-		return errors.New("this job has another network than its sidecar, which is too old to listen there. " +
-			"Its base URLs and addresses refuse every connection. Upgrade the sidecar, or use the network of the machine")
 	}
 	return nil
 }

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/line"
 	"github.com/forgeyard/concurrency/shared/places"
@@ -99,13 +98,14 @@ func (d Dialer) Dial() (*Client, error) {
 	return c, nil
 }
 
-// dialGRPCFallback reaches a sidecar of an earlier release.
+// dialGRPCFallback serves calls with gRPC options, and reaches a server that speaks only gRPC, such as a fake.
 func (d Dialer) dialGRPCFallback() (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///sidecar",
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // a unix socket of the same machine
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return d.Sidecar(ctx) }),
 		grpc.WithDisableRetry(),
 		grpc.WithUnaryInterceptor(tracing.Propagate),
+		grpc.WithStreamInterceptor(refuseFirstRelease),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			// A restarted sidecar is found well before uncertain_after.
@@ -155,36 +155,15 @@ func (c *Client) isBetweenProcesses(err error) bool {
 	return nextprocess.RemainingWait(c.findSocket(), c.clock.Now()) > 0
 }
 
-// checkSidecarSupports refuses a request with a keep, RequestOptions or a confining run that the sidecar would ignore.
-// It removes ignorable options that the sidecar would refuse. Other requests cost no call.
-func (c *Client) checkSidecarSupports(ctx context.Context, r *pb.HoldRequest) error {
-	usesKeep := r.GetKeepFor() != nil || r.GetIfKept()
-	hasOptions := r.GetOptions() != nil || r.GetCheckFor().GetOptions() != nil
-	if !usesKeep && !hasOptions && r.GetConfinedBy() == "" {
-		return nil
-	}
-	st, err := c.api.Status(ctx, &pb.StatusRequest{})
-	if err == nil {
-		ability.OmitIgnorableOptions(st.GetAbilities(), r)
-		err = ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), r)
-	}
-	if err != nil {
-		return cmp.Or(ctx.Err(), toClientError(err))
-	}
-	return nil
-}
-
 // acquire derives the context of the hold from values, which must never end.
 func (c *Client) acquire(ctx, values context.Context, s scope.Scope, opts []Option) (*Hold, error) {
 	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined(), Job: jobFromEnv()}}
 	o.request.Client = c.keepAlive.id
+	requireSupportedSidecar(o.request)
 	for _, opt := range opts {
 		opt(&o)
 	}
 	if err := c.nameConfiningRun(ctx, o.request); err != nil {
-		return nil, err
-	}
-	if err := c.checkSidecarSupports(ctx, o.request); err != nil {
 		return nil, err
 	}
 	trace := tracing.Parent(ctx)
@@ -245,6 +224,9 @@ func toClientError(err error) error {
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.PermissionDenied:
 		return (&RefusedError{Reason: refusalReason(err), Detail: status.Convert(err).Message()}).withSite(siteFromStatus(err))
+	case codes.Unimplemented:
+		detail := "this sidecar is too old for the call (" + status.Convert(err).Message() + "); upgrade the sidecar"
+		return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: detail}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return err

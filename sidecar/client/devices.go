@@ -4,11 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -47,9 +43,6 @@ func (p Part) TakeOffline(ctx context.Context, reason string) error {
 // TakeOffline is Part.TakeOffline for the hold with this key, which another process of the user may have.
 func (c *Client) TakeOffline(ctx context.Context, key, reason string) error {
 	_, err := pb.NewHeldDeviceServiceClient(c.conn).TakeOffline(ctx, &pb.TakeOfflineRequest{HoldKey: key, Reason: reason})
-	if status.Code(err) == codes.Unimplemented {
-		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to take a device offline (" + string(ability.Devices) + ")"}
-	}
 	if err != nil {
 		return toCallError(ctx, err)
 	}

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -88,7 +89,7 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string {
 	text := e.Detail
-	if !e.detailNamesReason() {
+	if !strings.HasPrefix(text, e.Reason+": ") { // the detail of a refusal by the authority begins with it
 		text = e.Reason + ": " + text
 	}
 	if e.Reason == string(ownership.Blocked) && e.Cause == string(lease.ScopeBlocked) {

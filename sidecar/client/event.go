@@ -56,9 +56,8 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 	e := Event{
 		State: ownership.State(m.GetState()), Reason: ownership.Reason(m.GetReason()), Detail: m.GetDetail(), Unknown: int(m.GetUnknownEffects()),
 		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()), EndsWhy: m.GetEndsWhy(), Place: queuePositionFromProto(m),
-		RetryAfter: m.GetRetryAfter().AsDuration(), isSettling: m.GetSettling(),
+		RetryAfter: m.GetRetryAfter().AsDuration(), Cause: m.GetCause(), isSettling: m.GetSettling(),
 	}
-	e.Cause = causeOfEvent(m)
 	if m.GetDeadlineIn() != nil {
 		e.KillAt = earlierOfReadings(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
 		e.Deadline = earlierOfReadings(now.Add(m.GetDeadlineIn().AsDuration()), m.GetDeadlineAtBoottime())

@@ -20,7 +20,7 @@ import (
 // Only the sidecar stops the caller. What it does without the sidecar can overlap with the next holder.
 // Name such work with Work or Supervise: the hold has no grace until that has ended.
 //
-// Without session.grace, and with a sidecar of an earlier release, the hold ends at its hard deadline.
+// Without session.grace, the hold ends at its hard deadline.
 func Grace() Option { return func(o *options) { o.request.Grace = true } }
 
 // FollowWithGrace is Follow for a caller that accepts the grace of a hold that was acquired with Grace. Its

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -187,9 +186,8 @@ func (h *Hold) acquireError() error {
 
 // Work tells the sidecar what the caller does under the hold that no proxy sees, such as the name of
 // a command. If the caller dies before Release, the outcome of this work is unknown. An empty text
-// says that the work has ended. If the sidecar does not respond, Work retries until ctx ends. A
-// sidecar of the first release cannot record work: Work then returns a *RefusedError with the reason
-// ownership.UpgradeNeeded, and the hold stays as it is. Under a lost hold it returns the *LostError.
+// says that the work has ended. If the sidecar does not respond, Work retries until ctx ends.
+// Under a lost hold it returns the *LostError.
 //
 // With Grace, Work first waits until an uncertain hold is confirmed. The hold has no grace while it has work.
 func (h *Hold) Work(ctx context.Context, what string) error {
@@ -199,7 +197,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 // Supervise is Work for work that is done by the processes that this one starts from now on. If the
 // hold is lost and they outlive its hard deadline, for example because this process is paused, the
 // sidecar kills them and their descendants. Release waits for their end, and the sidecar kills them after
-// its settle_timeout. An older sidecar does neither.
+// its settle_timeout.
 func (h *Hold) Supervise(ctx context.Context, what string) error {
 	return h.nameWork(ctx, &pb.WorkRequest{Work: what, Supervised: true})
 }
@@ -234,9 +232,6 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 		}
 		if status.Code(err) == codes.NotFound && clock.Wait(h.ctx, h.c.clock, time.Second) != nil { // the stream tells why
 			return h.wrapWorkError(context.Cause(h.ctx))
-		}
-		if status.Code(err) == codes.Unimplemented {
-			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
 		}
 		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
 			return h.wrapWorkError(toCallError(ctx, err))
@@ -325,14 +320,14 @@ func (p Part) BaseURLs() map[string]string { return p.lastEvent().GetBaseUrls() 
 func (p Part) Addresses() map[string]string { return p.lastEvent().GetAddresses() }
 
 // Hosts returns the real addresses of the providers, as host:port or *.domain:port, and the address of the
-// sidecar through which a confined job reaches them. A sidecar of an earlier release names none.
+// sidecar through which a confined job reaches them.
 func (p Part) Hosts() (hosts []string, proxy string) {
 	e := p.lastEvent()
 	return e.GetHosts(), e.GetHostsProxy()
 }
 
 // Blocks returns a message for users about each scope that Release has left blocked: the cause, and what
-// to do next. A sidecar of 0.3 reports none.
+// to do next.
 func (h *Hold) Blocks() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -341,7 +336,7 @@ func (h *Hold) Blocks() []string {
 
 // UnfencedScopes returns the scopes with the policy reconcile, if Release has found that the supervised command
 // had no fence: it was not confined, and the sidecar fenced no request or effect. It returns none if that is
-// unknown, as with a sidecar of 0.4.
+// unknown.
 func (h *Hold) UnfencedScopes() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -132,8 +132,7 @@ type Ending func(*pb.LocalReleaseRequest)
 func Succeeded() Ending { return func(r *pb.LocalReleaseRequest) { r.Succeeded = true } }
 
 // Failed records in the history of the scope that the work has failed. exitCode is that of a command, or 0
-// if there is none. Without Succeeded or Failed the result is unknown. A sidecar of an earlier release
-// ignores it.
+// if there is none. Without Succeeded or Failed the result is unknown.
 func Failed(exitCode int) Ending {
 	return func(r *pb.LocalReleaseRequest) {
 		r.Result = string(lease.JobFailed)
@@ -142,8 +141,7 @@ func Failed(exitCode int) Ending {
 }
 
 // CancelledAt records when the work was told to end, as by a signal. The raw connections and tunnels that
-// were open at one of these times get an unknown outcome, because their remote work may go on. A sidecar of
-// an earlier release ignores it.
+// were open at one of these times get an unknown outcome, because their remote work may go on.
 func CancelledAt(times ...time.Time) Ending {
 	return func(r *pb.LocalReleaseRequest) {
 		r.CancelledAt = append(r.CancelledAt, toTimestamps(times)...)
@@ -160,7 +158,7 @@ func toTimestamps(times []time.Time) (out []*timestamppb.Timestamp) {
 // NoWait lets Release return when nothing acts under the lease and the sidecar has taken over the
 // release, before the authority has answered. A request on another machine may find the scope busy for
 // a few milliseconds more. If this machine loses its power meanwhile, the lease expires instead.
-// HandOnTo always waits, and so does a sidecar of an earlier release.
+// HandOnTo always waits.
 func NoWait() Ending { return func(r *pb.LocalReleaseRequest) { r.NoWait = true } }
 
 // HandOnTo grants the scope next to the waiting request with this id. If the request no
@@ -173,7 +171,7 @@ func HandOnTo(request string) Ending {
 // CheckFor names the job for which a request with ToReconcile checks its scope. s and job are the arguments
 // of that job's Acquire. The scope is granted only if its policy has `check: allowed`, no former holder may still
 // act, and nothing but such blocks keeps the job from its scopes. With Wait, the request waits for the obstacles
-// that the job would wait for. A sidecar or an authority of 0.3 refuses it as ownership.UpgradeNeeded.
+// that the job would wait for.
 func CheckFor(s scope.Scope, job ...Option) Option {
 	return func(o *options) {
 		checked := options{request: &pb.HoldRequest{Scope: s.String(), Confined: o.request.GetConfined()}}

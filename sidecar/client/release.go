@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -186,9 +185,6 @@ func (h *Hold) KeptUntil() time.Time {
 // whether there was one. A retry does no harm. Errors: *RefusedError, ErrUnreachable, ctx's.
 func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (bool, error) {
 	m, err := c.holds.GiveBack(ctx, &pb.GiveBackRequest{Scope: s.String(), Lineage: lineage})
-	if status.Code(err) == codes.Unimplemented {
-		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to give a scope back (" + string(ability.Keeps) + ")"}
-	}
 	if err != nil {
 		return false, toCallError(ctx, err)
 	}
@@ -263,8 +259,6 @@ func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline b
 		switch code := status.Code(err); {
 		case err == nil:
 			return nil
-		case code == codes.Unimplemented:
-			return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: "this sidecar is too old: it cannot detach a hold; upgrade the sidecar"}
 		case code != codes.Unavailable || !c.clock.Boot().Before(deadline):
 			return toCallError(ctx, err)
 		}
@@ -275,15 +269,12 @@ func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline b
 }
 
 // ReportCancel is CancelledAt for a hold that goes on. Another process of the user may have the hold with
-// this key. A hold that has ended is no error. A sidecar of an earlier release refuses the call.
+// this key. A hold that has ended is no error.
 func (c *Client) ReportCancel(ctx context.Context, key string, times ...time.Time) error {
 	r := &pb.ReportCancelRequest{HoldKey: key, CancelledAt: toTimestamps(times)}
 	_, err := pb.NewCancelServiceClient(c.conn).ReportCancel(ctx, r)
-	switch status.Code(err) {
-	case codes.OK, codes.NotFound:
+	if err == nil || status.Code(err) == codes.NotFound {
 		return nil
-	case codes.Unimplemented:
-		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to report a cancel"}
 	}
 	return toCallError(ctx, err)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // The numbers of two options that only a later release knows.
@@ -62,19 +61,7 @@ func TestRequestOptions_ArriveUnchangedAtTheRules(t *testing.T) {
 
 func TestAcquire_IsRefusedWithAnOptionThatTheSidecarLacks(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]*client.Client{
-		"this release":      dial(t, sidecartest.Start(t, slow())),
-		"the first release": clientOf(t, firstRelease{}),
-	} {
-		_, err := c.Acquire(within(t), prod(t), client.WithRequestOptions(laterOptions(decisiveOption)))
-		var refused *client.RefusedError
-		require.ErrorAs(t, err, &refused, name)
-		require.Equal(t, string(ownership.UpgradeNeeded), refused.Reason, name)
-	}
-}
-
-func TestAcquire_OmitsIgnorableOptionsForAnOlderSidecar(t *testing.T) {
-	t.Parallel()
-	_, err := clientOf(t, firstRelease{}).Acquire(within(t), prod(t), client.WithRequestOptions(laterOptions(ignorableOption)))
-	require.NoError(t, err)
+	c := dial(t, sidecartest.Start(t, slow()))
+	_, err := c.Acquire(within(t), prod(t), client.WithRequestOptions(laterOptions(decisiveOption)))
+	requireUpgradeNeeded(t, err)
 }

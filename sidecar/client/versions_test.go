@@ -17,12 +17,17 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// firstRelease is a sidecar of the first release: it has no HoldService.
+// firstRelease is a sidecar of the first release. It announces no abilities.
 type firstRelease struct {
 	pb.UnimplementedLocalServiceServer
 }
 
-// Hold implements pb.LocalServiceServer.
+// Status implements pb.LocalServiceServer.
+func (firstRelease) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return &pb.StatusResponse{Software: "forgeyard-sidecar/0.1"}, nil
+}
+
+// Hold implements pb.LocalServiceServer. It grants whatever is asked for.
 func (firstRelease) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
 	err := stream.Send(&pb.HoldEvent{
 		HoldKey: "00000000000000000000000000000001", Lease: "L", Epoch: 7, State: string(ownership.Owned),
@@ -35,32 +40,24 @@ func (firstRelease) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb
 	return nil
 }
 
-func TestASidecarThatCannotRecordWorkSaysSoAndGrantsAllTheSame(t *testing.T) {
-	t.Parallel()
-	h := grantedBy(t, firstRelease{})
+func requireUpgradeNeeded(t *testing.T, err error) {
+	t.Helper()
 	var refused *client.RefusedError
-	require.ErrorAs(t, h.Work(within(t), "migrate"), &refused)
+	require.ErrorAs(t, err, &refused)
 	require.Equal(t, string(ownership.UpgradeNeeded), refused.Reason)
 	require.Contains(t, refused.Detail, "upgrade the sidecar")
-	require.NoError(t, h.Context().Err())
 }
 
-// Status implements pb.LocalServiceServer. The first release announces no abilities.
-func (firstRelease) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	return &pb.StatusResponse{}, nil
-}
-
-func TestASidecarThatWouldIgnoreAKeepIsNotAsked(t *testing.T) {
+func TestAcquire_RefusesASidecarThatIgnoresUnknownFields(t *testing.T) {
 	t.Parallel()
-	c := clientOf(t, firstRelease{})
-	for _, keep := range []client.Option{client.KeepFor(time.Hour), client.IfKept()} {
-		_, err := c.Acquire(within(t), prod(t), client.Lineage("pipeline-77"), keep)
-		var refused *client.RefusedError
-		require.ErrorAs(t, err, &refused)
-		require.Equal(t, string(ownership.UpgradeNeeded), refused.Reason)
-	}
-	_, err := c.GiveBack(within(t), prod(t), "pipeline-77")
-	require.ErrorContains(t, err, "upgrade the sidecar")
+	_, err := clientOf(t, firstRelease{}).Acquire(within(t), prod(t))
+	requireUpgradeNeeded(t, err)
+}
+
+func TestGiveBack_AsksForAnUpgradeIfTheSidecarLacksTheCall(t *testing.T) {
+	t.Parallel()
+	_, err := clientOf(t, firstRelease{}).GiveBack(within(t), prod(t), "pipeline-77")
+	requireUpgradeNeeded(t, err)
 }
 
 // A sidecar that dropped a part of a request would grant it on other terms.

@@ -21,6 +21,8 @@ const (
 // inode, so a restored copy is another journal. A compacted file keeps the ID.
 //
 // Call it before the bucket of effects is created.
+//
+// Data 0.1: before is true for a file that has effects and no ID.
 func ensureJournalID(tx *bbolt.Tx, path string, newID func() string) (id string, before bool, err error) {
 	before = tx.Bucket([]byte(bucketEffects)) != nil && tx.Bucket([]byte(bucketMeta)) == nil
 	meta, err := tx.CreateBucketIfNotExists([]byte(bucketMeta))

@@ -48,7 +48,7 @@ type Journal struct {
 	writer
 	steady clock.Steady // of the goroutine that commits to the store
 
-	before      bool            // the id was given to a file of an older version
+	before      bool            // the file is older than its id
 	interrupted []effect.Effect // that Open has found without an outcome
 
 	mu            sync.Mutex

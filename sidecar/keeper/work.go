@@ -166,6 +166,8 @@ type recentLister interface {
 }
 
 // recentAccepter is a Link that knows whether its authority can be sent the last settled effects.
+//
+// Caller 0.4: a Link that was written against it would take them for unknown ones.
 type recentAccepter interface{ AcceptsRecentWrites() bool }
 
 // writeCounter is a Gate that counts the writes which were sent under a lease.

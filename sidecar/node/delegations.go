@@ -79,7 +79,7 @@ func (n *delegations) listWhere(matches func(*delegation) bool) (found []*delega
 }
 
 // requestWithRelease returns the delegation that the release of h asks for, if any. It asks for one if the
-// response to an earlier release has offered it, and h could have been a use.
+// response to a previous release command has offered it, and h could have been a use.
 func (n *delegations) requestWithRelease(h *hold) lease.DelegationRequest {
 	s := h.term.Scope
 	if !n.offers.isOpen(s, n.now.Boot) {

@@ -55,7 +55,7 @@ func (r *request) resumeDigest() string { return fmt.Sprint(r.UID, " ", r.digest
 // awaitCallers follows the first registration.
 func (n *formerRequests) awaitCallers() {
 	for _, w := range n.listRecords() {
-		if w.Asked == "" { // its caller had left, or release 0.5 has stored it
+		if w.Asked == "" { // its caller had left. Data 0.5: it stores no digest
 			n.cancelRequest(w)
 		}
 	}

@@ -375,7 +375,7 @@ func (h *hold) recordKeepResult(r *Reply) {
 	case r.Err != nil:
 		h.markNotKept(r.errorText())
 	case r.Answer.Code != lease.Done || keep == nil:
-		h.markNotKept(cmp.Or(r.Answer.Detail, "the authority is too old to keep a scope; upgrade the authority"))
+		h.markNotKept(cmp.Or(r.Answer.Detail, "the authority has released it without a keep"))
 	default:
 		h.term.Reason = ownership.Kept
 		h.term.Detail = ""

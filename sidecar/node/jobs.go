@@ -349,7 +349,9 @@ func (r *request) toStoredJob() *StoredJob {
 	return &StoredJob{Members: strings.Join(keys, " "), Lost: slices.Clone(r.lostLeases), HasLeft: r.hasLeftJob}
 }
 
-// restoreMembers needs all holds to be restored. An earlier release has stored only the holds around r.
+// restoreMembers needs all holds to be restored.
+//
+// Data 0.4: its records have only the holds around r.
 func (n *jobs) restoreMembers(r *request, c HoldRecord) {
 	n.joinHolds(r, parseKeys(c.Enclosing))
 	if c.StoredJob != nil {

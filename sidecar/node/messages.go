@@ -170,6 +170,11 @@ type Command struct {
 
 	// NothingLeftIn goes with Close: in this generation the node has nothing more to report. 0: it may have.
 	NothingLeftIn epoch.Generation
+
+	// Exactly one of these is set together with Result, which is its form for a Link.
+	lateResult *lateResultCommand
+	survivors  *survivorsCommand
+	plannedEnd *plannedEndCommand
 }
 
 // AcquireCommand asks for a scope, or for several at once.
@@ -293,17 +298,48 @@ type AccountCommand struct {
 	lease.Quiescence
 }
 
-// ResultCommand repeats the ordinal and the failed reset of a release that came late or was lost.
+// ResultCommand is the message in which a Link gets three commands about a lease. Each sets only its own fields.
 type ResultCommand struct {
 	LeaseRef
+	// Ordinal and ResetFailed repeat the result of a release that came late or was lost.
 	Ordinal     uint64
 	ResetFailed string
-	Survivors   string // names processes that still run under the lease; such a command says nothing else
-	// PlannedEndIn is the time until the node plans to release the lease, or 0 if it no longer plans to. A
-	// command that has it says nothing else.
+	// Survivors names processes that still run under the lease.
+	Survivors string
+	// PlannedEndIn is the time until the node plans to release the lease, or 0 if it no longer plans to.
 	PlannedEndIn *time.Duration
+}
 
-	generation epoch.Generation // the generation that the node knew when it sent this
+// lateResultCommand repeats the ordinal and the failed reset of a release that came late or was lost.
+type lateResultCommand struct {
+	LeaseRef
+	ordinal     uint64
+	resetFailed string
+	generation  epoch.Generation // the generation that the node knew when it sent this
+}
+
+func (c lateResultCommand) toCommand() Command {
+	return Command{lateResult: &c, Result: &ResultCommand{LeaseRef: c.LeaseRef, Ordinal: c.ordinal, ResetFailed: c.resetFailed}}
+}
+
+// survivorsCommand names the processes that still run under a lease.
+type survivorsCommand struct {
+	LeaseRef
+	names string
+}
+
+func (c survivorsCommand) toCommand() Command {
+	return Command{survivors: &c, Result: &ResultCommand{LeaseRef: c.LeaseRef, Survivors: c.names}}
+}
+
+// plannedEndCommand says when the node plans to release a lease.
+type plannedEndCommand struct {
+	LeaseRef
+	endIn time.Duration // 0: it no longer plans to
+}
+
+func (c plannedEndCommand) toCommand() Command {
+	return Command{plannedEnd: &c, Result: &ResultCommand{LeaseRef: c.LeaseRef, PlannedEndIn: new(c.endIn)}}
 }
 
 // ResolveCommand is what a controller found under its lease to reconcile.

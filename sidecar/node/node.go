@@ -188,11 +188,11 @@ func (n *Node) dispatchReply(r *Reply) {
 		n.resetHooks.handleCleanedReply(r)
 	case c.Account != nil:
 		n.accounts.handleAccountReply(r)
-	case c.Result != nil && c.Result.Survivors != "":
+	case c.survivors != nil:
 		n.survivors.handleReportReply(r)
-	case c.Result != nil && c.Result.PlannedEndIn != nil:
+	case c.plannedEnd != nil:
 		n.plannedEnds.handleReportReply(r)
-	case c.Result != nil:
+	case c.lateResult != nil:
 		n.results.handleResultReply(r)
 	case c.Convert != nil:
 		n.uses.handleConvertReply(r)

@@ -94,12 +94,12 @@ func (n *plannedEnds) sendIfUnreported(id string) {
 	}
 	delete(n.unreported, id)
 	n.inFlight[id] = true
-	n.session.sendCommand(Command{Result: &ResultCommand{LeaseRef: holds[0].leaseRef(), PlannedEndIn: &in}})
+	n.session.sendCommand(plannedEndCommand{LeaseRef: holds[0].leaseRef(), endIn: in}.toCommand())
 }
 
-// handleReportReply does not retry a rejected report: an older authority would reject it again.
+// handleReportReply does not retry a rejected report, because the authority would reject it again.
 func (n *plannedEnds) handleReportReply(r *Reply) {
-	id := r.To.Command.Result.Lease
+	id := r.To.Command.plannedEnd.Lease
 	delete(n.inFlight, id)
 	hasFailed := r.Err != nil && !r.isMalformed()
 	if hasFailed || n.now.Boot.Sub(r.To.SentAt) > maxReportDelay {

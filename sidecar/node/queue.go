@@ -41,7 +41,7 @@ func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 		record.Scopes = append(record.Scopes, scopeRequest.Scope)
 	}
 	if r == nil {
-		n.records.addChanges(record) // an authority of the version before does not list what waits
+		n.records.addChanges(record) // after a restart it is then cancelled before the first set
 		n.sendCancel(record)
 		return
 	}

@@ -285,7 +285,7 @@ func (e *EndedHold) ReplayAcquire(again Request) (Notice, error) {
 	return n, nil
 }
 
-// matchesRetry reports whether again asks for the same. A record of an earlier release has no digest.
+// matchesRetry reports whether again asks for the same. A record without a digest matches any request.
 func (e *EndedHold) matchesRetry(again Request) bool {
 	if !again.hasLineage(e.Lineage) {
 		return false
@@ -294,7 +294,7 @@ func (e *EndedHold) matchesRetry(again Request) bool {
 }
 
 // ReplayRelease returns the result of the release of the hold, or its loss. It fails with ErrNoHold if
-// no release has ended the hold, or if again adds a success or a successor that the first release lacked.
+// no release has ended the hold, or if again adds a success or a successor that its first attempt lacked.
 func (e *EndedHold) ReplayRelease(again Ending) (Notice, error) {
 	n := e.toNotice()
 	if n.State == ownership.Lost {

@@ -22,7 +22,7 @@ type request struct {
 	Request
 	holds        []*hold
 	startedAt    boottime.Instant
-	storedDigest string           // what it asks for; empty: it has no command id, or an earlier release has stored it
+	storedDigest string           // what it asks for; empty: it has no command id. Data 0.1: it stores none
 	enclosing    []ownership.Key  // the holds in which it is known to be nested
 	workers      []Binding        // after a restart: what its caller had started, until all of that has exited
 	wasSent      bool             // an attempt has begun
@@ -89,7 +89,7 @@ func (r *Request) scopeRequests() []Ask { return append([]Ask{r.Ask}, r.More...)
 func (r *Request) digest() string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q %q %q %d %t", cmp.Or(r.Purpose, lease.Work), r.Mode, r.Operation, r.Override, r.Ordinal, r.Heir)
-	if r.usesKeep() { // any other request has the digest that an earlier release has stored
+	if r.usesKeep() { // Data 0.5: any other request must keep its stored digest
 		fmt.Fprintf(h, " keep %d %t", r.KeepFor, r.IfKept)
 	}
 	if options := r.Options.Decisive(); options != (lease.RequestOptions{}) {

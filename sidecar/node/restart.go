@@ -75,8 +75,10 @@ func (n restart) applyKeptReleases() {
 	}
 }
 
-// restoreNesting finds the holds around h. An earlier release has not stored them: h is then inside the
-// holds of its lease that have acquired it, or that have a whole of its lineage.
+// restoreNesting finds the holds around h.
+//
+// Data 0.2: its records lack them. h is then inside the holds of its lease that have acquired it, or that
+// have a whole of its lineage.
 func (n restart) restoreNesting(h *hold, c HoldRecord) {
 	for _, key := range parseKeys(c.Enclosing) {
 		if outer := n.holds.byKey[key]; outer != nil {
@@ -120,7 +122,7 @@ func (n restart) previousDeadline() boottime.Instant {
 // restoreCovers loads the leases that previous processes may have to account for.
 func (n restart) restoreCovers() {
 	for _, c := range n.stored.Covers {
-		if c.Journal == JournalBefore && n.cfg.JournalBefore { // an upgrade
+		if c.Journal == JournalBefore && n.cfg.JournalBefore { // Data 0.1: the journal had no ID yet
 			c.Journal = n.cfg.Journal
 			c.At = n.now.Wall
 			n.records.addChanges(c)
@@ -188,7 +190,7 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	h.keeps = c.Keeps
 	h.sharerSucceeded = c.SharerSucceeded
 	h.waitingRelease = c.WaitingRelease
-	if c.Options == (LeaseOptions{}) && !c.Shares { // an earlier release wrote the record
+	if c.Options == (LeaseOptions{}) && !c.Shares { // Data 0.2: its records have no options
 		c.Options = h.requestedOptions()
 	}
 	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, options: c.Options, shared: c.Shares, fromRestart: true})

@@ -151,12 +151,12 @@ func (n *results) sendIfUnrecorded(id string) {
 	}
 	r := n.byLease[id]
 	n.inFlight[id] = true
-	c := &ResultCommand{LeaseRef: r.leaseRef(), Ordinal: r.Ordinal, ResetFailed: r.ResetFailed, generation: n.generation}
-	n.session.sendCommand(Command{Result: c})
+	c := lateResultCommand{LeaseRef: r.leaseRef(), ordinal: r.Ordinal, resetFailed: r.ResetFailed, generation: n.generation}
+	n.session.sendCommand(c.toCommand())
 }
 
 func (n *results) handleResultReply(reply *Reply) {
-	c := reply.To.Command.Result
+	c := reply.To.Command.lateResult
 	delete(n.inFlight, c.Lease)
 	if r := n.byLease[c.Lease]; r.leaseRef() == c.LeaseRef { // otherwise the result was dropped or replaced meanwhile
 		n.applyResultReply(r, reply)
@@ -165,7 +165,7 @@ func (n *results) handleResultReply(reply *Reply) {
 }
 
 func (n *results) applyResultReply(r LeaseResult, reply *Reply) {
-	c := reply.To.Command.Result
+	c := reply.To.Command.lateResult
 	a := reply.Answer
 	switch {
 	case reply.Err == nil && isDoneOrEnded(a):

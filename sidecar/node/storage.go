@@ -85,7 +85,7 @@ type SessionRecord struct {
 	Nonce       string           `json:"nonce"`
 	BootID      string           `json:"boot_id"`
 	TTL         time.Duration    `json:"ttl"`
-	Margin      time.Duration    `json:"margin,omitempty"` // the lock delay was checked against it; 0: from an earlier release
+	Margin      time.Duration    `json:"margin,omitempty"` // the lock delay was checked against it. Data 0.1: it is 0
 	AuthorityID string           `json:"authority_id"`
 	ConfirmedAt boottime.Instant `json:"confirmed_at"`      // when the last answered heartbeat was sent
 	History     string           `json:"history,omitempty"` // token of the last applied set, if a grace is configured
@@ -107,7 +107,7 @@ type HoldRecord struct {
 	UID       uint32        `json:"uid"`
 	Binding   Binding       `json:"binding"`
 	CommandID string        `json:"command_id"`
-	Asked     string        `json:"asked,omitempty"` // digest of the request; empty: of an earlier release
+	Asked     string        `json:"asked,omitempty"` // digest of the request. Data 0.1: it is empty
 	End       string        `json:"end,omitempty"`   // why it has ended, once it has; its release is still owed
 	EndDetail string        `json:"end_detail,omitempty"`
 	Succeeded bool          `json:"succeeded,omitempty"`  // sent with its release
@@ -122,7 +122,7 @@ type HoldRecord struct {
 	Place   int    `json:"place,omitempty"`   // its index in that request; the first stands for all
 	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before
 	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to
-	Family  string `json:"family,omitempty"`  // earlier releases share a lease by this name
+	Family  string `json:"family,omitempty"`  // Data 0.5: it is stored there, and nothing reads it
 	Trace   string `json:"trace,omitempty"`   // of its term
 
 	Enclosing       string       `json:"enclosing,omitempty"`        // secret: the keys of the holds in which it is nested, between spaces
@@ -141,9 +141,9 @@ type HoldRecord struct {
 
 	WaitingRelease *Ending `json:"waiting_release,omitempty"` // it waits for the verdict on the suspended hold
 
-	StoredJob *StoredJob `json:"job_leases,omitempty"` // nil: it is alone in its job, or is of an earlier release
+	StoredJob *StoredJob `json:"job_leases,omitempty"` // nil: it is alone in its job. Data 0.4: it is always nil
 
-	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none, or is of an earlier release
+	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none. Data 0.3: it is always nil
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.
@@ -170,8 +170,9 @@ type Cover struct {
 	Epoch   epoch.Epoch `json:"epoch"`   // 0: it was stored before the grant
 	Journal string      `json:"journal"` // identity of the file
 	At      time.Time   `json:"at"`      // the time of the grant, by the wall clock
-	// Succeeded says that the holder has succeeded, and the authority has rejected its release. Only
-	// earlier releases set it; see LeaseResult.
+	// Succeeded says that the holder has succeeded, and the authority has rejected its release.
+	//
+	// Data 0.2: only builds between it and 0.3 have set it. LeaseResult has replaced it.
 	Succeeded bool `json:"succeeded,omitempty"`
 }
 
@@ -369,7 +370,6 @@ func (h *hold) toRecord() HoldRecord {
 		SkipsReset:      t.Grant.SkipsReset,
 		Shares:          h.shared,
 		Lineage:         r.Lineage,
-		Family:          r.Lineage,
 		Trace:           t.Trace,
 		KeepFor:         r.KeepFor,
 		Caller:          r.process(),

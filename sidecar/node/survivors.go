@@ -231,7 +231,7 @@ func (n *survivors) toStored(h *hold) *StoredProcesses {
 	switch {
 	case p != nil:
 		return &StoredProcesses{BootID: n.cfg.BootID, Trees: p.trees, Survivors: withoutPortUsers(p.found)}
-	case n.cfg.SearchesProcesses && h.request.Binding.Supervised: // unlike a record of an earlier release
+	case n.cfg.SearchesProcesses && h.request.Binding.Supervised: // Data 0.3: nil would stand for one of its records
 		return &StoredProcesses{BootID: n.cfg.BootID}
 	}
 	return nil
@@ -434,12 +434,12 @@ func (n *survivors) sendSurvivorReport(h *hold, names string) bool {
 		return false
 	}
 	n.reporting[ref.Lease] = true
-	n.session.sendCommand(Command{Result: &ResultCommand{LeaseRef: ref, Survivors: names}})
+	n.session.sendCommand(survivorsCommand{LeaseRef: ref, names: names}.toCommand())
 	return true
 }
 
 func (n *survivors) handleReportReply(r *Reply) {
-	ref := r.To.Command.Result.LeaseRef
+	ref := r.To.Command.survivors.LeaseRef
 	delete(n.reporting, ref.Lease)
 	if r.Err != nil || !isDoneOrEnded(r.Answer) {
 		n.addReport(Report{What: SurvivorsNotReported, Lease: ref, Detail: r.errorText()})

@@ -75,7 +75,7 @@ class Error(Exception):
     """Base class of all errors. reason is one word for programs, such as wait-timeout or revoked.
 
     cause is the authority's own word, such as busy, frozen, site-waits or force-released. It is empty
-    if the authority gave none, or the sidecar is older than 0.4.
+    if the authority gave none.
     """
 
     def __init__(self, message: str, reason: str = "", cause: str = "") -> None:
@@ -336,19 +336,27 @@ class _Sidecar:
             "sidecar-unreachable",
         )
 
-    def diagnose_failure(self, why: str) -> UnreachableError:
-        """Return the error for a call that the sidecar or its authority has failed. The status tells which."""
+    def read_status(self) -> _Message:
+        """Return the status of the sidecar, which is empty if that has responded with an error."""
         probe = _Sidecar(self.path)  # this one may be closed
         try:
             with probe._connect() as connection:
                 connection.sock.settimeout(_PROBE_TIMEOUT)
                 connection.request("GET", "/v1/status")
                 with connection.getresponse() as response:
-                    status = json.loads(response.read())
-        except (OSError, ValueError, http.client.HTTPException):
+                    status: _Message = json.loads(response.read())
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise self.build_unreachable_error(str(error)) from None
+        return status if response.status == 200 else {}
+
+    def diagnose_failure(self, why: str) -> UnreachableError:
+        """Return the error for a call that the sidecar or its authority has failed. The status tells which."""
+        try:
+            status = self.read_status()
+        except UnreachableError:
             return self.build_unreachable_error(why)
         advice = "See `forgeyard sidecar status`"
-        if response.status == 200 and not (status.get("connected") and status.get("state") == "confirmed"):
+        if status and not (status.get("connected") and status.get("state") == "confirmed"):
             text = f"the sidecar is running, but its authority does not serve it: {why}. {advice}"
             return UnreachableError(text, "authority-unreachable")
         text = f"the sidecar is running, but the call has failed: {why}. {advice}"
@@ -382,6 +390,13 @@ class _Sidecar:
         event = (problem.get("details") or [{}])[0]
         reason, cause = event.get("reason", "refused"), event.get("cause", "")
         raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason, cause)
+
+
+def _check_sidecar_release(status: _Message) -> None:
+    """Refuse a sidecar that is more than one release behind. It rejects each request, for a field that it lacks."""
+    if status and "job-fence" not in status.get("abilities", []):  # Peer 0.5: the ability came with it.
+        text = "this sidecar is older than 0.5, so this client does not use it; upgrade the sidecar"
+        raise RefusedError(text, "upgrade-needed") from None
 
 
 class _KeepAlive:
@@ -581,7 +596,12 @@ class _Acquisition:
                 yield event
         except _UnknownHoldError:
             raise
-        except RefusedError:  # Peer 0.5: it rejects the field. Any other refusal comes again.
+        except RefusedError:
+            status = self._sidecar.read_status()
+            _check_sidecar_release(status)
+            if "/v0.5." not in status.get("software", ""):
+                raise
+            # Peer 0.5: it rejects the field client.
             yield from self._sidecar.stream("/v1/hold", request)
         finally:
             self._keep_alive.remove(self)
@@ -796,17 +816,13 @@ class _Acquisition:
         request = {"hold_key": self._event["hold_key"]}
         if self.cancelled_at:
             request["cancelled_at"] = self.cancelled_at[:_MAX_CANCELS]
-        result = self._result if self.reports_result else {}
+        if self.reports_result:
+            request.update(self._result)
         while True:
             try:
-                return self._sidecar.call("/v1/release", {**request, **result})
+                return self._sidecar.call("/v1/release", request)
             except _UnknownHoldError:
                 return {"state": "lost", "detail": "the sidecar had ended the hold before its release"}
-            except RefusedError:
-                if "result" not in result:
-                    raise
-                result = {}  # a sidecar before 0.4 rejects the field
-                continue
             except UnreachableError:
                 if self._closed:  # by _expire_if_due
                     raise self._sidecar.diagnose_failure(f"{self._name} was not released, and expires") from None
@@ -908,8 +924,7 @@ def hold(
     request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
     scopes = [scope] if isinstance(scope, str) else list(scope)
     request.update(_describe_scopes(scopes))
-    if grace:  # a sidecar before 0.4 rejects the field
-        request["grace"] = True
+    request["grace"] = grace
     run_key = _ask_for_run_key()
     if run_key:
         request.update(confined=True, confined_by=run_key)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
@@ -160,7 +161,7 @@ func TestARegistrationNamesWhatItResumes(t *testing.T) {
 	require.Equal(t, "nonce-1", asked.GetNonce())
 	require.Equal(t, "boot-1", asked.GetBootId())
 	s.answer(&pb.DownFrame{Seq: first.GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Resumed), Session: "s0",
+		Code: string(lease.Resumed), Abilities: ability.List(), Session: "s0",
 	}}})
 	require.True(t, receive(t, f.registrar.registered).Resumed)
 }

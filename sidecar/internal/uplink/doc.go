@@ -21,6 +21,8 @@
 //     (TestFC57_LateRepliesAreDropped).
 //   - A response of an unknown kind decides nothing
 //     (TestAnAnswerOfAnotherKindDecidesNothing).
+//   - An authority that is more than one release behind gets no command, and callers are told to upgrade it
+//     (TestRegister_RefusesAnAuthorityThatIsTooOld).
 //   - A request that the connected authority would not understand in full is refused here at once,
 //     and so is the response of a newer authority. The reason names the side to upgrade
 //     (TestWhatAnOlderAuthorityWouldIgnoreIsNotSent,

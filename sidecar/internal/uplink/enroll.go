@@ -154,7 +154,7 @@ func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (
 		return nil, fmt.Errorf("%w; check authority.people_address and authority.ca_file", untrusted)
 	}
 	if err != nil {
-		return nil, &callError{explainEnrolFailure(status.Convert(err), token), err}
+		return nil, &callError{explainEnrolFailure(status.Convert(err)), err}
 	}
 	return answer, nil
 }
@@ -187,25 +187,20 @@ func (e *callError) Unwrap() error { return e.cause }
 var connectionCause = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"`)
 
 // explainEnrolFailure says why an enrolment failed, and adds the next step where the authority names none.
-func explainEnrolFailure(st *status.Status, token string) string {
+func explainEnrolFailure(st *status.Status) string {
 	text := st.Message()
-	switch {
-	case st.Code() == codes.DeadlineExceeded || st.Code() == codes.Unavailable:
-		if cause := connectionCause.FindStringSubmatch(text); cause != nil {
-			text = strings.ReplaceAll(cause[1], `\"`, `"`)
-		}
-		return text + "; check that the authority runs, and authority.people_address"
-	case isOlderTokenRefusal(st) && strings.Count(token, ".") == 2:
-		return "this authority is too old for identity tokens; upgrade it, or write a join token into join_token_file"
-	case isOlderTokenRefusal(st):
-		return strings.TrimPrefix(text, "store: ") + "; write a new one into join_token_file"
+	if st.Code() != codes.DeadlineExceeded && st.Code() != codes.Unavailable {
+		return text
 	}
-	return text
+	if cause := connectionCause.FindStringSubmatch(text); cause != nil {
+		text = strings.ReplaceAll(cause[1], `\"`, `"`)
+	}
+	return text + "; check that the authority runs, and authority.people_address"
 }
 
 var _ credential.Issuer = (*Uplink)(nil)
 
-var errNoRenewal = errors.New("renew certificate: the authority issues none, because it has no node CA key or is too old")
+var errNoRenewal = errors.New("renew certificate: the authority issues none, because it has no node CA key")
 
 // Issue implements credential.Issuer: it renews over the present connection,
 // waiting for one when there is none.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -99,7 +100,7 @@ func TestFC51_ARaisedGenerationIsNoticed(t *testing.T) {
 	close(first.over)
 	second := r.next(t)
 	second.answer(&pb.DownFrame{Seq: second.frame().GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Registered), Session: "s2", Protocol: 1, Version: &pb.SetVersion{Generation: 9},
+		Code: string(lease.Registered), Abilities: ability.List(), Session: "s2", Protocol: 1, Version: &pb.SetVersion{Generation: 9},
 	}}})
 	require.Equal(t, epoch.Generation(9), receive(t, waits).got)
 }

@@ -88,7 +88,7 @@ func (u *Uplink) ToClean(ctx context.Context, patterns []string) ([]lease.Record
 	return u.queryBlockedScopes(ctx, &pb.BlockedQuery{Cleaning: patterns})
 }
 
-// ListIdleDevices implements resethook.Inventory. An older authority lists none.
+// ListIdleDevices implements resethook.Inventory.
 func (u *Uplink) ListIdleDevices(ctx context.Context, pattern string) (idle []lease.Record, mayCheck int, err error) {
 	found, err := u.sendBlockedQuery(ctx, &pb.BlockedQuery{Cleaning: []string{pattern}, Idle: true})
 	if err == nil {
@@ -100,8 +100,7 @@ func (u *Uplink) ListIdleDevices(ctx context.Context, pattern string) (idle []le
 	return idle, int(found.GetMayCheck()), nil
 }
 
-// ListDevicePaths returns, by scope, the paths in the labels of the devices that this node may hold. An older
-// authority makes it fail with *node.MalformedError.
+// ListDevicePaths returns, by scope, the paths in the labels of the devices that this node may hold.
 func (u *Uplink) ListDevicePaths(ctx context.Context) (map[string][]string, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_DevicePaths{DevicePaths: &pb.DevicePathsQuery{}}})
 	if err == nil && down.GetDevicePaths() == nil {

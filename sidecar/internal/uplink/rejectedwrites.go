@@ -14,8 +14,8 @@ import (
 
 var _ stale.Authority = (*Uplink)(nil)
 
-// ReportRejectedWrites implements stale.Authority. It does not wait for a connection. If the authority does not
-// know the call or rejects the report, the totals count as taken, because a retry would not help.
+// ReportRejectedWrites implements stale.Authority. It does not wait for a connection. If the authority rejects
+// the report, the totals count as taken, because a retry would not help.
 func (u *Uplink) ReportRejectedWrites(ctx context.Context, totals []stale.Total) (retry []string, err error) {
 	c, err := u.awaitConn(ctx, false)
 	if err != nil {
@@ -31,11 +31,8 @@ func (u *Uplink) ReportRejectedWrites(ctx context.Context, totals []stale.Total)
 	case codes.OK:
 		u.dropsReports.Store(false)
 		return response.GetRetry(), nil
-	case codes.Unimplemented:
-		u.logDroppedReport("the authority is older than 0.4", "upgrade the authority", err)
-		return nil, nil
 	case codes.InvalidArgument:
-		u.logDroppedReport("the authority has rejected the report as invalid", "run the same release on the authority and this sidecar", err)
+		u.logDroppedReport(err)
 		return nil, nil
 	default:
 		return nil, fmt.Errorf("report rejected writes: %w", err)
@@ -43,11 +40,12 @@ func (u *Uplink) ReportRejectedWrites(ctx context.Context, totals []stale.Total)
 }
 
 // logDroppedReport logs only the first dropped report, until the authority takes one again.
-func (u *Uplink) logDroppedReport(cause, nextStep string, err error) {
+func (u *Uplink) logDroppedReport(err error) {
 	wasLogged := u.dropsReports.Swap(true)
 	if wasLogged {
 		return
 	}
 	u.cfg.Log.Warn("stale writes are still rejected, but are missing from the history of their scopes",
-		zap.String("node", u.cfg.Node), zap.String("cause", cause), zap.String("next_step", nextStep), zap.Error(err))
+		zap.String("node", u.cfg.Node), zap.String("cause", "the authority has rejected the report as invalid"),
+		zap.String("next_step", "run the same release on the authority and this sidecar"), zap.Error(err))
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 )
 
-func TestReportRejectedWrites_IsDroppedAndLoggedOnceForAnOlderAuthority(t *testing.T) {
+func TestReportRejectedWrites_IsDroppedAndLoggedOnceIfItIsInvalid(t *testing.T) {
 	t.Parallel()
 	pki := tunneltest.NewPKI(t)
-	r := serveReplica(t, pki) // it does not implement the call
+	r := serveReplica(t, pki)
 	core, logs := observer.New(zap.WarnLevel)
 	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) {
 		c.Addresses = []string{r.addr}
@@ -29,5 +29,5 @@ func TestReportRejectedWrites_IsDroppedAndLoggedOnceForAnOlderAuthority(t *testi
 	}
 	lines := logs.FilterMessageSnippet("missing from the history").All()
 	require.Len(t, lines, 1)
-	require.Subset(t, lines[0].ContextMap(), map[string]any{"cause": "the authority is older than 0.4", "next_step": "upgrade the authority"})
+	require.Subset(t, lines[0].ContextMap(), map[string]any{"cause": "the authority has rejected the report as invalid"})
 }

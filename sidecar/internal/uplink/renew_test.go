@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
@@ -73,7 +74,7 @@ func TestTheAuthorityCanAskForARenewal(t *testing.T) {
 	f := run(t, pki, newRegistrar(), r.addr)
 	s := r.next(t)
 	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Registered), Session: "s1", Protocol: 1, RenewCertificate: true,
+		Code: string(lease.Registered), Abilities: ability.List(), Session: "s1", Protocol: 1, RenewCertificate: true,
 	}}})
 	receive(t, f.credential.soon)
 	f.connected(s)

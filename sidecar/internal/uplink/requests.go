@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -71,7 +70,6 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 	}
 	c.session, c.nonce, c.abilities = a.GetSession(), r.Nonce, a.GetAbilities()
 	c.needed = c.needed.Beyond(c.abilities)
-	u.acceptsRecent.Store(slices.Contains(c.abilities, string(ability.RecentWrites)))
 	u.markJoining()
 	u.recordGeneration(a.GetVersion())
 	return u.cfg.Registrar.Registered(ctx, node.Registered{
@@ -86,7 +84,7 @@ func (u *Uplink) sendRegistration(ctx context.Context, c *conn, msg *pb.Register
 	defer cancel()
 	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Register{Register: msg}})
 	if err != nil {
-		return nil, u.registrationError(c, cmp.Or(c.closeReason(), err)) // why the stream ended says more than that it did
+		return nil, fmt.Errorf("register: %w", cmp.Or(c.closeReason(), err)) // why the stream ended says more than that it did
 	}
 	if f := down.GetFault(); f != nil {
 		return nil, fmt.Errorf("register: %w", faultToError(f))
@@ -101,6 +99,9 @@ func (u *Uplink) sendRegistration(ctx context.Context, c *conn, msg *pb.Register
 		return nil, &registrationRefusedError{lease.Answer{
 			Code: code, Reason: lease.Reason(a.GetReason()), Detail: a.GetDetail(), RetryAfter: a.GetRetryAfter().AsDuration(),
 		}}
+	}
+	if err := checkAuthorityRelease(c.addr, a.GetAbilities()); err != nil {
+		return nil, err
 	}
 	return a, nil
 }

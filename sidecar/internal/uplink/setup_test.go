@@ -12,9 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -33,6 +36,7 @@ const (
 // replica is a replica of the authority whose answers the test gives.
 type replica struct {
 	pb.UnimplementedSessionServiceServer
+	pb.UnimplementedHistoryServiceServer
 	addr      string
 	tunnels   chan *tunnel.Tunnel
 	streams   chan *stream
@@ -48,6 +52,11 @@ func (r *replica) Vouch(_ context.Context, q *pb.VouchRequest) (*pb.VouchRespons
 // RenewCertificate implements pb.SessionServiceServer.
 func (r *replica) RenewCertificate(_ context.Context, q *pb.RenewCertificateRequest) (*pb.RenewCertificateResponse, error) {
 	return r.issue(q.GetCsrDer())
+}
+
+// ReportRejectedWrites implements pb.HistoryServiceServer. It rejects every report.
+func (r *replica) ReportRejectedWrites(context.Context, *pb.ReportRejectedWritesRequest) (*pb.ReportRejectedWritesResponse, error) {
+	return nil, status.Error(codes.InvalidArgument, "too many leases")
 }
 
 // stream is one session stream as the replica sees it.
@@ -72,6 +81,7 @@ func serveReplica(t *testing.T, pki tunneltest.PKI) *replica {
 	r := &replica{addr: inner.Addr().String(), tunnels: make(chan *tunnel.Tunnel, 16), streams: make(chan *stream, 16)}
 	srv := grpc.NewServer(tunnel.ServerOptions()...)
 	pb.RegisterSessionServiceServer(srv, r)
+	pb.RegisterHistoryServiceServer(srv, r)
 	t.Cleanup(func() { inner.Close(); srv.Stop() })
 	conf := identity.ServerTLS(pki.Server, pki.CA.Pool(), true)
 	go func() {
@@ -133,15 +143,14 @@ func (s *stream) end(why error) {
 	close(s.over)
 }
 
-// register answers the first frame of the next stream. Without abilities it is an authority of the
-// first release.
+// register answers the first frame of the next stream. The authority has these abilities beside ours.
 func (r *replica) register(t testing.TB, session string, abilities ...string) *stream {
 	t.Helper()
 	s := r.next(t)
 	f := s.frame()
 	require.NotNil(t, f.GetRegister(), "the first frame registers")
 	s.answer(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Registered), Session: session, Protocol: 1, AuthorityId: "authority-1", Abilities: abilities,
+		Code: string(lease.Registered), Session: session, Protocol: 1, AuthorityId: "authority-1", Abilities: append(ability.List(), abilities...),
 	}}})
 	return s
 }

@@ -6,15 +6,12 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// protocolOfSites is the first version in which an authority compares the site of a registration. An
-// older one would open a session and read the receipts.
+// protocolOfSites is the first version in which an authority compares the site of a registration. In
+// version 1 the authority of another site would open a session and read the receipts.
 const protocolOfSites = 2
 
 // protocolRange returns the versions that this sidecar offers.
@@ -47,15 +44,6 @@ func (u *Uplink) reportWrongSite(c *conn, found, detail string) error {
 		u.cfg.WrongSite(found)
 	}
 	return &registrationRefusedError{lease.Answer{Code: lease.Rejected, Reason: lease.WrongSite, Detail: fmt.Sprintf("at %s: %s", c.addr, detail)}}
-}
-
-// registrationError is the error of a registration whose stream has ended. An authority that knows no
-// sites ends it for the lack of a common protocol.
-func (u *Uplink) registrationError(c *conn, err error) error {
-	if u.cfg.Site != "" && status.Code(err) == codes.FailedPrecondition {
-		return u.reportWrongSite(c, "", fmt.Sprintf("authority.site is %q, and the authority names no site (%s)", u.cfg.Site, plainReason(err)))
-	}
-	return fmt.Errorf("register: %w", err)
 }
 
 // maxFastRetries short pauses last about as long as a session. After them no lease is left to save.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
@@ -40,10 +41,9 @@ func TestAnotherSiteIsLeftForTheNextAddress(t *testing.T) {
 	s := old.next(t)
 	require.EqualValues(t, 2, s.frame().GetRegister().GetProtocolMin(), "with version 1 it would open a session")
 	s.end(status.Error(codes.FailedPrecondition, "no common version"))
-	require.Contains(t, receive(t, f.registrar.waiting).Detail, `authority.site is "east", and the authority names no site`)
-	require.Empty(t, receive(t, found))
+	require.Equal(t, "no common version", receive(t, f.registrar.failures))
 
-	east.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Session: "of-east", Site: "east"})
+	east.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Abilities: ability.List(), Session: "of-east", Site: "east"})
 	require.Equal(t, "of-east", receive(t, f.registrar.registered).Session)
 }
 
@@ -52,7 +52,7 @@ func TestWithoutASiteAnyAuthorityIsUsedAndNamed(t *testing.T) {
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
 	f := run(t, pki, newRegistrar(), r.addr)
-	f.connected(r.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Session: "s1", Site: "west"}))
+	f.connected(r.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Abilities: ability.List(), Session: "s1", Site: "west"}))
 	require.Equal(t, "west", f.Site())
 }
 

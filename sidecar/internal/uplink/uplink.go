@@ -95,7 +95,6 @@ type Uplink struct {
 	timeoutFactor atomic.Int64   // multiplies the timeouts at present; 0 is 1
 	isRevoked     atomic.Bool    // according to the last attempt to register
 	dropsReports  atomic.Bool    // the authority has not taken the last report of rejected writes, and that is logged
-	acceptsRecent atomic.Bool    // the authority of the last registration has ability.RecentWrites
 	resetHooks    atomic.Pointer[[]ResetHook]
 	tunnels       sync.WaitGroup // that are open
 

@@ -3,6 +3,7 @@ package uplink
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -12,9 +13,21 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
+// checkAuthorityRelease refuses an authority that is more than one release behind, whose responses this
+// sidecar would misread.
+//
+// Peer 0.5: JobFence is an ability that came with it.
+func checkAuthorityRelease(addr string, abilities []string) error {
+	if slices.Contains(abilities, string(ability.JobFence)) {
+		return nil
+	}
+	detail := fmt.Sprintf("the authority at %s is older than 0.5, so this sidecar does not use it; upgrade the authority", addr)
+	return &registrationRefusedError{lease.Answer{Code: lease.Rejected, Reason: lease.UpgradeNeeded, Detail: detail}}
+}
+
 // checkAuthoritySupports rejects a frame with a field that the connected authority would ignore,
-// and on which its decision depends. Frames that keep leases alive are always sent: an older
-// authority can do without their new fields. It removes ignorable options that the authority would refuse.
+// and on which its decision depends. Frames that keep leases alive are always sent: an
+// authority can do without their new fields.
 func (c *conn) checkAuthoritySupports(f *pb.UpFrame) error {
 	switch f.GetBody().(type) {
 	case *pb.UpFrame_Register, *pb.UpFrame_Heartbeat, *pb.UpFrame_FetchSet:
@@ -23,15 +36,11 @@ func (c *conn) checkAuthoritySupports(f *pb.UpFrame) error {
 	if len(c.needed) == 0 {
 		return nil
 	}
-	if request := f.GetCommand().GetAcquire(); request != nil {
-		ability.OmitIgnorableOptions(c.abilities, request)
-	}
 	return toUpgradeError(ability.Send(ability.Authority, c.abilities, c.needed, f))
 }
 
-// AcceptsRecentWrites reports whether the authority of the last registration tells the settled writes of a
-// release from the unknown ones.
-func (u *Uplink) AcceptsRecentWrites() bool { return u.acceptsRecent.Load() }
+// AcceptsRecentWrites tells the keeper that a release may list settled writes beside the unknown ones.
+func (u *Uplink) AcceptsRecentWrites() bool { return true }
 
 // toUpgradeError turns an *ability.OutdatedError into an error that is final.
 func toUpgradeError(err error) error {

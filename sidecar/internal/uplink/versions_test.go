@@ -42,6 +42,22 @@ func requireUpgrade(t *testing.T, err error, want string) {
 	require.Equal(t, want, final.Detail)
 }
 
+func TestRegister_RefusesAnAuthorityThatIsTooOld(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	old, upgraded := serveReplica(t, pki), serveReplica(t, pki)
+	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) { c.Addresses = []string{old.addr, upgraded.addr} })
+	f.passAll()
+
+	old.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Session: "of-old", Abilities: []string{string(ability.Grace)}})
+	told := receive(t, f.registrar.waiting)
+	require.Equal(t, lease.UpgradeNeeded, told.Reason)
+	require.Contains(t, told.Detail, "upgrade the authority")
+
+	upgraded.register(t, "of-upgraded")
+	require.Equal(t, "of-upgraded", receive(t, f.registrar.registered).Session)
+}
+
 // An older authority would drop the priority, and grant the scope in another order than was asked for.
 func TestWhatAnOlderAuthorityWouldIgnoreIsNotSent(t *testing.T) {
 	t.Parallel()
@@ -82,7 +98,7 @@ func TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide(t *testing.T) {
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
 	f := run(t, pki, newRegistrar(), r.addr)
-	s := r.register(t, "s1", append(ability.List(), "of-the-future")...)
+	s := r.register(t, "s1", "of-the-future")
 	f.connected(s)
 	unknown := func(seq uint64) *pb.DownFrame {
 		out := &pb.DownFrame{Seq: seq}

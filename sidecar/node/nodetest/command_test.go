@@ -56,7 +56,8 @@ func renamedFields() map[string]string {
 
 func TestCommand_KeepsEveryFieldOnTheWire(t *testing.T) {
 	for field := range reflect.TypeFor[node.Command]().Fields() {
-		if field.Type.Kind() != reflect.Pointer && field.Name != "Close" {
+		isAction := field.Type.Kind() == reflect.Pointer || field.Name == "Close"
+		if !isAction || !field.IsExported() {
 			continue
 		}
 		t.Run(field.Name, func(t *testing.T) {
@@ -131,7 +132,7 @@ func fillCommand(f *filler, action string) (cmd node.Command) {
 		}
 	}
 	if cmd.Result != nil {
-		cmd.Result.Survivors, cmd.Result.PlannedEndIn = "", nil // with one of them, a result says nothing else
+		cmd.Result.Survivors, cmd.Result.PlannedEndIn = "", nil // they belong to other commands
 	}
 	if cmd.Release != nil {
 		cmd.Release.SentWrites.Known = true // an unknown count has no number

@@ -185,7 +185,7 @@ func (c *Cache) ensureBuckets(db *bbolt.DB) error {
 	})
 }
 
-// Close moves the log into the file, which an older version can then use.
+// Close moves the log into the file, which then stands alone.
 func (c *Cache) Close() (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

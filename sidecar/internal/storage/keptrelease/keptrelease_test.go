@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -47,9 +48,7 @@ func TestRead_RejectsWhatTheRunOfThisHoldHasNotWritten(t *testing.T) {
 			return os.Symlink(file.Name()+".moved", file.Name())
 		},
 		"another user": func(t *testing.T, file *os.File) error {
-			if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
-				t.Skip("needs root to give a file away")
-			}
+			exectest.NeedRoot(t, "to give a file away")
 			return file.Chown(65534, 65534)
 		},
 	} {

@@ -153,8 +153,9 @@ func LoadRoots(rootsFile, caFile string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// loadPair reads the given pair, or the node's own. Earlier versions kept the
-// key in a file beside it.
+// loadPair reads the given pair, or the node's own.
+//
+// Data 0.1: the key can be in a file beside the certificate.
 func (c *Credential) loadPair() (tls.Certificate, error) {
 	if c.hasConfiguredCertificate() {
 		return identity.LoadPair(c.cfg.CertificateFile, c.cfg.KeyFile)
