@@ -14,11 +14,11 @@ import (
 )
 
 // A machine has a new command and an old sidecar until that is restarted, and an image may have an old command.
-// If one of them is of 0.4, the run copies the data of each connection.
+// A command of 0.4 copies the data of each connection.
 func TestConfine_ReachesProvidersWithEitherRelease(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
-	withPreviousAnd(t, "0.4.0", testConfineReachesProviders)
+	runWithEach(t, map[string]release{"previous": previousRelease(t), "0.4.0": listReleasesByVersion(t)["0.4.0"]}, testConfineReachesProviders)
 }
 
 func testConfineReachesProviders(t *testing.T, from release) {
@@ -34,6 +34,9 @@ func testConfineReachesProviders(t *testing.T, from release) {
 	providers := []any{map[string]any{"name": "plans", "url": "http://" + plans}, map[string]any{"name": "console", "url": "tcp://" + console}}
 
 	for _, pair := range []struct{ command, sidecar version }{{old, current}, {current, old}} {
+		if !pair.command.mayCall(pair.sidecar) {
+			continue
+		}
 		dir := shortdir.New(t)
 		authority, err := cluster.StartAuthority(t.Context(), cluster.Options{Bin: current.bin, Dir: dir}, "")
 		require.NoError(t, err)

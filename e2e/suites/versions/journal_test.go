@@ -13,6 +13,7 @@ func TestTheOldSidecarRefusesAJournalThatWasLeftWithALog(t *testing.T) {
 	const script = `curl -sS -o /dev/null -w 'status %{http_code} replayed:%header{idempotent-replayed}\n' \
 		-X PUT -H "Idempotency-Key: $KEY" -d plan "$FORGEYARD_URL_PLANS/plans/$KEY"`
 	m := installRelease(t, firstRelease(t), "")
+	m.upgradeAllReplicas()
 	node := m.nodes[0]
 	put := func(key string) string {
 		j := m.userWith(m.old).startJob(node, prod, "KEY="+key+"; "+script, "--wait", "5m")

@@ -38,8 +38,6 @@ const idLength = 26
 type pair struct {
 	user
 	opts     cluster.Options
-	server   version // of the authority
-	sidecar  version
 	name     string
 	provider *provider.Provider
 	url      string
@@ -53,6 +51,9 @@ func TestEveryPairOfVersionsTellsTheWholeStory(t *testing.T) {
 func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 	old, new := buildVersions(t, from)
 	for _, authority := range []version{old, new} {
+		if authority.isTooOld {
+			continue
+		}
 		t.Run(authority.name+" authority", func(t *testing.T) {
 			t.Parallel()
 			dir := shortdir.NewForLogs(t)
@@ -62,10 +63,13 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 					if authority == old && sidecar == old && command == old {
 						continue // it is as it was
 					}
+					if !command.mayCall(sidecar) {
+						continue
+					}
 					t.Run(sidecar.name+" sidecar, "+command.name+" command", func(t *testing.T) {
 						t.Parallel()
 						p := &pair{
-							user: user{t: t, command: command, authority: a}, provider: provider.New(), server: authority, sidecar: sidecar,
+							user: user{t: t, command: command, authority: a}, provider: provider.New(),
 							opts: cluster.Options{Bin: sidecar.bin, Dir: dir}, name: sidecar.name + "-" + command.name,
 						}
 						srv := httptest.NewServer(p.provider)
@@ -209,20 +213,16 @@ func (p *pair) checkViews(node *cluster.Sidecar) {
 	holder.requireExit(0)
 }
 
-// decidesByTenant names what the first release does not know. Its authority would ignore it,
-// and revoke the node of another tenant, or reopen a scope without the reports of all nodes.
+// decidesByTenant uses flags that the command of the first release lacks.
 func (p *pair) decidesByTenant(node *cluster.Sidecar) {
 	p.t.Helper()
-	if p.command.isFirstRelease {
+	if p.command.isTooOld {
 		return
 	}
 	for want, command := range map[string][]string{
 		"not found": {"nodes", "revoke", node.Node, "--tenant", "globex", "--reason", "stolen"},
 		"not":       {"resolve", p.scopeName("prod"), "--without", node.Node, "--reason", "it burned", "--reopen", "all is well"},
 	} {
-		if p.server.isFirstRelease {
-			want = "upgrade the authority"
-		}
 		out, err := p.tryCommand(append([]string{"concurrency"}, command...)...)
 		require.Error(p.t, err, out)
 		require.Contains(p.t, out, want)
@@ -241,19 +241,15 @@ func (p *pair) runsOnce(node *cluster.Sidecar) {
 	}
 }
 
-// isKilled: the first release did not record what a killed run had begun. It takes a later
-// command and a later sidecar to close the scope. A later command says so.
+// isKilled: a killed run closes its scope. The command of the first release does not record what it has begun.
 func (p *pair) isKilled(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := "acme/release-channel:" + p.name + "-killed"
 	killed := p.startJob(node, scope, "echo started; read go")
-	if !p.command.isFirstRelease && p.sidecar.isFirstRelease {
-		require.Contains(p.t, killed.waitForLine("forgeyard: "), "Upgrade the sidecar")
-	}
 	killed.waitForLine("started")
 	require.NoError(p.t, killed.cmd.Process.Kill())
 	code := 0
-	if !p.command.isFirstRelease && !p.sidecar.isFirstRelease {
+	if !p.command.isTooOld {
 		code = 118
 	}
 	p.startJob(node, scope, "true", "--wait", "1m").requireExit(code)

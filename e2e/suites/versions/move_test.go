@@ -51,14 +51,7 @@ func (f embeddedFiles) moveCommand(t *testing.T, bin string) *exec.Cmd {
 // Each release fills its own store. Only the move migrates it.
 func TestMove_TakesTheStoreOfEachReleaseUnderARunningJob(t *testing.T) {
 	t.Parallel()
-	all, err := releases()
-	require.NoError(t, err)
-	for _, from := range all {
-		t.Run(from.version, func(t *testing.T) {
-			t.Parallel()
-			testMoveUnderARunningJob(t, from)
-		})
-	}
+	withEachRelease(t, testMoveUnderARunningJob)
 }
 
 func testMoveUnderARunningJob(t *testing.T, from release) {

@@ -21,14 +21,18 @@ func findPython(t *testing.T) string {
 	return python
 }
 
-// A sidecar of 0.3 rejects a release with a field that it does not know, such as the result.
-func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
-	t.Parallel()
-	withPreviousAnd(t, "0.3.0", testPythonClientAtAnOldSidecar)
+// pythonCommand runs a statement under a hold, with the client of this tree.
+func pythonCommand(t *testing.T, node *cluster.Sidecar, scope, statement string) *exec.Cmd {
+	t.Helper()
+	program := "import forgeyard, sys\nwith forgeyard.hold(sys.argv[1]): " + statement
+	cmd := exec.CommandContext(t.Context(), findPython(t), "-B", "-c", program, scope)
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+root+"/sidecar/client/python", "FORGEYARD_SOCKET="+node.Socket)
+	return cmd
 }
 
-func testPythonClientAtAnOldSidecar(t *testing.T, from release) {
-	python := findPython(t)
+// startOldNode starts the sidecar of a release at an authority of this tree. The user has the new command.
+func startOldNode(t *testing.T, from release) (user, *cluster.Sidecar) {
+	t.Helper()
 	old, new := buildVersions(t, from)
 	dir := shortdir.NewForLogs(t)
 	operator := user{t: t, command: new, authority: startDev(t, new, dir)}
@@ -36,7 +40,12 @@ func testPythonClientAtAnOldSidecar(t *testing.T, from release) {
 	node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: old.bin, Dir: dir}, operator.authority, config)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = node.Kill() })
+	return operator, node
+}
 
+func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
+	t.Parallel()
+	operator, node := startOldNode(t, previousRelease(t))
 	for name, c := range map[string]struct {
 		statement string
 		code      int
@@ -46,9 +55,7 @@ func testPythonClientAtAnOldSidecar(t *testing.T, from release) {
 		"exception": {"raise KeyError", 1},
 	} {
 		scope := "acme/environment:" + name
-		program := "import forgeyard, sys\nwith forgeyard.hold(sys.argv[1]): " + c.statement
-		cmd := exec.CommandContext(t.Context(), python, "-B", "-c", program, scope)
-		cmd.Env = append(os.Environ(), "PYTHONPATH="+root+"/sidecar/client/python", "FORGEYARD_SOCKET="+node.Socket)
+		cmd := pythonCommand(t, node, scope, c.statement)
 		out, _ := cmd.CombinedOutput() // the code counts
 		require.Equal(t, c.code, cmd.ProcessState.ExitCode(), "%s", out)
 		require.NotRegexp(t, `forgeyard\.\w+Error`, string(out), "the client has raised an error of its own")

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"sync"
 	"testing"
 
@@ -22,7 +21,8 @@ const root = "../../.."
 type release struct {
 	version string // such as 0.3.0
 	commit  string
-	isFirst bool
+	// isPrevious is true for the one release that our programs call.
+	isPrevious bool
 	// programs returns the folder with its programs.
 	programs func() (string, error)
 }
@@ -36,10 +36,11 @@ var releases = sync.OnceValues(func() ([]release, error) {
 		return nil, err
 	}
 	var all []release
-	for i, line := range releaseLine.FindAllStringSubmatch(string(list), -1) {
+	for _, line := range releaseLine.FindAllStringSubmatch(string(list), -1) {
 		programs := sync.OnceValues(func() (string, error) { return cachedPrograms(line[2]) })
-		all = append(all, release{version: line[1], commit: line[2], isFirst: i == 0, programs: programs})
+		all = append(all, release{version: line[1], commit: line[2], programs: programs})
 	}
+	all[len(all)-1].isPrevious = true
 	return all, nil
 })
 
@@ -59,14 +60,29 @@ func previousRelease(t *testing.T) release {
 	return all[len(all)-1]
 }
 
-// withPreviousAnd runs a test with the previous release, and with an older one whose behaviour it is about.
-func withPreviousAnd(t *testing.T, older string, test func(*testing.T, release)) {
+// withEachRelease runs a subtest for every release.
+func withEachRelease(t *testing.T, test func(*testing.T, release)) {
+	t.Helper()
+	runWithEach(t, listReleasesByVersion(t), test)
+}
+
+// withEachTooOldRelease runs a subtest for every release that our programs do not call.
+func withEachTooOldRelease(t *testing.T, test func(*testing.T, release)) {
+	t.Helper()
+	tooOld := listReleasesByVersion(t)
+	delete(tooOld, previousRelease(t).version)
+	runWithEach(t, tooOld, test)
+}
+
+func listReleasesByVersion(t *testing.T) map[string]release {
 	t.Helper()
 	all, err := releases()
 	require.NoError(t, err)
-	index := slices.IndexFunc(all, func(r release) bool { return r.version == older })
-	require.NotEqual(t, -1, index, "the list has no release %s", older)
-	runWithEach(t, map[string]release{"previous": previousRelease(t), older: all[index]}, test)
+	byVersion := map[string]release{}
+	for _, r := range all {
+		byVersion[r.version] = r
+	}
+	return byVersion
 }
 
 // withBothReleases runs a test as the subtests "previous" and "first".

@@ -20,9 +20,13 @@ const waitTimeout = time.Minute
 
 // version is the programs of one version: old or new.
 type version struct {
-	name, bin      string
-	isFirstRelease bool
+	name, bin string
+	// isTooOld is true if the programs of this tree do not call it. It may still call them.
+	isTooOld bool
 }
+
+// mayCall reports whether a program of v works with a sidecar or an authority of another version.
+func (v version) mayCall(server version) bool { return v.isTooOld || !server.isTooOld }
 
 // Exit codes of `forgeyard run`.
 const (
@@ -66,5 +70,5 @@ func buildVersions(t *testing.T, from release) (old, new version) {
 		t.Skip(err)
 	}
 	require.NoError(t, err)
-	return version{name: "old", bin: oldBin, isFirstRelease: from.isFirst}, version{name: "new", bin: newBin}
+	return version{name: "old", bin: oldBin, isTooOld: !from.isPrevious}, version{name: "new", bin: newBin}
 }

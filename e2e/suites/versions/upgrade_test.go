@@ -62,7 +62,7 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 	m.installProgram("forgeyard-authority", m.old)
 	m.installProgram("forgeyard-sidecar", m.old)
 	rules := []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}}
-	if from.version == previousRelease(t).version {
+	if from.isPrevious {
 		rules = append(rules, map[string]any{"match": "acme/custom:delegated-*", "why": "scenarios", "on_unclean_end": "free", "delegate": "1m"})
 	}
 	timing := map[string]any{"max_ttl": session.TTL.String()} // nobody is granted anything for so long after a restore
@@ -81,6 +81,18 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 	m.addNode("node-a", addresses...)
 	m.addNode("node-b", addresses...)
 	return m
+}
+
+// upgradeAllReplicas stops every replica before it starts a new one.
+func (m *machine) upgradeAllReplicas() {
+	m.t.Helper()
+	for _, a := range m.replicas {
+		require.NoError(m.t, a.Stop())
+	}
+	m.installProgram("forgeyard-authority", m.new)
+	for _, a := range m.replicas {
+		require.NoError(m.t, a.Restart(m.t.Context()))
+	}
 }
 
 // addNode starts the installed sidecar, for the replicas with these addresses.
@@ -127,6 +139,9 @@ func (s *site) goesOn(when string) {
 	s.holder.goesOn(when)
 	require.Equal(s.t, s.epoch, s.holder.waitForLine("written "), when)
 	for i, v := range []version{s.old, s.new} {
+		if !v.mayCall(s.old) { // the nodes may still be old
+			v = s.old
+		}
 		s.userWith(v).waitForWaiters(prod, 1)
 		s.userWith(v).startJob(s.nodes[i], "acme/environment:other", "true", "--wait", "1m").requireExit(0)
 	}
@@ -176,11 +191,7 @@ func stopWhole(s *cluster.Sidecar) error {
 // Then the sidecars are replaced, and everything is put back.
 func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 	t.Parallel()
-	withBothReleases(t, testReplicasAreUpgradedOneByOneAndBack)
-}
-
-func testReplicasAreUpgradedOneByOneAndBack(t *testing.T, from release) {
-	s := installRelease(t, from, pgtest.Database(t)).startJobs()
+	s := installRelease(t, previousRelease(t), pgtest.Database(t)).startJobs()
 	rolls := func(v version) {
 		s.installProgram("forgeyard-authority", v)
 		for _, a := range s.replicas {
@@ -205,11 +216,7 @@ func testReplicasAreUpgradedOneByOneAndBack(t *testing.T, from release) {
 // and leaves it as it is. Its own backup ends the leases.
 func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	t.Parallel()
-	withBothReleases(t, testTheEmbeddedStoreIsUpgradedAndRestored)
-}
-
-func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
-	s := installedWithSession(t, from, "", cluster.LongSession()).startJobs() // the only replica is down while it migrates
+	s := installedWithSession(t, previousRelease(t), "", cluster.LongSession()).startJobs() // the only replica is down while it migrates
 	a := s.replicas[0]
 	store, backup := filepath.Join(s.opts.Dir, "authority", "store"), filepath.Join(s.opts.Dir, "backup")
 	require.NoError(t, a.Stop())
@@ -227,7 +234,7 @@ func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
 	require.NoError(t, a.Stop())
 	wasMigrated := embeddedSchema(t, store) > embeddedSchema(t, backup)
 	s.installProgram("forgeyard-authority", s.old)
-	if wasMigrated || from.isFirst {
+	if wasMigrated {
 		require.ErrorContains(t, a.Restart(t.Context()), "use a newer program")
 	} else {
 		require.NoError(t, a.Restart(t.Context()))
@@ -247,6 +254,28 @@ func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
 	require.Greater(t, s.next.waitForLine("epoch "), s.epoch, "both have 18 digits")
 }
 
+// The jobs keep their lease and their queue position, so the store and the cache have opened whole.
+func TestUpgrade_OpensTheDataOfEachRelease(t *testing.T) {
+	t.Parallel()
+	withEachRelease(t, func(t *testing.T, from release) {
+		for _, store := range []string{"embedded", "postgres"} {
+			t.Run(store, func(t *testing.T) {
+				url := ""
+				if store == "postgres" {
+					url = pgtest.Database(t)
+				}
+				s := installedWithSession(t, from, url, cluster.LongSession()).startJobs()
+				s.upgradeAllReplicas()
+				s.goesOn("with new replicas")
+				s.installProgram("forgeyard-sidecar", s.new)
+				s.restartsNodes(stopSidecar)
+				s.goesOn("with new sidecars")
+				s.finishJobs()
+			})
+		}
+	})
+}
+
 // embeddedSchema returns the schema of the embedded store in dir. It opens a copy, to change nothing.
 func embeddedSchema(t *testing.T, dir string) (schema int) {
 	t.Helper()
@@ -263,13 +292,9 @@ func embeddedSchema(t *testing.T, dir string) (schema int) {
 // and fails if it gets TERM.
 func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 	t.Parallel()
-	withBothReleases(t, testTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain)
-}
-
-func testTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T, from release) {
 	const script = `trap 'exit 9' TERM; echo "epoch $FORGEYARD_EPOCH"; while read plan; do
 		curl -fsS -X PUT -d "$plan" "$FORGEYARD_URL_PLANS/plans/$$" || exit 8; echo "written $FORGEYARD_EPOCH"; done`
-	m := installRelease(t, from, "")
+	m := installRelease(t, previousRelease(t), "")
 	node, epochs := m.nodes[0], map[*job]string{}
 	for i := range 10 {
 		j := m.userWith(m.old).startJob(node, fmt.Sprint(prod, "-", i), script)
