@@ -3,7 +3,6 @@ package client
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -89,7 +88,7 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string {
 	text := e.Detail
-	if !strings.HasPrefix(text, e.Reason+": ") { // the detail of a refusal by the authority begins with it
+	if !e.detailNamesReason() {
 		text = e.Reason + ": " + text
 	}
 	if e.Reason == string(ownership.Blocked) && e.Cause == string(lease.ScopeBlocked) {

@@ -120,9 +120,9 @@ func (n *resetHooks) onHookEnded(h *hold, r Reset) {
 	n.releases.countUnknownEffects(h, 0)
 }
 
-// handleCleanedReply handles the response to a release after a hook. An authority that does not support
-// resets, or rejects the time of the command, gets a plain release. After a failed hook that
-// release is marked as unclean, so no account can replace the reset.
+// handleCleanedReply handles the response to a release after a hook. An authority that rejects the command,
+// such as for its time, gets a plain release. After a failed hook that release is marked as unclean,
+// so no account can replace the reset.
 func (n *resetHooks) handleCleanedReply(r *Reply) {
 	c := *r.To.Command.Cleaned
 	if !r.isMalformed() {

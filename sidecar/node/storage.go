@@ -122,7 +122,7 @@ type HoldRecord struct {
 	Place   int    `json:"place,omitempty"`   // its index in that request; the first stands for all
 	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before
 	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to
-	Family  string `json:"family,omitempty"`  // Data 0.5: it is stored there, and nothing reads it
+	Family  string `json:"family,omitempty"`  // Data 0.2: it shares a lease by this name; later ones only store it
 	Trace   string `json:"trace,omitempty"`   // of its term
 
 	Enclosing       string       `json:"enclosing,omitempty"`        // secret: the keys of the holds in which it is nested, between spaces
@@ -370,6 +370,7 @@ func (h *hold) toRecord() HoldRecord {
 		SkipsReset:      t.Grant.SkipsReset,
 		Shares:          h.shared,
 		Lineage:         r.Lineage,
+		Family:          r.Lineage,
 		Trace:           t.Trace,
 		KeepFor:         r.KeepFor,
 		Caller:          r.process(),

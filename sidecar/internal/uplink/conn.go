@@ -68,7 +68,7 @@ func openSessionStream(ctx context.Context, t *tunnel.Tunnel, addr string) (*con
 	var stream tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
 	if t.IsDirect() {
 		stream, err = tunnel.OpenDirect[pb.OpenRequest, pb.OpenResponse](t)
-	} else {
+	} else { // an authority that is too old is reached this way, and then refused with a reason
 		stream, err = calls.Open(ctx)
 	}
 	if err != nil {

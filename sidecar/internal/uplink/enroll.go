@@ -101,7 +101,7 @@ func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued,
 func (e Enrolment) askEachReplica(ctx context.Context, csr []byte) (_ credential.Issued, failure error) {
 	for _, address := range e.OperatorAddresses {
 		answer, err := e.callEnroll(ctx, address, csr)
-		if err == nil && e.Site != "" && answer.GetSite() != e.Site { // of an authority that knows no sites
+		if err == nil && e.Site != "" && answer.GetSite() != e.Site { // such as from an authority that is no site
 			err = errors.New(lease.WrongSiteDetail(e.Site, answer.GetSite()))
 		}
 		if err == nil {
