@@ -64,6 +64,7 @@ func broken() map[string][]string {
 		"releases": {
 			"releases.go:3: is for a peer of 0.1", "releases.go:5: does not name", "releases.go:7: does not name", "client.py:1: is for a peer of 0.2",
 		},
+		"test-commands": {"shared/common: has few tests", "shared/lease: the command in its doc.go finds no tests at ./shared/gone"},
 		"size": {"shared/lease/long.go: 604 lines", "Long has 87 lines"},
 	}
 }
@@ -73,6 +74,7 @@ func innocent() []string {
 	return []string{
 		"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13", "prose.go:24", "prose.go:25", "prose.go:33", "legacy.go",
 		"heads.go:17", "heads.go:19", "heads.go:21", "heads.go:23", "releases.go:9", "releases.go:11", "releases.go:13", "releases.go:16",
+		"./sidecar/...",
 	}
 }
 

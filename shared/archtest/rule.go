@@ -24,6 +24,7 @@ func Rules() []Rule {
 		{"prose", "a text for users changes; a decision reads a typed field, and only a legacy.go parses the texts of older releases", checkNoProseMatching},
 		{"shared-folders", "each folder of shared is public for ever; new code belongs in one that exists, or in an internal one", checkNoNewSharedFolder},
 		{"docs", "each package says what it guarantees", checkPackageDocs},
+		{"test-commands", "`go test` of such a package prints ok, and has run little of it", checkTestCommands},
 		{"citations", "a comment that cites a rule sends its reader there", checkCitations},
 		{"heads", "a reader takes the head of an if for its condition, and misses a step that stands there", checkNoStepInHeads},
 		{"releases", "code for an old release can be deleted only if it says which release it is for", checkOldReleasesAreNamed},

@@ -10,4 +10,8 @@
 //     (TestCheckBooleanFlags_RejectsASeparateValue).
 //
 // Not guaranteed: typographic quotes around several words. The shell has split them, so they are refused.
+//
+// To test it:
+//
+//	go test ./shared/cmdline ./sidecar/cmd/forgeyard
 package cmdline

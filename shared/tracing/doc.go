@@ -11,4 +11,8 @@
 //   - An invalid traceparent is ignored (TestAParentTravelsAsText).
 //
 // Not guaranteed: that tracestate and baggage are carried.
+//
+// To test it:
+//
+//	go test ./shared/tracing/...
 package tracing

@@ -7,8 +7,6 @@
 //
 // # Guarantees
 //
-// The tests use a running authority, so they are in e2e/suites/dashboard.
-//
 //   - Without a session, only the sign-in page and the assets are served
 //     (TestEveryPageNeedsASession).
 //   - A decision is a POST from this origin, with the secret of the session in its form
@@ -22,4 +20,8 @@
 //   - No page has inline script or style, and the Content-Security-Policy allows none.
 //
 // Not guaranteed: that a list is newer than a few seconds.
+//
+// To test it:
+//
+//	make e2e PKG=./e2e/suites/dashboard
 package dashboard

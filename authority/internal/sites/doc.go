@@ -23,4 +23,8 @@
 //   - Operators see and move only domains of their own tenants (I10).
 //
 // Not guaranteed: that the other site really is down at a takeover. This site checks that as far as it can.
+//
+// To test it:
+//
+//	go test ./authority/internal/sites ./authority/inmemory
 package sites

@@ -7,4 +7,8 @@
 // another authority's (TestAnEmptyStoreIsRefusedUntilRecoverAdoptsIt in package authority).
 //
 // The package is released and stays compatible.
+//
+// To test it:
+//
+//	go test ./authority/store/...
 package enlist

@@ -10,4 +10,8 @@
 //
 // Not guaranteed: that the cost of a page depends on its size alone. A count reads every row that it
 // counts, and no index orders the leases that have not ended, because every grant would pay for it.
+//
+// To test it:
+//
+//	go test ./authority/store/...
 package listsql

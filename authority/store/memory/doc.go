@@ -20,4 +20,8 @@
 //
 // Not guaranteed: durability, the order in which waiting calls get a lock, or a lock timeout without
 // a Hook.
+//
+// To test it:
+//
+//	go test ./authority/store/memory
 package memory

@@ -28,4 +28,8 @@
 //     sidecar/internal/egress/forward: TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown).
 //
 // Not guaranteed: anything about bytes that the kernel of the provider has received.
+//
+// To test it:
+//
+//	go test ./sidecar/internal/egress/...
 package egress

@@ -7,4 +7,8 @@
 // AddUser changes no line of the configuration (TestAddUserOnlyInsertsLines).
 //
 // Not guaranteed: anything about the database, which `migrate` and `serve` handle.
+//
+// To test it:
+//
+//	go test ./authority/internal/admin/setup ./authority/cmd/forgeyard-authority
 package setup

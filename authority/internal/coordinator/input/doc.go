@@ -4,4 +4,8 @@
 // Every store can hold a text that has passed.
 //
 // Not guaranteed: that the caller has the right to name the value.
+//
+// To test it:
+//
+//	go test ./authority/internal/coordinator ./authority/internal/rpc
 package input

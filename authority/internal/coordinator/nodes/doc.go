@@ -14,4 +14,8 @@
 //     (TestTheUsualDurationIsReadOnceForEachHolder).
 //
 // Not guaranteed: that a Caller is who it says. The node API checks the certificate.
+//
+// To test it:
+//
+//	go test ./authority/internal/coordinator/... ./authority/inmemory ./authority/internal/rpc
 package nodes

@@ -17,4 +17,8 @@
 //   - A Forecast begins no transaction (TestAForecastFollowsSetsWithoutATransactionAndHidesOtherTenants).
 //
 // Not guaranteed: that a list or an explanation shows one moment. It is made of several reads.
+//
+// To test it:
+//
+//	go test ./authority/internal/coordinator/... ./authority/inmemory ./authority/internal/rpc
 package operator

@@ -14,4 +14,8 @@
 //
 // Not guaranteed: the records of the last moment before a replica is killed. Nor that the part of a
 // picture beyond the request's own scopes shows exactly the moment of the refusal.
+//
+// To test it:
+//
+//	go test ./authority/internal/coordinator/... ./authority/inmemory ./authority/internal/rpc
 package refusals

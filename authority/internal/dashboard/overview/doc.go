@@ -12,4 +12,8 @@
 //   - Fresh shows every change that was committed before the call (TestFreshSeesWhatWasCommitted).
 //
 // Not guaranteed: that a Board shows one moment. It is made of several reads.
+//
+// To test it:
+//
+//	make e2e PKG=./e2e/suites/dashboard
 package overview

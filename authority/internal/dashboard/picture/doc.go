@@ -3,4 +3,8 @@
 // forbids. Each picture is hidden from screen readers: the text beside it says the same.
 //
 // Labels are escaped (TestALabelStaysText). Class names are not: they must be constants.
+//
+// To test it:
+//
+//	make e2e PKG=./e2e/suites/dashboard
 package picture

@@ -16,4 +16,8 @@
 //     (TestUnlisted_KeepsTheHookOfWhatMayBeADevice in package inmemory).
 //
 // Not guaranteed: that a FreeList is true. It has only what the transactions of one replica have seen.
+//
+// To test it:
+//
+//	go test ./authority/internal/fleet/inventory ./authority/inmemory
 package inventory

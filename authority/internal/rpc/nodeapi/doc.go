@@ -27,4 +27,8 @@
 //     and one address cannot take all slots (TestFC41_OneAddressCannotTakeAllHandshakes).
 //
 // Not guaranteed: order between the responses of one stream.
+//
+// To test it:
+//
+//	go test ./authority/internal/rpc
 package nodeapi

@@ -14,4 +14,8 @@
 //   - A caller sees only the kind of a store's error, and the log has the rest
 //     (e2e/suites/scenario: TestWithoutPostgresCallersDoNotLearnWhereItIs).
 //   - A stopping authority lets running calls finish.
+//
+// To test it:
+//
+//	go test ./authority/internal/rpc
 package operatorapi

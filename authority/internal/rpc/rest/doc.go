@@ -15,4 +15,8 @@
 //
 // The form of errors that net/http writes before a handler runs: a malformed request line, headers
 // that are too large, plain HTTP on the TLS port.
+//
+// To test it:
+//
+//	go test ./authority/internal/rpc/...
 package rest

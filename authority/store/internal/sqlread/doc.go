@@ -11,4 +11,8 @@
 //     storetest, which both stores run; TestStores_KeepEveryField in package store).
 //
 // Not guaranteed: that the result of a scan function means anything when its error is not nil.
+//
+// To test it:
+//
+//	go test ./authority/store/...
 package sqlread

@@ -75,4 +75,8 @@
 // That an address which the sidecar has closed refuses a connection. The relay has accepted it, and resets it.
 //
 // That the sidecar tells the users in a job of root apart. It treats their TCP connections as those of root.
+//
+// To test it:
+//
+//	go test ./sidecar/internal/process/confine ./sidecar/cmd/forgeyard
 package confine

@@ -8,4 +8,8 @@
 //   - No function opens a port, because that can reset a board.
 //
 // Not guaranteed: that a process is found which this one may not inspect.
+//
+// To test it:
+//
+//	go test ./sidecar/internal/process/ports ./sidecar/internal/process/portguard
 package ports

@@ -5,4 +5,8 @@
 //
 // Keep its imports few: each run pays twice for their initialisation
 // (TestTheSupervisorStaysSmall of the command forgeyard-supervisor).
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard ./sidecar/cmd/forgeyard-supervisor
 package runsupervisor

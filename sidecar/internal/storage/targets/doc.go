@@ -7,4 +7,8 @@
 // show the guarantee.
 //
 // Not guaranteed: that a change is noticed after a start that could not write the file.
+//
+// To test it:
+//
+//	go test ./sidecar/internal/storage/targets ./sidecar
 package targets

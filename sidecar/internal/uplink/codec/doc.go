@@ -6,4 +6,8 @@
 //   - Every field of a command reaches the authority, but for those that the test lists with a reason
 //     (TestCommand_KeepsEveryFieldOnTheWire).
 //   - A command without a known action is not sent (TestOnlyItsOwnCommandClosesTheSession).
+//
+// To test it:
+//
+//	go test ./sidecar/node/nodetest ./sidecar/internal/uplink
 package codec

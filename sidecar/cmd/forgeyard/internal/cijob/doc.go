@@ -10,8 +10,6 @@
 //
 // # Guarantees
 //
-// The tests are those of the command forgeyard.
-//
 //   - The death of a shell of the step sends this process one SIGTERM, also through scripts in between
 //     and with nested runs (TestTheDeathOfTheStepsShellTerminatesTheCommand).
 //   - Nothing is sent outside a CI job, or to a process that was started with "&" or setsid
@@ -19,4 +17,8 @@
 //
 // Not guaranteed: that a shell is noticed which died before this process started, or that is outside
 // its container.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard
 package cijob

@@ -5,4 +5,8 @@
 // (TestNoTextOfOthersBeginsALineOfAJob). A command leaves a site that is down only for one that has
 // joined it and owns all that the command names (TestAnOperatorsCommandLeavesADeadSiteOnlyForTheOwner),
 // and never after it was sent (TestAChangeThatMayHaveArrivedIsNotSentElsewhere).
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/cli ./sidecar/cmd/forgeyard
 package cli

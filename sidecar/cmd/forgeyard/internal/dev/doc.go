@@ -7,4 +7,8 @@
 // (TestDev_PrintedCommandsBypassAnotherInstallation).
 //
 // Not guaranteed: the order of the stops after kill -9 of this process.
+//
+// To test it:
+//
+//	make e2e PKG=./e2e/suites/firststeps
 package dev

@@ -2,4 +2,8 @@
 //
 // Guarantees: it needs neither the authority nor a sidecar, and refuses stale pushes by itself
 // (sidecar/cmd/forgeyard: TestFC60_FC61_AStalePushCanNeitherWriteNorDelete).
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard
 package guards

@@ -4,4 +4,8 @@
 // Guarantees: they need no sidecar, and also work on macOS.
 //
 // Not guaranteed: the layout of tables. Scripts use -o json.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/operator ./sidecar/cmd/forgeyard
 package operator

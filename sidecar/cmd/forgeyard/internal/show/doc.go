@@ -7,4 +7,8 @@
 //
 // Not guaranteed: that a name, link or command fits that is wider than the terminal. It stays in one
 // piece, so that it can be copied.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/show ./sidecar/cmd/forgeyard
 package show

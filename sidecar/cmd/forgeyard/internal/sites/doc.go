@@ -5,4 +5,8 @@
 // command is stopped.
 //
 // Not guaranteed: the layout of tables and the words of messages. Scripts use -o json.
+//
+// To test it:
+//
+//	make e2e PKG=./e2e/suites/sites
 package sites

@@ -5,4 +5,8 @@
 // Timeline by the clock of this process, also when the sidecar is dead (FC-25).
 //
 // Not guaranteed: that processes of other users can be ended without a cgroup.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/wrap ./sidecar/cmd/forgeyard
 package wrap

@@ -7,4 +7,8 @@
 // (TestParseAddressesKeepsOnlyLoopbackPorts).
 //
 // Not guaranteed: that root or the same user cannot pretend to be a relay.
+//
+// To test it:
+//
+//	go test ./sidecar/internal/process/confine/... ./sidecar/cmd/forgeyard
 package control

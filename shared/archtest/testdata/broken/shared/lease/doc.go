@@ -1,2 +1,4 @@
 // Package lease is pure, it says.
+//
+//	go test ./sidecar/... ./shared/gone
 package lease

@@ -1,2 +1,4 @@
 // Package scope breaks nothing.
+//
+//	go test ./sidecar/gate
 package scope

@@ -8,4 +8,8 @@
 //
 // Not guaranteed: templates inherit `lockBehavior`, but their parameters are not expanded.
 // Locks on other resources, such as service connections, are not seen.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package azure

@@ -8,4 +8,8 @@
 // for the map, and https://github.com/buildkite/interpolate for variables.
 //
 // Not guaranteed: steps that a script uploads are not seen.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package buildkite

@@ -6,4 +6,8 @@
 // https://docs.github.com/en/actions/how-tos/write-workflows/choose-when-workflows-run/control-workflow-concurrency
 //
 // Not guaranteed: expressions are not evaluated or checked. GitHub evaluates them in the printed step.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package github

@@ -10,4 +10,8 @@
 //
 // Not guaranteed: `rules` are not evaluated, and no file is fetched. A file counts as a child pipeline
 // only if a given file triggers it.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package gitlab

@@ -11,4 +11,8 @@
 // that cannot be read gives a note.
 //
 // Not guaranteed: Groovy is not run. Locks in shared libraries that were not given are not seen.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package jenkins

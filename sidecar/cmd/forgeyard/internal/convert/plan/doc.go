@@ -14,4 +14,8 @@
 //     gets the smallest one. A note says so (TestOverlappingRulesNeverAdmitMoreHolders).
 //
 // Not guaranteed: that a job runs unchanged. `forgeyard run` holds its scopes for one command.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package plan

@@ -5,4 +5,8 @@
 // (TestAliasesCannotBlowAFileUp). The methods of a nil Node work, so a missing key needs no check.
 //
 // Not guaranteed: a duplicate key is not rejected. The later one wins.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/convert/...
 package yamltree

@@ -7,4 +7,8 @@
 // (TestAnEffectEndsWithTheCommandsCode).
 //
 // Not guaranteed: that the command has stopped in the moment after its scope was taken by force.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/wrap/effect ./sidecar/cmd/forgeyard
 package effect

@@ -9,4 +9,8 @@
 //
 // Only --retry-failed or the policy runs a failed command again. Variables such as GITHUB_RUN_ATTEMPT
 // are not read, because they do not say whether a retry is safe.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/wrap/once ./sidecar/cmd/forgeyard
 package once

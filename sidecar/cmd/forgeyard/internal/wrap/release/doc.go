@@ -5,4 +5,8 @@
 // (TestStepsShareOneLeaseOverARestartOfTheSidecar, TestReleaseEndsOnlyWhatItsLineageHasAcquired). It
 // ends no hold of another job, and records no success for it (TestRelease_EndsOnlyTheLeasesOfItsJob). It
 // fails if the lease had ended before (TestStepsFailOnceTheirLeaseHasEnded).
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard
 package release

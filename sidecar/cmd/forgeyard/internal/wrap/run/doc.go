@@ -24,4 +24,8 @@
 //
 // Not guaranteed: that a killed run ends its processes before the scope is released if the
 // sidecar was restarted since the run began. They end a moment later.
+//
+// To test it:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/wrap/run ./sidecar/cmd/forgeyard
 package run
