@@ -76,6 +76,7 @@ func (b *bench) interval() {
 // enough: the keeper can handle it before the response to the last such call.
 func (b *bench) beatUntilCall(kind func(*call) bool) *call {
 	b.t.Helper()
+	b.link.deaf.Store(true) // the clock can pass the timeout of the call before the test sees it
 	b.eventually(func() bool {
 		b.interval()
 		return b.link.asked(kind) > 0
