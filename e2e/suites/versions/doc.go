@@ -5,7 +5,8 @@
 //
 // Our programs call only those of the previous release, and run only beside its replicas and sites. The
 // programs of the first release, which lacks the most, still call ours. The data of every release opens. The
-// tests TestTooOld_ show that our programs refuse to call an older release.
+// tests TestTooOld_ show that our programs refuse to call an older release. Two more show that a replica of
+// the first release, which an operator has forgotten, makes no second owner.
 //
 // TestRollingUpgrade_LosesNoJob replaces replicas and sidecars under running jobs, and prints how many
 // were lost. One story runs with every pair of authority, sidecar and the command `forgeyard`. The

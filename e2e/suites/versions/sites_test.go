@@ -2,14 +2,17 @@ package versions_test
 
 import (
 	"encoding/json"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
 // becomesSite replaces the first replica by the program of a version, with a name.
@@ -46,6 +49,42 @@ func (m *machine) joinSite(east *machine) {
 	east.userWith(m.new).retryCommand("sites", "add", "west", address, "--code", code)
 	address, code = east.addressAndCode()
 	m.userWith(m.new).retryCommand("sites", "join", "east", address, code)
+}
+
+// The first release knows no sites, and would grant every scope.
+func TestAnOldAuthorityNeverServesASite(t *testing.T) {
+	t.Parallel()
+	east, west := installRelease(t, firstRelease(t), pgtest.Database(t)), installRelease(t, firstRelease(t), "")
+	old := east.replicas[1]
+	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: productionSession()})
+	require.NoError(t, err)
+	t.Cleanup(func() { onOld.Kill() })
+	east.becomesSite("east", east.new)
+	west.becomesSite("west", west.new)
+
+	address, code := west.addressAndCode()
+	east.userWith(east.old).startJob(onOld, prod, "true", "--wait", "1m").requireExit(0)
+	require.EventuallyWithT(t, func(c *assert.CollectT) { // a replica that has just started refuses for another reason
+		out, _ := east.userWith(east.new).tryCommand("sites", "add", "west", address, "--code", code)
+		require.Contains(c, out, "a replica of east has an older program")
+	}, waitTimeout, 500*time.Millisecond)
+
+	require.NoError(t, old.Pause()) // after ten seconds it counts as stopped
+	west.joinSite(east)
+	east.userWith(east.new).retryCommand("handover", "acme/*", "--to", "west", "--reason", "it is closer")
+	require.NoError(t, old.Resume())
+	if out, err := east.userWith(east.old).tryCommand("run", "--socket", onOld.Socket, "--scope", prod, "--wait", "5s", "--", "true"); err == nil {
+		promise.Kept(t, errors.New("an old replica that had stood still has granted a scope of west: "+out))
+	}
+
+	require.NoError(t, old.Kill())
+	east.installProgram("forgeyard-authority", east.old)
+	require.ErrorContains(t, old.Restart(t.Context()), "this program knows no sites")
+
+	require.NoError(t, west.replicas[0].Stop())
+	west.installProgram("forgeyard-authority", west.old)
+	require.NoError(t, west.replicas[0].Reconfigure("site", nil))
+	require.ErrorContains(t, west.replicas[0].Restart(t.Context()), "use a newer program")
 }
 
 // Sidecars and jobs of an old release are at both sites, from before these were any.
