@@ -84,7 +84,7 @@ func (p Places) OperatorConfig() string {
 		return p.findTeamConfig()
 	}
 	isDevNamed := authorityDirOf(p.getenv(SocketVariable)) == dev
-	if p.hasTeam() && !isDevNamed {
+	if p.namesTeamSidecar() || p.hasTeam() && !isDevNamed {
 		return p.findTeamConfig()
 	}
 	config := filepath.Join(dev, OperatorFile)

@@ -55,13 +55,26 @@ func (p Places) isDevDir(dir string) bool {
 	return p.usable(filepath.Join(dir, AddressesFile), mayRead)
 }
 
-// authorityDirOf is the inverse of DevSocket. It follows the link that Publish makes.
+// namesTeamSidecar reports whether FORGEYARD_SOCKET names a sidecar that is not of dev. The unit's
+// socket does not count, because a command that finds no sidecar exports it.
+func (p Places) namesTeamSidecar() bool {
+	socket := p.getenv(SocketVariable)
+	return socket != "" && socket != UnitSocket && !p.isDevDir(authorityDirOf(socket))
+}
+
+// authorityDirOf returns the directory of the dev authority, if the socket is that of a dev sidecar.
+// It follows the link that Publish makes, and the one that such a sidecar has beside its socket.
 func authorityDirOf(socket string) string {
 	target, err := os.Readlink(socket)
 	if err == nil {
 		socket = target
 	}
-	return filepath.Dir(filepath.Dir(socket))
+	dataDir := filepath.Dir(socket)
+	addresses, err := os.Readlink(filepath.Join(dataDir, AddressesFile))
+	if err == nil {
+		return filepath.Dir(addresses)
+	}
+	return filepath.Dir(dataDir)
 }
 
 // mayFileExist is also true in a directory that is closed to this user.

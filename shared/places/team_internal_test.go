@@ -17,6 +17,8 @@ func TestPlaces_ChooseOneInstallation(t *testing.T) {
 	link := filepath.Join(home, ".local/state/forgeyard/sidecar.sock")
 	require.NoError(t, os.MkdirAll(dev, 0o700))
 	require.NoError(t, os.Symlink(DevSocket(dev), link))
+	elsewhere := filepath.Join(t.TempDir(), "sidecar.sock") // of a dev sidecar with --data-dir
+	require.NoError(t, os.Symlink(filepath.Join(dev, AddressesFile), filepath.Join(filepath.Dir(elsewhere), AddressesFile)))
 	const joinToken = "/etc/forgeyard/join.token"
 
 	for name, c := range map[string]struct{ file, variable, socket, config string }{
@@ -28,6 +30,9 @@ func TestPlaces_ChooseOneInstallation(t *testing.T) {
 		"machine of authority":  {file: SystemConfig, config: SystemConfig},
 		"named file of a team":  {variable: ConfigVariable + "=/team.yaml", config: "/team.yaml"},
 		"named file of dev":     {variable: ConfigVariable + "=" + devConfig, socket: link, config: devConfig},
+		"named team sidecar":    {variable: SocketVariable + "=/team.sock", socket: "/team.sock"},
+		"no sidecar was found":  {variable: SocketVariable + "=" + UnitSocket, socket: UnitSocket, config: devConfig},
+		"dev in another place":  {variable: SocketVariable + "=" + elsewhere, socket: elsewhere, config: devConfig},
 		"unit, dev is named":    {file: joinToken, variable: SocketVariable + "=" + DevSocket(dev), socket: DevSocket(dev), config: devConfig},
 		"laptop, link is named": {file: teamConfig, variable: SocketVariable + "=" + link, socket: link, config: devConfig},
 	} {

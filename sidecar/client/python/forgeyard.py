@@ -145,7 +145,8 @@ def _find_socket() -> str:
 def _is_hidden_dev_socket(path: str) -> bool:
     """Report whether path leads to a dev sidecar beside a team. That would grant the team's scopes a second time."""
     sidecar_dir = os.path.dirname(os.path.realpath(path))
-    return _is_dev_dir(os.path.dirname(sidecar_dir)) and _has_team()
+    is_dev = _is_dev_dir(sidecar_dir) or _is_dev_dir(os.path.dirname(sidecar_dir))
+    return is_dev and _has_team()
 
 
 def _has_team() -> bool:

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -42,6 +44,9 @@ func newDevCommand(environ []string) *cobra.Command {
 			}
 			if err := d.checkNodeNameFree(cmd.Context()); err != nil {
 				return err
+			}
+			if err := d.markDataDir(); err != nil {
+				return d.addDataDirAdvice(err)
 			}
 			loaded.Config = d.cfg
 			return d.addDataDirAdvice(runSidecar(cmd.Context(), loaded, environ, reloader{}, d.printNextSteps))
@@ -97,6 +102,19 @@ func (d *devSidecar) findDevAuthority(o sidecar.DevOptions) error {
 		return fmt.Errorf("%w from %s. %s", places.ErrNotServing, dir, advice)
 	}
 	return places.Foreign(err, "start an authority of your own with `forgeyard-authority dev --data-dir DIR`")
+}
+
+// markDataDir links to a file of the dev authority. By that link, commands know a dev sidecar in any directory.
+func (d *devSidecar) markDataDir() error {
+	if err := os.MkdirAll(d.cfg.DataDir, 0o700); err != nil {
+		return err
+	}
+	link := filepath.Join(d.cfg.DataDir, places.AddressesFile)
+	err := os.Symlink(filepath.Join(d.authorityDir, places.AddressesFile), link)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
 }
 
 // addDataDirAdvice adds to an error what helps when the data directory is not this process's to use.

@@ -24,7 +24,7 @@ const (
 	maxParts = 4096
 )
 
-// Peer 0.5: its replicas read the types of this file, as will those of the next release. Only add fields.
+// During an upgrade, replicas of two releases read the types of this file. Only add fields.
 
 // question asks all replicas for the reports of those nodes that they have.
 type question struct {

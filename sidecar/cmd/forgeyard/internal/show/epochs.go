@@ -6,15 +6,19 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
+// maxLikelyCounter tells an epoch from a Unix time, which users also call so. No scope is granted this often.
+const maxLikelyCounter = 1 << 30
+
 // ShortenEpochs returns a message with each epoch in its short form. The daemons write the long form, because
 // programs and stored reasons have their messages too. A number counts as an epoch only if the words before it
-// say so, and if it has a generation.
+// say so, and if it has a generation and a likely counter.
 func ShortenEpochs(message string) string {
 	words := strings.Split(message, " ")
 	for i := 1; i < len(words); i++ {
 		digits := strings.TrimRight(words[i], ".,;:)`")
 		e, err := epoch.Parse(digits)
-		if err != nil || e.Generation() == 0 || !endsWithEpochLabel(words[:i]) {
+		isLikely := err == nil && e.Generation() != 0 && e.Counter() < maxLikelyCounter
+		if !isLikely || !endsWithEpochLabel(words[:i]) {
 			continue
 		}
 		short := e.Short()

@@ -74,12 +74,26 @@ func TestMeasure_CountsColumns(t *testing.T) {
 	}
 }
 
+func TestParagraph_WrapsASentenceThatBeginsWithOurName(t *testing.T) {
+	t.Parallel()
+	const command = `forgeyard unfreeze 01MB94W9A650H2K28ZFB4902QC --reason "<why>"`
+	g := &Grid{Width: 80}
+	g.Paragraph("- ", "frozen: forgeyard is being upgraded"+strings.Repeat(", so wait", 10)+". To lift the freeze: "+command)
+
+	lines := g.Lines()
+	for _, line := range lines {
+		require.LessOrEqual(t, measure(line), g.Width, line)
+	}
+	require.Contains(t, lines[len(lines)-1], command)
+}
+
 func TestShortenEpochs_ChangesOnlyEpochs(t *testing.T) {
 	t.Parallel()
 	for message, want := range map[string]string{
 		"prod is free (epoch 1099511627783)":          "prod is free (epoch 1·7)",
 		"its last epoch is 1099511627783.":            "its last epoch is 1·7.",
 		"reopen prod --epoch 1099511627783 --seen x":  "reopen prod --epoch 1.7 --seen x",
+		"rows before epoch 1767225600000 are bad":     "rows before epoch 1767225600000 are bad",
 		"epoch 7, ordinal 1099511627783":              "epoch 7, ordinal 1099511627783",
 		"FORGEYARD_EPOCH=1099511627783 --epoch 00007": "FORGEYARD_EPOCH=1099511627783 --epoch 00007",
 	} {

@@ -37,7 +37,7 @@ func splitPieces(text string) []string {
 	var pieces []string
 	for text != "" {
 		followsColon := len(pieces) > 0 && strings.HasSuffix(pieces[len(pieces)-1], ": ")
-		if followsColon && strings.HasPrefix(text, commandStart) {
+		if followsColon && isOneCommand(text) {
 			return append(pieces, text)
 		}
 		start := 0
@@ -50,6 +50,13 @@ func splitPieces(text string) []string {
 		text = rest
 	}
 	return pieces
+}
+
+// isOneCommand tells a command from a user's sentence that begins with our name: it has a flag or a scope, and
+// no further command follows.
+func isOneCommand(text string) bool {
+	hasArgument := strings.Contains(text, " --") || strings.Contains(text, "/")
+	return strings.HasPrefix(text, commandStart) && hasArgument && !strings.Contains(text, ": "+commandStart)
 }
 
 // wrap returns prefix and the pieces as lines of at most this width. Further lines begin with indent spaces.
