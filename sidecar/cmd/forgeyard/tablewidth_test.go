@@ -234,6 +234,20 @@ func (blockedWithHistory) ExplainScope(context.Context, *pb.ExplainScopeRequest)
 	}, nil
 }
 
+// freeWithHistory explains a free scope with a history.
+type freeWithHistory struct{ scripted }
+
+func (freeWithHistory) ExplainScope(context.Context, *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
+	forced := &pb.Lease{Holder: holder(), EndReason: "force-released", EndDetail: "it hangs"}
+	return &pb.ExplainScopeResponse{Scope: prod, State: "free", Recent: slices.Repeat([]*pb.Lease{forced}, 10)}, nil
+}
+
+func TestExplain_SaysHowTheLastLeasesOfAFreeScopeEnded(t *testing.T) {
+	t.Parallel()
+	screen := readScreen(t, 100, "explain", prod, "--config", serveService(t, freeWithHistory{}))
+	require.Equal(t, 3, strings.Count(strings.Join(screen, "\n"), "force-released: it hangs"))
+}
+
 func TestExplain_EndsWithTheCommandOnATerminal(t *testing.T) {
 	t.Parallel()
 	config := serveService(t, blockedWithHistory{})

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// maxBriefRows is how many waiters or effects a terminal shows above the next command.
+// maxBriefRows is how many waiters, effects or former leases a terminal shows above the next command.
 const maxBriefRows = 3
 
 // printExplanation prints all of r, or on a terminal what an operator needs first.
@@ -41,12 +41,28 @@ func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.B
 	if len(r.GetFinished()) > 0 {
 		g.Line("  finished steps: %d. List them: forgeyard evidence %s", len(r.GetFinished()), r.GetScope())
 	}
-	if len(r.GetRecent()) > 0 {
-		g.Line("  history: forgeyard leases --ended --scope %s", r.GetScope())
-	}
+	writeBriefHistory(g, r)
 	writeFirstWaiters(g, r)
 	g.Line("")
 	writeBrief(g, brief)
+}
+
+// writeBriefHistory lists the last leases only for a free scope, about which there is nothing else to know.
+func writeBriefHistory(g *show.Grid, r *pb.ExplainScopeResponse) {
+	recent := r.GetRecent()
+	if len(recent) == 0 {
+		return
+	}
+	g.Line("  history: forgeyard leases --ended --scope %s", r.GetScope())
+	if r.GetState() != "free" {
+		return
+	}
+	g.Line("")
+	g.Header("LAST HOLDERS", "ENDED", "WHY")
+	for _, l := range recent[:min(len(recent), maxBriefRows)] {
+		g.Row(show.Holder(l.GetHolder()), show.When(l.GetEndedAt()), formatEndWithDetail(l))
+		g.Job(l.GetOrigin())
+	}
 }
 
 func writeFirstWaiters(g *show.Grid, r *pb.ExplainScopeResponse) {

@@ -93,9 +93,9 @@ func writeFindingLines(g *show.Grid, c *pb.CheckResult) {
 		g.Line("")
 	}
 	for i, f := range findings {
-		g.Line("%s %s: %s", f.GetSeverity(), c.GetId(), f.GetEvidence())
+		g.Paragraph("", fmt.Sprintf("%s %s: %s", f.GetSeverity(), c.GetId(), f.GetEvidence()))
 		if i == 0 || findings[i-1].GetAdvice() != f.GetAdvice() {
-			g.Line("    %s", f.GetAdvice())
+			g.Paragraph("    ", f.GetAdvice())
 		}
 		g.Line("    $ %s", f.GetCommand())
 	}

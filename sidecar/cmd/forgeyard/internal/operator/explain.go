@@ -110,10 +110,7 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 		g.Line("\nformer leases:")
 		g.Header(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
-			why := formatEndAndBlock(l)
-			if l.GetEndDetail() != "" {
-				why += ": " + l.GetEndDetail()
-			}
+			why := formatEndWithDetail(l)
 			cells := []any{show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
 			g.Row(withHistoryCells(l, cells...)...)
 		}

@@ -94,6 +94,13 @@ func formatEndAndBlock(m *pb.Lease) string {
 	return formatEndReason(m)
 }
 
+func formatEndWithDetail(l *pb.Lease) string {
+	if l.GetEndDetail() == "" {
+		return formatEndAndBlock(l)
+	}
+	return formatEndAndBlock(l) + ": " + l.GetEndDetail()
+}
+
 // isOperatorHolder reports whether the holder is an operator who reconciles the scope. Such a
 // lease has no node and no heartbeat, and ends at a fixed time.
 func isOperatorHolder(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPerson) }
