@@ -65,7 +65,7 @@ func broken() map[string][]string {
 			"releases.go:3: is for a peer of 0.1", "releases.go:5: does not name", "releases.go:7: does not name", "client.py:1: is for a peer of 0.2",
 		},
 		"test-commands": {"shared/common: has few tests", "shared/lease: the command in its doc.go finds no tests at ./shared/gone"},
-		"size": {"shared/lease/long.go: 604 lines", "Long has 87 lines"},
+		"size":          {"shared/lease/long.go: 604 lines", "Long has 87 lines"},
 	}
 }
 
