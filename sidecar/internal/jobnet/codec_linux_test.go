@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
-// The lines in this file are those that the types of release 0.5 (4e0f930) write.
+// The lines in this file are those that the types of release 0.5 write.
 
 func TestConnectRequest_KeepsTheReleasedBytes(t *testing.T) {
 	t.Parallel()
