@@ -146,23 +146,31 @@ func (r *reopenRun) printEffectsAndCommand(a *cli.App, s *pb.ClosedState) {
 }
 
 // formatCommand returns the command that reopens s as it was listed, with the text of --seen. It names each
-// effect that gets an outcome, so that the user finds it in the list above.
+// effect that gets an outcome, so that the user finds it in the list above. Checklist.Command leaves out a single one.
 func (r *reopenRun) formatCommand(s *pb.ClosedState, list lease.Checklist) string {
+	words := []string{"forgeyard", "reopen", s.GetScope(), "--epoch", fmt.Sprint(s.GetEpoch())}
+	for _, id := range list.ListRequired(nil) {
+		words = append(words, "--effect", id, "--outcome", "OUTCOME")
+	}
+	without := list.Unreported
 	if s.GetForgotten() { // only the user decides to do without those reports
-		list.Unreported = r.without
+		without = r.without
 	}
-	if len(list.Unreported) > 0 { // --without can have a pattern
-		list.Unreported = []string{quoteIfNeeded(strings.Join(list.Unreported, ","))}
+	if len(without) > 0 {
+		words = append(words, "--without", strings.Join(without, ","))
 	}
-	return strings.TrimSuffix(formatReopenCommand(s, list), "TEXT") + quoteIfNeeded(r.seen)
+	return joinShellWords(append(words, "--seen", r.seen))
 }
 
-// quoteIfNeeded quotes a word that a shell would not take literally.
-func quoteIfNeeded(word string) string {
-	if strings.ContainsFunc(word, needsShellQuotes) {
-		return show.QuoteForShell(word)
+// joinShellWords quotes each word that a shell would not take literally.
+func joinShellWords(words []string) string {
+	quoted := slices.Clone(words)
+	for i, word := range words {
+		if word == "" || strings.ContainsFunc(word, needsShellQuotes) {
+			quoted[i] = show.QuoteForShell(word)
+		}
 	}
-	return word
+	return strings.Join(quoted, " ")
 }
 
 func needsShellQuotes(r rune) bool {
