@@ -139,7 +139,7 @@ func (b *bench) requireAdviceWorks(node *cluster.Sidecar, scope, cause string) {
 	for _, command := range []string{"explain " + scope, "evidence " + scope, "blocked --scope " + scope} {
 		printed := b.runAsOperator(strings.Fields(command)...)
 		require.Contains(b.t, printed, cause, command)
-		require.Contains(b.t, printed, advised, command)
+		require.Contains(b.t, shortenEpochFlags(printed), shortenEpochFlags(advised), command)
 	}
 	asOperator := " -c " + b.authority.OperatorConfig
 	if strings.Contains(advised, "OUTCOME") {

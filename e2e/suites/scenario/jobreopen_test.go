@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -24,9 +26,17 @@ const (
 	runAsAda = "forgeyard run --by ada --link " + adasLink + " --scope "
 )
 
+// shortenEpochFlags makes commands comparable. A message has the short epoch, and piped output the long one.
+func shortenEpochFlags(printed string) string {
+	return regexp.MustCompile(`--epoch \d{18,}`).ReplaceAllStringFunc(printed, func(flag string) string {
+		e, _ := epoch.Parse(strings.TrimPrefix(flag, "--epoch ")) // it has only digits
+		return fmt.Sprintf("--epoch %d.%d", e.Generation(), e.Counter())
+	})
+}
+
 func findAdvisedReopen(t *testing.T, printed string) string {
 	t.Helper()
-	advised := regexp.MustCompile(`forgeyard reopen .*`).FindString(printed)
+	advised := regexp.MustCompile(`forgeyard reopen .*`).FindString(shortenEpochFlags(printed))
 	require.NotEmpty(t, advised, printed)
 	return strings.ReplaceAll(advised, "OUTCOME", "failed")
 }

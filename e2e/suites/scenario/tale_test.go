@@ -53,7 +53,7 @@ func (a *transcript) normalizedText() string {
 		{`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d( UTC|Z)?`, "TIME"},
 		{`\b\d\d:\d\d:\d\d UTC`, "TIME"},
 		{`\b[0-9A-HJKMNP-TV-Z]{26}\b`, "ID"},
-		{`\b\d{18}\b`, "EPOCH"},
+		{`\b\d{18}\b|\b\d+·\d+`, "EPOCH"},
 		{`\b(demo|sh)-\d+`, "$1-PID"},
 		{`\b127(\.\d+){3}:\d+`, "ADDRESS"},
 		{`\b59m[\d.]+s`, "1h0m0s"}, // some of the hour is over
