@@ -37,7 +37,7 @@ func TestTheReadmeRunsAsPrinted(t *testing.T) {
 	sh.saveDeployScript("#!/bin/sh\ncurl --fail-with-body -X PUT -d v42 " + service.url + "/prod\n")
 	sh.pastePage(page, 3)
 	require.Len(t, service.puts, 1)
-	sh.pasteBlock("forgeyard effects\n", "... all ... succeeded ...")
+	sh.pasteBlock("forgeyard effects\n", "... all ...\n... succeeded ...")
 }
 
 // The pages on a team and on CI run in the suites packages and runners.

@@ -95,6 +95,15 @@ func (m *machine) upgradeAllReplicas() {
 	}
 }
 
+func (m *machine) upgradeReplicasOneByOne() {
+	m.t.Helper()
+	m.installProgram("forgeyard-authority", m.new)
+	for _, a := range m.replicas {
+		require.NoError(m.t, a.Stop())
+		require.NoError(m.t, a.Restart(m.t.Context()))
+	}
+}
+
 // addNode starts the installed sidecar, for the replicas with these addresses.
 func (m *machine) addNode(name string, addresses ...string) {
 	m.t.Helper()
@@ -265,7 +274,11 @@ func TestUpgrade_OpensTheDataOfEachRelease(t *testing.T) {
 					url = pgtest.Database(t)
 				}
 				s := installedWithSession(t, from, url, cluster.LongSession()).startJobs()
-				s.upgradeAllReplicas()
+				if from.version == firstRelease(t).version { // it has no restore marker, so a replica must see the new one start
+					s.upgradeReplicasOneByOne()
+				} else {
+					s.upgradeAllReplicas()
+				}
 				s.goesOn("with new replicas")
 				s.installProgram("forgeyard-sidecar", s.new)
 				s.restartsNodes(stopSidecar)
