@@ -24,7 +24,7 @@ func TestASecondPersonCompletesAForceReleaseOnAnotherReplicaOrAfterARestart(t *t
 			decides := grant{force, acme}.config()
 			tokens := []any{first.tokenEntry("oncall-1", decides), first.tokenEntry("oncall-2", decides), first.tokenEntry("reader", grant{read, acme}.config())}
 			first.installTokens(tokens...)
-			command := fmt.Sprintf("concurrency force-release %s --epoch %d", prod, first.startNode("node-a").acquireScope(prod).GetEpoch())
+			command := fmt.Sprintf("force-release %s --epoch %d", prod, first.startNode("node-a").acquireScope(prod).GetEpoch())
 			for range 2 {
 				code, out := first.runAs("oncall-1", command+" --reason hangs")
 				require.Equal(t, 119, code, out)

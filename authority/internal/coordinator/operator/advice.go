@@ -234,19 +234,23 @@ func adviseFree(x Explanation) []string {
 	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
 		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --confine --scope %s -- <command>", x.Scope)
 	}
-	if len(x.Recent) > 0 {
-		l := x.Recent[0]
-		where := ""
-		if l.Node != "" { // an operator has none
-			where = " on node " + l.Node
-		}
-		last := fmt.Sprintf("The last holder was %s %q%s: %s at %s", l.Holder.Kind, l.Holder.ID, where, l.EndReason, formatTime(l.EndedAt))
-		if l.EndDetail != "" {
-			last += " (" + l.EndDetail + ")"
-		}
-		out = append(out, last+".")
+	return append(out, describeLastHolder(x)...)
+}
+
+func describeLastHolder(x Explanation) []string {
+	if len(x.Recent) == 0 {
+		return nil
 	}
-	return out
+	l := x.Recent[0]
+	where := ""
+	if l.Node != "" { // an operator has none
+		where = " on node " + l.Node
+	}
+	last := fmt.Sprintf("The last holder was %s %q%s: %s at %s", l.Holder.Kind, l.Holder.ID, where, l.EndReason, formatTime(l.EndedAt))
+	if l.EndDetail != "" {
+		last += " (" + l.EndDetail + ")"
+	}
+	return []string{last + "."}
 }
 
 // adviseFirstWaiter names the request that is served first, and the other scopes that it needs.

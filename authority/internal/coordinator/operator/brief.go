@@ -7,9 +7,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// BriefAdvice returns the advice for a reader who also sees the reason and the queue of the scope.
+// BriefAdvice returns the advice for a reader who also sees the reason, the queue and the last holders of the scope.
 func (x Explanation) BriefAdvice() []string {
-	repeats := append(adviseQueue(x), describeBlock(x), describeQuarantine(x), describeResetBlock(x))
+	reasons := []string{describeBlock(x), describeQuarantine(x), describeResetBlock(x)}
+	repeats := slices.Concat(reasons, adviseQueue(x), describeLastHolder(x))
 	return slices.DeleteFunc(slices.Clone(x.Advice), func(sentence string) bool { return slices.Contains(repeats, sentence) })
 }
 
