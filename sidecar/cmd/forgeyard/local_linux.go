@@ -13,7 +13,11 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/once"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/release"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 )
+
+// execIfSSHWrapper does not return if a confined job has started this program as its ssh.
+func execIfSSHWrapper(args []string) { sshmux.ExecIfWrapper(args) }
 
 // localCommands are those that need a sidecar on the same machine, or start one.
 func localCommands(a *cli.App) []*cobra.Command {

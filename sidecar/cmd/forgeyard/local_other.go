@@ -10,6 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
+// execIfSSHWrapper does nothing, because only Linux has confined jobs.
+func execIfSSHWrapper([]string) {}
+
 // localCommands stand for those that need a sidecar on the same machine. Sidecars
 // run on Linux only.
 func localCommands(*cli.App) []*cobra.Command {

@@ -8,11 +8,10 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 )
 
 func main() {
-	sshmux.ExecIfWrapper(os.Args)
+	execIfSSHWrapper(os.Args)
 	err := runCLI(context.Background(), os.Args[1:], cli.Process{Environ: os.Environ(), In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
 	if err == nil {
 		return
