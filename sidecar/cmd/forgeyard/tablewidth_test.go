@@ -144,6 +144,7 @@ func listTableCommands(t *testing.T) []string {
 	} {
 		lines = append(lines, line+" --config "+config)
 	}
+	lines = append(lines, "explain "+prod+" --config "+serveService(t, freeWithHistory{}))
 	s := sidecartest.Start(t, slow())
 	s.Authority.Occupy(parse(t, fleet))
 	job := []string{"--by", "ada", "--link", longLink, "--scope", longScope}
@@ -238,7 +239,7 @@ func (blockedWithHistory) ExplainScope(context.Context, *pb.ExplainScopeRequest)
 type freeWithHistory struct{ scripted }
 
 func (freeWithHistory) ExplainScope(context.Context, *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
-	forced := &pb.Lease{Holder: holder(), EndReason: "force-released", EndDetail: "it hangs"}
+	forced := &pb.Lease{Holder: holder(), Origin: &pb.Origin{By: "ada", Link: longLink}, EndReason: "force-released", EndDetail: "it hangs"}
 	return &pb.ExplainScopeResponse{Scope: prod, State: "free", Recent: slices.Repeat([]*pb.Lease{forced}, 10)}, nil
 }
 
