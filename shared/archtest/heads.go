@@ -41,7 +41,7 @@ func servesCondition(init ast.Stmt, condition ast.Node) bool {
 	if !ok || condition == nil {
 		return false
 	}
-	isTested := func(e ast.Expr) bool { return mentions(condition, e) }
+	isTested := func(e ast.Expr) bool { return usesVariable(condition, e) }
 	if assign.Tok == token.DEFINE {
 		return slices.ContainsFunc(assign.Lhs, isTested)
 	}
@@ -50,7 +50,7 @@ func servesCondition(init ast.Stmt, condition ast.Node) bool {
 	return isOutcome && len(assign.Rhs) == 1 && isTested(last)
 }
 
-func mentions(n ast.Node, variable ast.Expr) bool {
+func usesVariable(n ast.Node, variable ast.Expr) bool {
 	want, ok := variable.(*ast.Ident)
 	if !ok {
 		return false

@@ -32,7 +32,7 @@ func newJobFinder(ctx context.Context, c pb.ConcurrencyServiceClient, filter *pb
 	}}
 }
 
-func (f *jobFinder) load(g *show.Grid) {
+func (f *jobFinder) loadLeases(g *show.Grid) {
 	if f.origins != nil || !g.IsTerminal() {
 		return
 	}
@@ -48,7 +48,7 @@ func (f *jobFinder) load(g *show.Grid) {
 // writeOnce names the job of a lease below the last row, unless the row before has the same lease.
 func (f *jobFinder) writeOnce(g *show.Grid, lease string) {
 	if lease != "" && lease != f.last {
-		f.load(g)
+		f.loadLeases(g)
 		g.Job(f.origins[lease])
 	}
 	f.last = lease
@@ -57,7 +57,7 @@ func (f *jobFinder) writeOnce(g *show.Grid, lease string) {
 // writeHolders names the jobs of these holders of a scope below the last row.
 func (f *jobFinder) writeHolders(g *show.Grid, scope string, holders []*pb.Holder) {
 	for _, h := range holders {
-		f.load(g)
+		f.loadLeases(g)
 		for _, l := range f.ofScope[scope] {
 			if show.Holder(l.GetHolder()) == show.Holder(h) {
 				g.Job(l.GetOrigin())

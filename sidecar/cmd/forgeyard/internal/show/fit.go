@@ -14,8 +14,8 @@ const (
 	maxNarrowColumn = 36
 )
 
-// fit returns the lines as the text for a terminal of this width.
-func fit(lines []line, width int) string {
+// fitLines returns the lines as the text for a terminal of this width.
+func fitLines(lines []line, width int) string {
 	var out []string
 	for len(lines) > 0 {
 		n := countRows(lines)
@@ -72,16 +72,16 @@ func fitTable(rows []line, width int) []string {
 // wrapLastColumn aligns the cells of these columns. The last one continues below itself if it is too wide.
 func wrapLastColumn(cells []string, columns, widths []int, width int) []string {
 	aligned := alignCells(cells, columns, widths)
-	if measure(aligned) <= width {
+	if measureWidth(aligned) <= width {
 		return []string{aligned}
 	}
 	last := len(columns) - 1
 	if last == 0 {
-		return wrap("", splitPieces(aligned), len(belowIndent), width)
+		return wrapPieces("", splitPieces(aligned), len(belowIndent), width)
 	}
 	indent := sumWidths(columns[:last], widths) + len(gap)
-	before := pad(alignCells(cells, columns[:last], widths), indent)
-	return wrap(before, splitPieces(cells[columns[last]]), indent, width)
+	before := padToWidth(alignCells(cells, columns[:last], widths), indent)
+	return wrapPieces(before, splitPieces(cells[columns[last]]), indent, width)
 }
 
 // chooseColumns returns the columns that stay in the row. All stay if the last one has room to wrap. Otherwise
@@ -119,7 +119,7 @@ func measureColumns(rows []line) []int {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], measure(cell))
+			widths[i] = max(widths[i], measureWidth(cell))
 		}
 	}
 	return widths
@@ -138,13 +138,15 @@ func alignCells(cells []string, columns, widths []int) string {
 	var text strings.Builder
 	for _, i := range columns {
 		if i < len(cells) {
-			text.WriteString(pad(cells[i], widths[i]) + gap)
+			text.WriteString(padToWidth(cells[i], widths[i]) + gap)
 		}
 	}
 	return strings.TrimRight(text.String(), " ")
 }
 
-func pad(text string, width int) string { return text + strings.Repeat(" ", width-measure(text)) }
+func padToWidth(text string, width int) string {
+	return text + strings.Repeat(" ", width-measureWidth(text))
+}
 
 // packBelow returns the lines below a row. Short texts share a line, and a long one has lines of its own.
 func packBelow(texts []string, width int) []string {
@@ -152,11 +154,11 @@ func packBelow(texts []string, width int) []string {
 	var out []string
 	mayShare := false
 	for _, text := range texts {
-		if mayShare && measure(out[len(out)-1]+separator+text) <= width {
+		if mayShare && measureWidth(out[len(out)-1]+separator+text) <= width {
 			out[len(out)-1] += separator + text
 			continue
 		}
-		lines := wrap(belowIndent, splitPieces(text), len(belowIndent+gap), width)
+		lines := wrapPieces(belowIndent, splitPieces(text), len(belowIndent+gap), width)
 		out = append(out, lines...)
 		mayShare = len(lines) == 1
 	}
@@ -175,18 +177,18 @@ func fitValues(rows []line, width int) []string {
 		last := len(row.cells) - 1
 		aligned := ""
 		for i, cell := range row.cells[:last] {
-			aligned += pad(cell, widths[i]) + gap
+			aligned += padToWidth(cell, widths[i]) + gap
 		}
 		aligned += row.cells[last]
 		values := splitPieces(strings.Join(row.cells[1:], gap))
 		switch {
-		case measure(aligned) <= width:
+		case measureWidth(aligned) <= width:
 			out = append(out, aligned)
 		case widths[0] <= maxNarrowColumn:
-			out = append(out, wrap(pad(row.cells[0], widths[0])+gap, values, widths[0]+len(gap), width)...)
+			out = append(out, wrapPieces(padToWidth(row.cells[0], widths[0])+gap, values, widths[0]+len(gap), width)...)
 		default:
 			out = append(out, row.cells[0])
-			out = append(out, wrap(belowIndent, values, len(belowIndent), width)...)
+			out = append(out, wrapPieces(belowIndent, values, len(belowIndent), width)...)
 		}
 	}
 	return out

@@ -49,7 +49,7 @@ func TestFit_LosesNothingAtAnyWidth(t *testing.T) {
 	for width := minWidth; width < 700; width += 1 + width/100 {
 		text := render(t, newBlockedTable(width, reason))
 		for line := range strings.Lines(text) {
-			require.LessOrEqual(t, measure(strings.TrimSuffix(line, "\n")), width, text)
+			require.LessOrEqual(t, measureWidth(strings.TrimSuffix(line, "\n")), width, text)
 		}
 		require.Contains(t, strings.Join(strings.Fields(text), ""), strings.ReplaceAll(reason, " ", ""))
 		for _, whole := range []string{"acme/environment:prod", "101038·15", "01JF8Z6M000000000000000001", "https://ci.example.com/jobs/4711"} {
@@ -70,7 +70,7 @@ func TestFit_KeepsUsersTextFromActing(t *testing.T) {
 func TestMeasure_CountsColumns(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]int{"prod": 4, "東京": 4, "e\u0301": 1, "🚀": 2, "⚠\ufe0f": 2} {
-		require.Equal(t, want, measure(text), text)
+		require.Equal(t, want, measureWidth(text), text)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestParagraph_WrapsASentenceThatBeginsWithOurName(t *testing.T) {
 
 	lines := g.Lines()
 	for _, line := range lines {
-		require.LessOrEqual(t, measure(line), g.Width, line)
+		require.LessOrEqual(t, measureWidth(line), g.Width, line)
 	}
 	require.Contains(t, lines[len(lines)-1], command)
 }

@@ -85,7 +85,7 @@ func (g *Grid) Paragraph(prefix, text string) {
 		return
 	}
 	pieces := splitPieces(ShortenEpochs(plaintext.Visible(text)))
-	for _, wrapped := range wrap(prefix, pieces, len(prefix), g.Width) {
+	for _, wrapped := range wrapPieces(prefix, pieces, len(prefix), g.Width) {
 		g.lines = append(g.lines, line{text: wrapped})
 	}
 }
@@ -123,7 +123,7 @@ func (g *Grid) Lines() []string {
 // Write prints the lines with their columns aligned.
 func (g *Grid) Write(out io.Writer) error {
 	if g.IsTerminal() {
-		_, err := io.WriteString(out, fit(g.lines, g.Width))
+		_, err := io.WriteString(out, fitLines(g.lines, g.Width))
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, len(gap), ' ', 0)

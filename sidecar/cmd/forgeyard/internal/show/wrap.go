@@ -12,8 +12,8 @@ import (
 // commandStart begins the commands in our messages.
 const commandStart = "forgeyard "
 
-// measure returns how many columns of a terminal the text takes.
-func measure(text string) int {
+// measureWidth returns how many columns of a terminal the text takes.
+func measureWidth(text string) int {
 	const emojiSelector = '\ufe0f' // it makes the symbol before it wide
 	columns := 0
 	for _, r := range text {
@@ -59,17 +59,17 @@ func isOneCommand(text string) bool {
 	return strings.HasPrefix(text, commandStart) && hasArgument && !strings.Contains(text, ": "+commandStart)
 }
 
-// wrap returns prefix and the pieces as lines of at most this width. Further lines begin with indent spaces.
-func wrap(prefix string, pieces []string, indent, width int) []string {
+// wrapPieces returns prefix and the pieces as lines of at most this width. Further lines begin with indent spaces.
+func wrapPieces(prefix string, pieces []string, indent, width int) []string {
 	var out []string
 	current := prefix
 	for _, piece := range breakLongPieces(pieces, width-indent) {
-		if measure(current+strings.TrimRight(piece, " ")) > width {
+		if measureWidth(current+strings.TrimRight(piece, " ")) > width {
 			if strings.TrimSpace(current) != "" {
 				out = append(out, strings.TrimRight(current, " "))
 			}
 			piece = plaintext.Visible(piece) // at the start of a line, more texts are commands of a CI system
-			room := width - measure(strings.TrimRight(piece, " "))
+			room := width - measureWidth(strings.TrimRight(piece, " "))
 			current = strings.Repeat(" ", min(indent, max(room, 1))) // users' text never begins a line
 		}
 		current += piece
@@ -83,9 +83,9 @@ func breakLongPieces(pieces []string, width int) []string {
 	var out []string
 	for _, piece := range pieces {
 		start := 0
-		if measure(piece) > width && !strings.HasPrefix(piece, commandStart) {
+		if measureWidth(piece) > width && !strings.HasPrefix(piece, commandStart) {
 			for i, r := range piece {
-				if i > 0 && measure(string(r)) > 1 {
+				if i > 0 && measureWidth(string(r)) > 1 {
 					out = append(out, piece[start:i])
 					start = i
 				}
