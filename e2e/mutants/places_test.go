@@ -10,7 +10,7 @@ func placeGuards() []mutant {
 	)
 	return []mutant{
 		{"a dev sidecar does not stand in for a team", paths, " && !p.isHiddenDevSocket(path)", "", choice},
-		{"a dev authority does not stand in for a team", paths, "p.hasTeam() && !isDevNamed {", "false && !isDevNamed {", choice},
+		{"a dev authority does not stand in for a team", paths, "p.hasTeam() && !isDevNamed", "false && !isDevNamed", choice},
 		{"a dev authority does not speak for a team's sidecar", paths, "if p.namesTeamSidecar() ||", "if false ||", choice},
 		{"a dev sidecar is not linked beside a team", "shared/places/publish.go", "if p.isHiddenDevSocket(socket) {", "if false {",
 			"./shared/places -run=TestPublish_LinksNoDevSidecar"},

@@ -84,7 +84,8 @@ func (p Places) OperatorConfig() string {
 		return p.findTeamConfig()
 	}
 	isDevNamed := authorityDirOf(p.getenv(SocketVariable)) == dev
-	if p.namesTeamSidecar() || p.hasTeam() && !isDevNamed {
+	isDevHidden := p.hasTeam() && !isDevNamed
+	if p.namesTeamSidecar() || isDevHidden {
 		return p.findTeamConfig()
 	}
 	config := filepath.Join(dev, OperatorFile)
