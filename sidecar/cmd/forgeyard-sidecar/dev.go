@@ -110,11 +110,14 @@ func (d *devSidecar) markDataDir() error {
 		return err
 	}
 	link := filepath.Join(d.cfg.DataDir, places.AddressesFile)
-	err := os.Symlink(filepath.Join(d.authorityDir, places.AddressesFile), link)
-	if errors.Is(err, fs.ErrExist) {
+	if _, err := os.Stat(link); err == nil {
 		return nil
 	}
-	return err
+	// The link of a former dev authority leads nowhere, and would make this sidecar look like a team's.
+	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Symlink(filepath.Join(d.authorityDir, places.AddressesFile), link)
 }
 
 // addDataDirAdvice adds to an error what helps when the data directory is not this process's to use.

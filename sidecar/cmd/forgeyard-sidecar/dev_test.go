@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar"
 )
 
@@ -30,6 +31,22 @@ func TestDevNamesTheCommandThatStartsAnAuthority(t *testing.T) {
 		{nil, nil, `--authority "": must name the data directory of the dev authority: neither XDG_STATE_HOME nor HOME is set to an absolute path`},
 	} {
 		require.EqualError(t, runCLI(t.Context(), append([]string{"dev"}, c.args...), c.environ, io.Discard), c.want)
+	}
+}
+
+func TestDevMarksADataDirectoryWhoseFormerAuthorityIsGone(t *testing.T) {
+	t.Parallel()
+	d := devSidecar{cfg: sidecar.Config{DataDir: t.TempDir()}}
+	for _, authorityDir := range []string{t.TempDir(), t.TempDir()} {
+		addresses := filepath.Join(authorityDir, places.AddressesFile)
+		require.NoError(t, os.WriteFile(addresses, nil, 0o600))
+		d.authorityDir = authorityDir
+		require.NoError(t, d.markDataDir())
+		require.NoError(t, d.markDataDir(), "a second start")
+		target, err := os.Readlink(filepath.Join(d.cfg.DataDir, places.AddressesFile))
+		require.NoError(t, err)
+		require.Equal(t, addresses, target)
+		require.NoError(t, os.Remove(addresses))
 	}
 }
 
