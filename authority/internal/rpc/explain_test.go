@@ -207,5 +207,6 @@ func TestExplain_BriefHasTheNextCommandAndNotTheReason(t *testing.T) {
 	require.Contains(t, strings.Join(x.GetAdvice(), "\n"), x.GetReason())
 	require.NotContains(t, brief, x.GetReason())
 	require.Contains(t, brief, "the killed command keeps the scope blocked")
+	require.Regexp(t, "Check the provider, then:$", brief)
 	require.Equal(t, fmt.Sprintf("forgeyard reopen %s --epoch %d --without node-a --seen TEXT", prod, x.GetEpoch()), x.GetBrief().GetCommand())
 }

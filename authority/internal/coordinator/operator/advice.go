@@ -17,9 +17,19 @@ import (
 )
 
 // buildAdvice returns sentences for the operator: the state of the scope, and what the reader can do.
-func buildAdvice(x Explanation) []string {
-	return slices.Concat(adviseSiteState(x), adviseReservations(x), adviseHolder(x), adviseApproval(x), adviseDevice(x),
-		adviseQueue(x), adviseLabelQueue(x), adviseOrdinal(x), adviseSilentNodes(x), adviseDataLoss(x))
+func buildAdvice(x Explanation) advice {
+	return slices.Concat(
+		say(adviseSiteState(x)...),
+		say(adviseReservations(x)...),
+		adviseHolder(x),
+		say(adviseApproval(x)...),
+		say(adviseDevice(x)...),
+		repeat(adviseQueue(x)...),
+		say(adviseLabelQueue(x)...),
+		say(adviseOrdinal(x)...),
+		say(adviseSilentNodes(x)...),
+		say(adviseDataLoss(x)...),
+	)
 }
 
 // adviseDataLoss says what the scope may lack when it reopens.
@@ -67,22 +77,22 @@ func adviseQueue(x Explanation) []string {
 	return out
 }
 
-func adviseHolder(x Explanation) []string {
+func adviseHolder(x Explanation) advice {
 	switch {
 	case x.Drain != nil:
-		return adviseDraining(x)
+		return say(adviseDraining(x)...)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPerson:
 		return adviseManualReconcile(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPipeline:
 		return advisePipelineKeep(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderDelegation && x.Holder.Alive:
-		return adviseDelegated(x)
+		return say(adviseDelegated(x)...)
 	case x.State == StateCleaning && x.Holder.Alive:
-		return adviseCleaning(x)
+		return say(adviseCleaning(x)...)
 	case x.Holder != nil && x.Holder.Alive:
 		return adviseOwned(x)
 	case x.Holder != nil:
-		return adviseExpired(x)
+		return say(adviseExpired(x)...)
 	case x.Site.Unseen:
 		return adviseAfterTakeover(x)
 	case x.State == string(lease.Blocked) && x.Manual:
@@ -98,19 +108,19 @@ func adviseHolder(x Explanation) []string {
 }
 
 // adviseManualReconcile is for a scope that somebody reconciles by hand.
-func adviseManualReconcile(x Explanation) []string {
+func adviseManualReconcile(x Explanation) advice {
 	h := x.Holder
 	claimed := fmt.Sprintf("%s claimed the scope for reconciliation at %s, with epoch %d", h.Holder, formatTime(h.Since), h.Epoch)
 	if !h.Alive {
-		return []string{claimed + ". That claim has expired.", adviseReopen(x, "Check the provider")}
+		return advice{{text: claimed + ". That claim has expired."}, adviseReopen(x, "Check the provider")}
 	}
-	return []string{
-		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn)),
-		"Wait until that operator has reopened the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch),
+	return advice{
+		{text: fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn))},
+		{text: "Wait until that operator has reopened the scope. To end the claim:", command: forceReleaseCommandLine(x)},
 	}
 }
 
-func adviseOwned(x Explanation) []string {
+func adviseOwned(x Explanation) advice {
 	h := x.Holder
 	renewal := "Its node is alive and keeps renewing the lease, which expires only if the node goes silent."
 	if !x.PlannedEnd.IsZero() {
@@ -131,10 +141,10 @@ func adviseOwned(x Explanation) []string {
 		out = append(out, "The holder has not claimed the grant yet, so nothing runs under it. An unclaimed grant ends after "+x.Policy.ClaimTimeout.String()+".")
 	}
 	out = append(out, describeSidecarReport(x)...)
-	return append(out,
-		"Wait until the holder releases the scope.",
-		"If the holder is stuck, end its lease: "+forceReleaseCommandLine(x, h.Epoch),
-		"After a force-release the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+mayBlockWarning(x))
+	return append(say(out...),
+		sentence{text: "Wait until the holder releases the scope."},
+		sentence{text: "If the holder is stuck, end its lease:", command: forceReleaseCommandLine(x)},
+		sentence{text: "After a force-release the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired." + mayBlockWarning(x)})
 }
 
 // describePlannedEnd is for a lease that was acquired for a time, such as the loan of a device.
@@ -223,9 +233,9 @@ func mayBlockWarning(x Explanation) string {
 	return mayBlock + "."
 }
 
-func adviseFree(x Explanation) []string {
+func adviseFree(x Explanation) advice {
 	if device.IsQueue(x.Scope) {
-		return []string{"Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices"}
+		return say("Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices")
 	}
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
 	isReserved := slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active })
@@ -234,7 +244,7 @@ func adviseFree(x Explanation) []string {
 	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
 		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --confine --scope %s -- <command>", x.Scope)
 	}
-	return append(out, describeLastHolder(x)...)
+	return slices.Concat(say(out...), repeat(describeLastHolder(x)...))
 }
 
 func describeLastHolder(x Explanation) []string {
@@ -271,20 +281,20 @@ func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
 	return text + ". Your request would wait behind it: " + run
 }
 
-func forceReleaseCommandLine(x Explanation, epoch fmt.Stringer) string {
-	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
+func forceReleaseCommandLine(x Explanation) string {
+	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", x.Scope, x.Holder.Epoch)
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // advisePipelineKeep is for a scope that a pipeline keeps between two of its jobs.
-func advisePipelineKeep(x Explanation) []string {
+func advisePipelineKeep(x Explanation) advice {
 	h := x.Holder
-	return []string{
-		fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s. Nothing runs under the keep.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until)),
-		"Wait until that job has ended, or until the keep has expired.",
-		"If the pipeline will not continue, end the keep: " + forceReleaseCommandLine(x, h.Epoch),
-		"After a force-release the scope is free at once, and a job of that pipeline with --if-kept is refused.",
+	return advice{
+		{text: fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s. Nothing runs under the keep.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until))},
+		{text: "Wait until that job has ended, or until the keep has expired."},
+		{text: "If the pipeline will not continue, end the keep:", command: forceReleaseCommandLine(x)},
+		{text: "After a force-release the scope is free at once, and a job of that pipeline with --if-kept is refused."},
 	}
 }
 
@@ -326,69 +336,63 @@ func AskToReopen(state lease.ScopeState) string {
 	return lease.AskOperator + "."
 }
 
-func describeBlock(x Explanation) string { return fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason) }
+func describeBlock(x Explanation) advice {
+	return repeat(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason))
+}
 
-func adviseBlocked(x Explanation) []string {
-	out := []string{describeBlock(x)}
+func adviseBlocked(x Explanation) advice {
+	out := describeBlock(x)
 	if slices.ContainsFunc(x.Unsettled, func(l lease.Lease) bool { return !l.Accounted }) {
-		out = append(out, "If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. "+
+		out = out.add("If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. " +
 			"If the runner has died while the command ran, do not wait for that: the killed command keeps the scope blocked.")
 	}
 	awaitsReports := len(x.Silent) > 0 && x.TimePause > 0 // every node counts as silent during the pause
 	if awaitsReports {
 		left := coordinator.RoundForDisplay(x.TimePause)
-		return append(out, fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
+		return out.add(fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
 	}
-	if advice := lease.AdviseAtTimedBlock(x.ReopensIn); advice != "" {
-		out = append(out, advice+".")
+	if wait := lease.AdviseAtTimedBlock(x.ReopensIn); wait != "" {
+		out = out.add(wait + ".")
 	}
-	if advice := lease.AdviseAtProbe(x.OpenEffects); advice != "" {
-		out = append(out, advice+".")
+	if wait := lease.AdviseAtProbe(x.OpenEffects); wait != "" {
+		out = out.add(wait + ".")
 	}
 	if len(x.OpenEffects) > 1 { // the reason names only the first
-		out = append(out, "These have an unknown outcome: "+describeDestinations(x.OpenEffects)+".")
+		out = out.add("These have an unknown outcome: " + describeDestinations(x.OpenEffects) + ".")
 	}
 	out = append(out, adviseReopen(x, "Check the provider"))
 	if outcome := x.Checklist.DescribeOutcome(x.OpenEffects); outcome != "" && x.MayReopen {
-		out = append(out, outcome+".")
+		out = out.add(outcome + ".")
 	}
 	if prevention := lease.BlockPrevention(x.OpenEffects); prevention != "" {
-		out = append(out, prevention+".")
+		out = out.add(prevention + ".")
 	}
 	return out
 }
 
-func describeQuarantine(x Explanation) string {
-	return fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason)
-}
-
-func adviseQuarantined(x Explanation) []string {
-	return []string{
-		describeQuarantine(x),
-		adviseReopen(x, "Repair it"),
-	}
+func adviseQuarantined(x Explanation) advice {
+	out := repeat(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason))
+	return append(out, adviseReopen(x, "Repair it"))
 }
 
 // adviseAfterRestore is for a scope that only an operator can open after a data loss.
-func adviseAfterRestore(x Explanation) []string {
-	out := []string{
-		describeBlock(x),
-		"The database was restored, and may have forgotten whole nodes with their jobs. So the scope does not reopen by itself.",
-		adviseReopen(x, "Check the provider"),
-	}
+func adviseAfterRestore(x Explanation) advice {
+	out := describeBlock(x)
+	out = out.add("The database was restored, and may have forgotten whole nodes with their jobs. So the scope does not reopen by itself.")
+	out = append(out, adviseReopen(x, "Check the provider"))
 	if !x.MayReopen {
 		return out
 	}
-	return append(out, "An administrator who has checked all scopes can end the recovery: "+lease.EndRecoveryCommand)
+	return out.add("An administrator who has checked all scopes can end the recovery: " + lease.EndRecoveryCommand)
 }
 
 // adviseReopen returns the one step that the reader has the right to take. first is what an operator
 // does before the command.
-func adviseReopen(x Explanation, first string) string {
+func adviseReopen(x Explanation, first string) sentence {
 	if !x.MayReopen {
-		return AskToReopen(lease.ScopeState(x.State))
+		return sentence{text: AskToReopen(lease.ScopeState(x.State))}
 	}
-	return first + ", then: " + reopenCommandLine(x)
+	return sentence{text: first + ", then:", command: reopenCommandLine(x)}
 }
 
 func reopenCommandLine(x Explanation) string {
@@ -412,41 +416,37 @@ func adviseCleaning(x Explanation) []string {
 }
 
 // adviseAwaitingReset is for a scope that waits for its reset hook.
-func adviseAwaitingReset(x Explanation) []string {
+func adviseAwaitingReset(x Explanation) advice {
 	r := x.Reset
 	switch {
 	case r.IsStopped:
-		return []string{
-			"No job gets the scope: " + r.String() + ".",
+		return say(
+			"No job gets the scope: "+r.String()+".",
 			fmt.Sprintf("To continue the retries: forgeyard undrain %s --reason \"<why>\"", x.Scope),
-		}
+		)
 	case r.IsFailing:
-		return []string{
-			"No job gets the scope: " + r.String() + ".",
+		return say(
+			"No job gets the scope: "+r.String()+".",
 			"Repair it. It returns to service when a retry succeeds, and waiting jobs keep their positions.",
 			fmt.Sprintf("To stop the retries and reject the jobs: forgeyard drain %s --cause unhealthy --reason \"<why>\"", x.Scope),
-		}
+		)
 	case r.IsAutomatic:
-		out := []string{
-			"No job gets the scope yet: " + r.String() + ". No operator is needed, and waiting jobs keep their positions.",
+		out := say(
+			"No job gets the scope yet: "+r.String()+". No operator is needed, and waiting jobs keep their positions.",
 			describeResetHooks(x),
-		}
+		)
 		if x.MayReopen {
-			out = append(out, "If you have reset it by hand, reopen it: "+reopenCommandLine(x))
+			out = append(out, sentence{text: "If you have reset it by hand, reopen it:", command: reopenCommandLine(x)})
 		}
 		return out
 	}
-	out := []string{describeResetBlock(x), describeResetHooks(x)}
+	out := repeat("The scope is blocked until it has been reset: " + x.Reason + ".")
+	out = out.add(describeResetHooks(x))
 	if r.IsOverdue {
-		out = append(out, "The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
+		out = out.add("The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
 	}
-	return append(out,
-		adviseReopen(x, "To open it without a hook, reset it by hand"),
-		"If the scope needs no reset, give it the policy on_unclean_end: free.")
-}
-
-func describeResetBlock(x Explanation) string {
-	return "The scope is blocked until it has been reset: " + x.Reason + "."
+	out = append(out, adviseReopen(x, "To open it without a hook, reset it by hand"))
+	return out.add("If the scope needs no reset, give it the policy on_unclean_end: free.")
 }
 
 func describeResetHooks(x Explanation) string {

@@ -12,7 +12,7 @@ import (
 func TestOnlyAScopeThatADataLossHasClosedWarnsOfLostFreezes(t *testing.T) {
 	t.Parallel()
 	x := Explanation{State: string(lease.Blocked)}
-	require.NotContains(t, strings.Join(buildAdvice(x), "\n"), "freezes")
+	require.NotContains(t, strings.Join(buildAdvice(x).listSentences(), "\n"), "freezes")
 	x.LostData = true
-	require.Contains(t, strings.Join(buildAdvice(x), "\n"), "lost recent freezes")
+	require.Contains(t, strings.Join(buildAdvice(x).listSentences(), "\n"), "lost recent freezes")
 }

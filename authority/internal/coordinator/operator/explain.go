@@ -67,6 +67,7 @@ type Explanation struct {
 	Forces     []lease.PendingForce // force releases that wait for a second operator
 	Site       SiteState
 	Advice     []string
+	Brief      Brief
 
 	// Of a blocked or quarantined scope:
 	OpenEffects []effect.Effect // without an outcome
@@ -136,7 +137,9 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 		x.State = StateKept
 	}
 	ViewOf(p).redactExplanation(&x)
-	x.Advice = buildAdvice(x)
+	all := buildAdvice(x)
+	x.Advice = all.listSentences()
+	x.Brief = all.buildBrief()
 	return x, nil
 }
 
@@ -417,12 +420,12 @@ func adviseSiteState(x Explanation) []string {
 }
 
 // adviseAfterTakeover is for a scope that a takeover has closed.
-func adviseAfterTakeover(x Explanation) []string {
-	out := []string{describeBlock(x), adviseReopen(x, "Check the provider, and set the freezes of the other site again")}
+func adviseAfterTakeover(x Explanation) advice {
+	out := append(describeBlock(x), adviseReopen(x, "Check the provider, and set the freezes of the other site again"))
 	if !x.MayReopen {
 		return out
 	}
-	return append(out, fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
+	return out.add(fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
 }
 
 // checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of

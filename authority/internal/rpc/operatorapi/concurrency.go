@@ -118,7 +118,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
 	out.Finished = wire.ToReportedEffects(x.Finished)
 	out.ReopensIn = wire.ToDuration(x.ReopensIn)
-	out.Brief = &pb.Brief{Advice: x.BriefAdvice(), Command: x.NextCommand()}
+	out.Brief = &pb.Brief{Advice: x.Brief.Advice, Command: x.Brief.Command}
 	if d := x.Device; d != nil {
 		out.QueuedByLabel, out.QueueByLabel = int32(d.ByLabel.Count), s.toWaitingList(d.ByLabel.First)
 		out.DeviceState, out.DeviceReason = string(d.State), d.Reason

@@ -1227,7 +1227,7 @@ func (x *ExplainScopeResponse) GetBrief() *Brief {
 type Brief struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Advice        []string               `protobuf:"bytes,1,rep,name=advice,proto3" json:"advice,omitempty"`   // The sentences that repeat neither.
-	Command       string                 `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"` // The command to run next, with which one of the sentences ends. Empty if there is none.
+	Command       string                 `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"` // The command to run next, to which the last sentence leads. Empty if there is none.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

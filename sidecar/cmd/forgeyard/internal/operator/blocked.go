@@ -124,19 +124,18 @@ func printFailedResetAdvice(a *cli.App, scopes []*pb.ClosedState) {
 // printScopeAdvice says why s is closed, and gives the next step that `explain` gives.
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
+	advice := adviseReopen(s, calls, s.GetClosure().GetSilentNodes())
 	g := show.NewGrid(a.Err)
 	if g.IsTerminal() && show.NewGrid(a.Out).IsTerminal() { // the table above has the reason
 		g.Line("\n%s:", s.GetScope())
-		brief := buildReopenBrief(s, calls, s.GetClosure().GetSilentNodes())
-		brief.Advice = slices.Concat(describeSeveralEffects(calls), brief.GetAdvice())
-		writeBrief(g, brief)
+		writeBrief(g, advice.buildBrief(describeSeveralEffects(calls)...))
 		_ = g.Write(a.Err) // there is no other place to report a failure of standard error
 		return
 	}
 	for _, line := range describeClosure(s) {
 		a.Say("%s", line)
 	}
-	for _, line := range adviseReopen(s, calls, s.GetClosure().GetSilentNodes()) {
+	for _, line := range advice.listLines() {
 		a.Say("%s", line)
 	}
 }
@@ -209,41 +208,6 @@ func describeClosure(s *pb.ClosedState) []string {
 	return lines
 }
 
-// adviseReopen returns the next step at a closed scope, and the setting that prevents a repeat. calls are
-// its effects without an outcome. It returns nothing for a response that it cannot read.
-func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []string {
-	record, err := wire.FromClosed(s)
-	if err != nil {
-		return nil
-	}
-	open, err := wire.FromEffects(calls)
-	if err != nil {
-		return nil
-	}
-	list := readChecklist(s, calls, silent)
-	steps := []string{"check the provider, then: " + list.Command(record), list.DescribeOutcome(open)}
-	if s.GetReopenDenied() {
-		steps = []string{lease.AskOperator}
-	}
-	waits := []string{lease.AdviseAtTimedBlock(s.GetReopensIn().AsDuration()), lease.AdviseAtProbe(open)}
-	lines := slices.Concat(waits, steps, []string{lease.BlockPrevention(open)})
-	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
-}
-
-// buildReopenBrief returns the sentences of adviseReopen with their command.
-func buildReopenBrief(s *pb.ClosedState, calls []*pb.Effect, silent []string) *pb.Brief {
-	return &pb.Brief{Advice: adviseReopen(s, calls, silent), Command: formatReopenCommand(s, readChecklist(s, calls, silent))}
-}
-
-// formatReopenCommand returns the command that reopens s. It is empty for a response that it cannot read.
-func formatReopenCommand(s *pb.ClosedState, list lease.Checklist) string {
-	record, err := wire.FromClosed(s)
-	if err != nil {
-		return ""
-	}
-	return list.Command(record)
-}
-
 // describeSeveralEffects names effects without an outcome. It leaves out a single one, which the reason names.
 func describeSeveralEffects(calls []*pb.Effect) []string {
 	if len(calls) < 2 {
@@ -273,12 +237,12 @@ func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duratio
 		return
 	}
 	g.Line("")
-	brief := buildReopenBrief(e.GetScope(), listUnknownEffects(e), e.GetSilentNodes())
+	advice := adviseReopen(e.GetScope(), listUnknownEffects(e), e.GetSilentNodes())
 	if g.IsTerminal() {
-		writeBrief(g, brief)
+		writeBrief(g, advice.buildBrief())
 		return
 	}
-	for _, line := range brief.GetAdvice() {
+	for _, line := range advice.listLines() {
 		g.Line("%s", line)
 	}
 }

@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -79,19 +78,12 @@ func writeFirstWaiters(g *show.Grid, r *pb.ExplainScopeResponse) {
 	}
 }
 
-// writeBrief lists the advice. The sentence with the command goes last, and the command has a line of its own.
+// writeBrief lists the advice. The command has a line of its own, at the end.
 func writeBrief(g *show.Grid, brief *pb.Brief) {
-	step := ""
 	for _, sentence := range brief.GetAdvice() {
-		before, hasCommand := strings.CutSuffix(sentence, " "+brief.GetCommand())
-		if hasCommand && brief.GetCommand() != "" && step == "" {
-			step = before
-		} else {
-			g.Paragraph("- ", sentence)
-		}
+		g.Paragraph("- ", sentence)
 	}
-	if step != "" {
-		g.Paragraph("- ", step)
+	if brief.GetCommand() != "" {
 		g.Line("  %s", brief.GetCommand())
 	}
 }

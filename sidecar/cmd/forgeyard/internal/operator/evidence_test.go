@@ -37,9 +37,9 @@ func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
 func TestAdviseReopen_TellsAViewerToAskAnOperator(t *testing.T) {
 	t.Parallel()
 	closed := &pb.ClosedState{Scope: prod, State: string(lease.Blocked), Epoch: 8}
-	require.Equal(t, []string{"check the provider, then: forgeyard reopen " + prod + " --epoch 8 --seen TEXT"}, adviseReopen(closed, nil, nil))
+	require.Equal(t, []string{"check the provider, then: forgeyard reopen " + prod + " --epoch 8 --seen TEXT"}, adviseReopen(closed, nil, nil).listLines())
 	closed.ReopenDenied = true
-	require.Equal(t, []string{lease.AskOperator}, adviseReopen(closed, nil, nil))
+	require.Equal(t, []string{lease.AskOperator}, adviseReopen(closed, nil, nil).listLines())
 }
 
 func TestDescribeClosure_NamesTheOnlyEffectOnce(t *testing.T) {

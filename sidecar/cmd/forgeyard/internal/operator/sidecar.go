@@ -204,13 +204,12 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 		x.Advice = append(x.Advice, "It was left by "+describeLeaseHolder(l))
 	}
 	unknown := listUnknownEffects(e)
-	x.Brief = buildBriefAtClosedScope(e)
-	steps := x.GetBrief().GetAdvice()
-	x.Brief.Advice = slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown), steps)
+	advice := adviseAtClosedScope(e)
+	x.Brief = advice.buildBrief(slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown))...)
 	for _, call := range unknown {
 		x.Advice = append(x.Advice, describeUnknownEffect(call))
 	}
-	x.Advice = append(x.Advice, steps...)
+	x.Advice = append(x.Advice, advice.listLines()...)
 	x.Finished, _ = splitFinishedSteps(e)
 	x.ReopensIn = s.GetReopensIn()
 	return printExplanation(a, x)
@@ -234,14 +233,14 @@ func describeLeaseHolder(l *pb.Lease) string {
 	return text
 }
 
-func buildBriefAtClosedScope(e *pb.Evidence) *pb.Brief {
+func adviseAtClosedScope(e *pb.Evidence) reopenAdvice {
 	switch {
 	case !isClosed(e) || e.GetHolder() != nil:
-		return &pb.Brief{}
+		return reopenAdvice{}
 	case toClosure(e).GetResetting():
-		return &pb.Brief{Advice: []string{"It opens when its reset hook has run."}}
+		return reopenAdvice{waits: []string{"It opens when its reset hook has run."}}
 	}
-	return buildReopenBrief(e.GetScope(), listUnknownEffects(e), nil)
+	return adviseReopen(e.GetScope(), listUnknownEffects(e), nil)
 }
 
 // findBlockOfLease returns the evidence of the scope that a lease keeps blocked, or nil.
