@@ -180,7 +180,8 @@ func (c *Coordinator) readForceRequests(ctx context.Context, f store.AuditFilter
 }
 
 // ScopesNeedingApproval returns the sorted names of those scopes whose force release needs two
-// operators. An admin who revokes their holder's node ends their leases alone.
+// operators. An admin who revokes their holder's node ends their leases alone. That is deliberate,
+// because a stolen certificate must be revoked without delay.
 func (c *Coordinator) ScopesNeedingApproval(scopes []scope.Scope) (names []string) {
 	for _, s := range scopes {
 		if c.cfg.Policies.Find(s).Policy.ForceReleasePeople > 1 {
