@@ -215,7 +215,9 @@ func (w *Watcher) applyDueActions() (gone bool) {
 	w.updateGracePause(now)
 	due := w.Timeline.actionsDueAt(now)
 	if due.kill {
-		w.Lost = w.Timeline.exited == 0
+		if w.Timeline.exited == 0 {
+			w.Lost = true
+		}
 		select {
 		case <-w.commandEnded():
 			w.noteKillBySidecar()

@@ -1,0 +1,32 @@
+//go:build linux
+
+package wrap
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+)
+
+// A run wakes after the sidecar has killed its command. It sees the exit first, then the deadline, and the
+// sidecar has not told it of the loss yet. The test is not parallel, because a group reaps every child.
+func TestVerdict_IsALossIfTheCommandWasKilledAfterTheDeadline(t *testing.T) {
+	group, err := supervise.Start(supervise.Spec{Args: []string{"sh", "-c", "kill -9 $$"}, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
+	require.NoError(t, err)
+	<-group.Done()
+	clock := clocktest.New(time.Unix(100, 0))
+	w := &Watcher{Group: group, Clock: clock, Hold: Holding{Ctx: t.Context()}, say: t.Logf}
+	w.Timeline.Hold.Deadline = clock.Boot().Add(time.Second)
+	clock.Advance(time.Minute)
+
+	w.noteKillBySidecar()
+	w.noteExit()
+	require.True(t, w.applyDueActions())
+	require.ErrorAs(t, w.Verdict(), new(*client.LostError))
+}
