@@ -105,7 +105,7 @@ func unsimulated() []struct{ guard, why string } {
 		{"I1: an empty store is refused", "the simulator has no empty store, and only one authority at each site"},
 		{"an unverified address is no name", noSignIn},
 		{"UserInfo is about the subject of the ID token", noSignIn},
-		{"the name in a cookie of an older release is not trusted", noSignIn},
+		{"the name in a cookie without a provider is not trusted", noSignIn},
 		{"a certificate of an identity token does not renew itself", oneTenant},
 		{"I10: a name is enrolled for its own tenants only", oneTenant},
 		{"I10: people decide only about a node all of whose tenants they administer", oneTenant},

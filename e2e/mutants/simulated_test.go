@@ -33,7 +33,7 @@ func simulated() []mutant {
 	return list
 }
 
-func TestEveryMutantHasASimulationOrAReason(t *testing.T) {
+func TestMutantText_HasASimulationOrAReason(t *testing.T) {
 	var guards, explained []string
 	for _, m := range append(all(), core()...) {
 		guards = append(guards, m.guard)
