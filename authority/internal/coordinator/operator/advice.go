@@ -19,16 +19,16 @@ import (
 // buildAdvice returns sentences for the operator: the state of the scope, and what the reader can do.
 func buildAdvice(x Explanation) advice {
 	return slices.Concat(
-		say(adviseSiteState(x)...),
-		say(adviseReservations(x)...),
+		plainAdvice(adviseSiteState(x)...),
+		plainAdvice(adviseReservations(x)...),
 		adviseHolder(x),
-		say(adviseApproval(x)...),
-		say(adviseDevice(x)...),
-		repeat(adviseQueue(x)...),
-		say(adviseLabelQueue(x)...),
-		say(adviseOrdinal(x)...),
-		say(adviseSilentNodes(x)...),
-		say(adviseDataLoss(x)...),
+		plainAdvice(adviseApproval(x)...),
+		plainAdvice(adviseDevice(x)...),
+		repeatedAdvice(adviseQueue(x)...),
+		plainAdvice(adviseLabelQueue(x)...),
+		plainAdvice(adviseOrdinal(x)...),
+		plainAdvice(adviseSilentNodes(x)...),
+		plainAdvice(adviseDataLoss(x)...),
 	)
 }
 
@@ -80,19 +80,19 @@ func adviseQueue(x Explanation) []string {
 func adviseHolder(x Explanation) advice {
 	switch {
 	case x.Drain != nil:
-		return say(adviseDraining(x)...)
+		return plainAdvice(adviseDraining(x)...)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPerson:
 		return adviseManualReconcile(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPipeline:
 		return advisePipelineKeep(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderDelegation && x.Holder.Alive:
-		return say(adviseDelegated(x)...)
+		return plainAdvice(adviseDelegated(x)...)
 	case x.State == StateCleaning && x.Holder.Alive:
-		return say(adviseCleaning(x)...)
+		return plainAdvice(adviseCleaning(x)...)
 	case x.Holder != nil && x.Holder.Alive:
 		return adviseOwned(x)
 	case x.Holder != nil:
-		return say(adviseExpired(x)...)
+		return plainAdvice(adviseExpired(x)...)
 	case x.Site.Unseen:
 		return adviseAfterTakeover(x)
 	case x.State == string(lease.Blocked) && x.Manual:
@@ -141,7 +141,7 @@ func adviseOwned(x Explanation) advice {
 		out = append(out, "The holder has not claimed the grant yet, so nothing runs under it. An unclaimed grant ends after "+x.Policy.ClaimTimeout.String()+".")
 	}
 	out = append(out, describeSidecarReport(x)...)
-	return append(say(out...),
+	return append(plainAdvice(out...),
 		sentence{text: "Wait until the holder releases the scope."},
 		sentence{text: "If the holder is stuck, end its lease:", command: forceReleaseCommandLine(x)},
 		sentence{text: "After a force-release the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired." + mayBlockWarning(x)})
@@ -235,7 +235,7 @@ func mayBlockWarning(x Explanation) string {
 
 func adviseFree(x Explanation) advice {
 	if device.IsQueue(x.Scope) {
-		return say("Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices")
+		return plainAdvice("Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices")
 	}
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
 	isReserved := slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active })
@@ -244,7 +244,7 @@ func adviseFree(x Explanation) advice {
 	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
 		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --confine --scope %s -- <command>", x.Scope)
 	}
-	return slices.Concat(say(out...), repeat(describeLastHolder(x)...))
+	return slices.Concat(plainAdvice(out...), repeatedAdvice(describeLastHolder(x)...))
 }
 
 func describeLastHolder(x Explanation) []string {
@@ -337,53 +337,53 @@ func AskToReopen(state lease.ScopeState) string {
 }
 
 func describeBlock(x Explanation) advice {
-	return repeat(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason))
+	return repeatedAdvice(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason))
 }
 
 func adviseBlocked(x Explanation) advice {
 	out := describeBlock(x)
 	if slices.ContainsFunc(x.Unsettled, func(l lease.Lease) bool { return !l.Accounted }) {
-		out = out.add("If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. " +
+		out = out.appendPlain("If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. " +
 			"If the runner has died while the command ran, do not wait for that: the killed command keeps the scope blocked.")
 	}
 	awaitsReports := len(x.Silent) > 0 && x.TimePause > 0 // every node counts as silent during the pause
 	if awaitsReports {
 		left := coordinator.RoundForDisplay(x.TimePause)
-		return out.add(fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
+		return out.appendPlain(fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
 	}
 	if wait := lease.AdviseAtTimedBlock(x.ReopensIn); wait != "" {
-		out = out.add(wait + ".")
+		out = out.appendPlain(wait + ".")
 	}
 	if wait := lease.AdviseAtProbe(x.OpenEffects); wait != "" {
-		out = out.add(wait + ".")
+		out = out.appendPlain(wait + ".")
 	}
 	if len(x.OpenEffects) > 1 { // the reason names only the first
-		out = out.add("These have an unknown outcome: " + describeDestinations(x.OpenEffects) + ".")
+		out = out.appendPlain("These have an unknown outcome: " + describeDestinations(x.OpenEffects) + ".")
 	}
 	out = append(out, adviseReopen(x, "Check the provider"))
 	if outcome := x.Checklist.DescribeOutcome(x.OpenEffects); outcome != "" && x.MayReopen {
-		out = out.add(outcome + ".")
+		out = out.appendPlain(outcome + ".")
 	}
 	if prevention := lease.BlockPrevention(x.OpenEffects); prevention != "" {
-		out = out.add(prevention + ".")
+		out = out.appendPlain(prevention + ".")
 	}
 	return out
 }
 
 func adviseQuarantined(x Explanation) advice {
-	out := repeat(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason))
+	out := repeatedAdvice(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason))
 	return append(out, adviseReopen(x, "Repair it"))
 }
 
 // adviseAfterRestore is for a scope that only an operator can open after a data loss.
 func adviseAfterRestore(x Explanation) advice {
 	out := describeBlock(x)
-	out = out.add("The database was restored, and may have forgotten whole nodes with their jobs. So the scope does not reopen by itself.")
+	out = out.appendPlain("The database was restored, and may have forgotten whole nodes with their jobs. So the scope does not reopen by itself.")
 	out = append(out, adviseReopen(x, "Check the provider"))
 	if !x.MayReopen {
 		return out
 	}
-	return out.add("An administrator who has checked all scopes can end the recovery: " + lease.EndRecoveryCommand)
+	return out.appendPlain("An administrator who has checked all scopes can end the recovery: " + lease.EndRecoveryCommand)
 }
 
 // adviseReopen returns the one step that the reader has the right to take. first is what an operator
@@ -420,18 +420,18 @@ func adviseAwaitingReset(x Explanation) advice {
 	r := x.Reset
 	switch {
 	case r.IsStopped:
-		return say(
+		return plainAdvice(
 			"No job gets the scope: "+r.String()+".",
 			fmt.Sprintf("To continue the retries: forgeyard undrain %s --reason \"<why>\"", x.Scope),
 		)
 	case r.IsFailing:
-		return say(
+		return plainAdvice(
 			"No job gets the scope: "+r.String()+".",
 			"Repair it. It returns to service when a retry succeeds, and waiting jobs keep their positions.",
 			fmt.Sprintf("To stop the retries and reject the jobs: forgeyard drain %s --cause unhealthy --reason \"<why>\"", x.Scope),
 		)
 	case r.IsAutomatic:
-		out := say(
+		out := plainAdvice(
 			"No job gets the scope yet: "+r.String()+". No operator is needed, and waiting jobs keep their positions.",
 			describeResetHooks(x),
 		)
@@ -440,13 +440,13 @@ func adviseAwaitingReset(x Explanation) advice {
 		}
 		return out
 	}
-	out := repeat("The scope is blocked until it has been reset: " + x.Reason + ".")
-	out = out.add(describeResetHooks(x))
+	out := repeatedAdvice("The scope is blocked until it has been reset: " + x.Reason + ".")
+	out = out.appendPlain(describeResetHooks(x))
 	if r.IsOverdue {
-		out = out.add("The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
+		out = out.appendPlain("The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
 	}
 	out = append(out, adviseReopen(x, "To open it without a hook, reset it by hand"))
-	return out.add("If the scope needs no reset, give it the policy on_unclean_end: free.")
+	return out.appendPlain("If the scope needs no reset, give it the policy on_unclean_end: free.")
 }
 
 func describeResetHooks(x Explanation) string {

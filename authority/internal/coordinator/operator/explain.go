@@ -425,7 +425,7 @@ func adviseAfterTakeover(x Explanation) advice {
 	if !x.MayReopen {
 		return out
 	}
-	return out.add(fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
+	return out.appendPlain(fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
 }
 
 // checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of

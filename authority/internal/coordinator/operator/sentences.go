@@ -16,7 +16,7 @@ type sentence struct {
 // advice has at most one sentence with a command.
 type advice []sentence
 
-func say(texts ...string) advice {
+func plainAdvice(texts ...string) advice {
 	var out advice
 	for _, text := range texts {
 		out = append(out, sentence{text: text})
@@ -24,16 +24,17 @@ func say(texts ...string) advice {
 	return out
 }
 
-func repeat(texts ...string) advice {
-	out := say(texts...)
+// repeatedAdvice returns sentences that a Brief leaves out.
+func repeatedAdvice(texts ...string) advice {
+	out := plainAdvice(texts...)
 	for i := range out {
 		out[i].isRepeat = true
 	}
 	return out
 }
 
-// add returns a with plain sentences at its end.
-func (a advice) add(texts ...string) advice { return append(a, say(texts...)...) }
+// appendPlain returns a with plain sentences at its end.
+func (a advice) appendPlain(texts ...string) advice { return append(a, plainAdvice(texts...)...) }
 
 // listSentences returns all of a, with the command in its sentence.
 func (a advice) listSentences() []string {

@@ -49,7 +49,7 @@ func (r reopenAdvice) listLines() []string {
 	return slices.Concat(r.waits, []string{beforeReopen + " " + r.command}, r.notes)
 }
 
-// buildBrief returns the advice for a terminal, after the sentences first.
+// buildBrief returns the advice for a terminal. It begins with the sentences in first.
 func (r reopenAdvice) buildBrief(first ...string) *pb.Brief {
 	sentences := slices.Concat(first, r.waits, r.notes)
 	if r.command != "" {
