@@ -48,10 +48,19 @@ func (b *bench) owes(owed ...lease.Lease) {
 	b.eventually(func() bool { return b.keeper.Status().Version == b.at() }, "the set was not applied")
 }
 
-// settled is the authority's answer to an account.
+// settled answers an account, and waits until the keeper has handled the response. Until then, the keeper
+// asks nothing else about the lease.
 func (b *bench) settled(c *call, l lease.Lease) {
+	b.t.Helper()
 	l.Unsettled = c.command.Account.Unknown > 0
+	report := node.AccountSettled
+	if l.Unsettled {
+		report = node.AccountUnknown
+	}
+	countReports := func() int { return b.logs.FilterMessage(string(report)).Len() }
+	before := countReports()
 	c.answer(lease.Answer{Code: lease.Done, Lease: &l, Epoch: l.Epoch})
+	b.eventually(func() bool { return countReports() > before }, "the response was not handled")
 }
 
 // beats answers every heartbeat until one confirms this moment.

@@ -11,7 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -46,6 +49,7 @@ type bench struct {
 	lock    *cache.Lock
 	cleaner keeper.Cleaner
 	alive   atomic.Bool // what Alive says of every process
+	logs    *observer.ObservedLogs
 	boot    string
 	version uint64
 	stop    func()
@@ -70,7 +74,10 @@ func prepare(t *testing.T) *bench {
 
 // start runs a process on the files.
 func (b *bench) start() {
-	t, log := b.t, zaptest.NewLogger(b.t)
+	t := b.t
+	observed, logs := observer.New(zap.DebugLevel)
+	b.logs = logs
+	log := zap.New(zapcore.NewTee(zaptest.NewLogger(t).Core(), observed))
 	var err error
 	b.lock, err = cache.Acquire(filepath.Join(b.dir, "lock"))
 	require.NoError(t, err)

@@ -228,16 +228,18 @@ func TestARefusedSessionLosesEverythingAndRegistersAnew(t *testing.T) {
 	require.Zero(t, b.link.asked(releases), "there is nobody to release to")
 }
 
-// refusedSession refuses the next heartbeat, and waits for the keeper to register anew.
+// refusedSession refuses heartbeats until the keeper registers anew. The first one may be an earlier
+// heartbeat, which the keeper has given up.
 func (b *bench) refusedSession() {
 	b.t.Helper()
 	b.advance(b.budget.Interval)
-	b.link.next(beats).answer(lease.Answer{Code: lease.Rejected, Reason: lease.SessionEnded, Detail: "session was replaced"})
-	select {
-	case <-b.link.reregistered:
-	case <-time.After(patience):
-		require.FailNow(b.t, "it does not register anew")
-	}
+	b.eventually(func() bool {
+		if b.link.asked(beats) > 0 {
+			b.link.next(beats).answer(lease.Answer{Code: lease.Rejected, Reason: lease.SessionEnded, Detail: "session was replaced"})
+		}
+		return len(b.link.reregistered) > 0
+	}, "it does not register anew")
+	<-b.link.reregistered
 	b.turn()
 }
 
