@@ -146,6 +146,7 @@ type Reporter struct {
 	lease.Session
 	Transient  bool      // its node serves one job, and is deleted after its session
 	Revoked    bool      // its node cannot connect, and so cannot report
+	HasNoRow   bool      // the database has lost its node
 	reportedAt time.Time // when it last reported which of its effects have no outcome
 	closedAt   time.Time // when its node closed this session or a later one with nothing left; zero: it has not
 	deadBefore time.Time // the short data loss whose stored history ended after the expiry of this session; zero: none
@@ -214,8 +215,8 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	last := c.cfg.Engine.DataLoss()
 	out := make([]Reporter, 0, len(sessions))
 	for _, s := range sessions {
-		n := of[store.NodeKey(s.Node, s.Tenants)]
-		w := Reporter{Session: s, Transient: n.Transient(), Revoked: n.State == store.NodeRevoked, reportedAt: n.ReportedAt}
+		n, hasRow := of[store.NodeKey(s.Node, s.Tenants)]
+		w := Reporter{Session: s, Transient: n.Transient(), Revoked: n.State == store.NodeRevoked, HasNoRow: !hasRow, reportedAt: n.ReportedAt}
 		if s.End == lease.SessionOpen && s.ExpiresAt.Before(loss.StoredUntil) && n.SeenAt.Before(loss.StoredUntil) {
 			w.deadBefore = loss.At
 		}

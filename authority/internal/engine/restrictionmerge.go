@@ -216,7 +216,7 @@ func (k *Restrictions) readStored(ctx context.Context, f restriction.Fact) (s re
 			}
 		}
 		return s, err
-	case restriction.OfJoinToken, restriction.OfOrdinal, restriction.Invalid:
+	case restriction.OfJoinToken, restriction.OfSession, restriction.OfOrdinal, restriction.Invalid:
 	}
 	return s, err
 }

@@ -108,17 +108,22 @@ func (k *Restrictions) learnCommit(round uint64, l store.Loaded, changes store.C
 		return
 	}
 	before := restriction.RowsBefore(l)
+	after := restriction.RowsAfter(changes)
 	for i := range results {
 		a := &results[i].Answer
 		if results[i].Replayed && a.Code == lease.Done && a.Reservation != nil {
 			before.Closures = append(before.Closures, *a.Reservation)
 		}
+		isRegistration := a.Code == lease.Registered || a.Code == lease.Resumed
+		if isRegistration && a.Session != nil {
+			after.Sessions = append(after.Sessions, *a.Session)
+		}
 	}
-	k.learnRows(round, before, restriction.RowsAfter(changes))
+	k.learnRows(round, before, after)
 }
 
 // learnRows records rows that were read or written in a round of mergeQueue. It waits for the disk only for
-// what an operator has decided. Nodes report ordinals and blocks again, so these can wait for the next sweep.
+// what an operator has decided. Nodes bring ordinals, blocks and sessions again, so these can wait for the next sweep.
 func (k *Restrictions) learnRows(round uint64, all ...restriction.Rows) {
 	var facts []restriction.Fact
 	k.mu.Lock()
@@ -139,7 +144,7 @@ func isRareDecision(f restriction.Fact) bool {
 	if o := f.Ordinal; o != nil {
 		return o.State.Lowering.TakesBack(o.State.Epoch) // the lowering has set it
 	}
-	return f.Block == nil
+	return f.Block == nil && f.Session == nil
 }
 
 func toRecords(facts []restriction.Fact) []RestrictionRecord {

@@ -181,6 +181,7 @@ func (j *Judge) suspendFacts(copiedAt time.Duration) {
 // NoteMerge notes that a custodian has merged what it knows before a time, and since the last data loss. It
 // reports whether a fact holds again.
 func (j *Judge) NoteMerge(by *Custodian, before time.Duration) (restored bool) {
+	j.awaitKeptNodes(by)
 	for _, c := range j.custodies {
 		if c.isLost && c.by != nil && c.by == by {
 			c.isLost, restored = false, true

@@ -40,6 +40,7 @@ type Judge struct {
 	inventories  []inventory // oldest first
 	clonedNodes  map[string]bool
 	lostCovers   map[string]bool // by lease id
+	sessions     []keptSession
 
 	hasLostHistory bool // by a restore or a failover that no recovery has undone
 	losses
@@ -76,6 +77,8 @@ type Grant struct {
 	remote remoteWork
 
 	isOfUnknownNode bool // the database has lost it, and its node too
+	isLostWithNode  bool // a failover has done so
+	isNodeAwaited   bool // a replica that knows its node has merged in time, since the last data loss
 
 	isUnlisted   bool // see classifyName
 	maySkipReset bool

@@ -34,7 +34,7 @@ func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
 }
 
 // NoteLossyFailover is Restored for a failover. I6 is not promised for the grants that it has lost together
-// with their node.
+// with their node, unless a replica still knows that node.
 func (j *Judge) NoteLossyFailover(leases []lease.Lease, sessions []lease.Session) {
 	j.noteDataLoss(leases, sessions, true)
 }
@@ -44,6 +44,7 @@ func (j *Judge) noteDataLoss(leases []lease.Lease, sessions []lease.Session, isF
 	for _, of := range j.scopes {
 		of.held = nil
 		for _, g := range of.all {
+			g.isNodeAwaited = false
 			knowsNode := slices.ContainsFunc(sessions, func(s lease.Session) bool { return s.Node == g.lease.Node })
 			stored := slices.IndexFunc(leases, func(l lease.Lease) bool { return l.ID == g.lease.ID && l.Epoch == g.lease.Epoch })
 			if stored >= 0 && leases[stored].State != lease.Ended {
@@ -55,7 +56,45 @@ func (j *Judge) noteDataLoss(leases []lease.Lease, sessions []lease.Session, isF
 			isLostByFailover := isFailover && g.lost&database == 0
 			g.lost |= database
 			g.isOfUnknownNode = g.isOfUnknownNode || !knowsNode
-			g.excused = g.excused || (isLostByFailover && !knowsNode)
+			g.isLostWithNode = g.isLostWithNode || (isLostByFailover && !knowsNode)
+		}
+	}
+}
+
+// isExcused reports whether nobody has to check what g leaves.
+func (g *Grant) isExcused() bool {
+	return g.excused || (g.isLostWithNode && !g.isNodeAwaited)
+}
+
+// keptSession is a session that a replica has given to a node.
+type keptSession struct {
+	lease.Session
+	by *Custodian
+}
+
+// NoteSession notes that a replica keeps the session in a response, if that is one to a registration.
+func (j *Judge) NoteSession(a *lease.Answer, by *Custodian) {
+	if by != nil && (a.Code == lease.Registered || a.Code == lease.Resumed) {
+		j.sessions = append(j.sessions, keptSession{*a.Session, by})
+	}
+}
+
+const (
+	shortestPause  = 10 * time.Second // after a data loss; until then no scope reopens
+	sessionKeptFor = time.Hour        // by the clock of the database
+)
+
+// awaitKeptNodes ends the exemption of the grants whose sessions a custodian has merged during the pause.
+func (j *Judge) awaitKeptNodes(by *Custodian) {
+	if j.now()-j.restoredAt >= shortestPause {
+		return
+	}
+	for _, s := range j.sessions {
+		if s.by != by || j.Clock().Sub(s.Registered) >= sessionKeptFor {
+			continue
+		}
+		for _, g := range j.grants {
+			g.isNodeAwaited = g.isNodeAwaited || g.lease.Session == s.ID
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (j *Judge) checkInService(g *Grant) {
 	if t == nil || g.lease.Purpose != lease.Work || continuesUse {
 		return
 	}
-	isWaived := func(former *Grant) bool { return former.excused && former.endedAt >= t.endedAt }
+	isWaived := func(former *Grant) bool { return former.isExcused() && former.endedAt >= t.endedAt }
 	if !slices.ContainsFunc(g.ledger.all, isWaived) {
 		j.Break("FC-82", "%s is granted, and the device was not reset after the end of its %s", g, t.by)
 	}

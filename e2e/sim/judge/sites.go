@@ -98,7 +98,7 @@ func (j *Judge) checkOtherSite(g *Grant) {
 		j.Break("S10", "%s is granted after a take-over, and nobody has looked at the scope", g)
 	}
 	for _, t := range there.traces {
-		if !t.under.excused && t.under.lost != everywhere && !t.isLeftOnUnlistedName(g) {
+		if !t.under.isExcused() && t.under.lost != everywhere && !t.isLeftOnUnlistedName(g) {
 			j.Break("I6", "%s is granted over what %s has left at the other site", g, t.under)
 		}
 	}

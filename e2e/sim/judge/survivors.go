@@ -46,7 +46,7 @@ func (s *Survivor) NoteContact() {
 func (s *Survivor) CheckAlone(who string) {
 	g := s.Grant
 	next := g.findSuccessor()
-	if next == nil || !s.reportable || g.excused {
+	if next == nil || !s.reportable || g.isExcused() {
 		return
 	}
 	if next.judge == g.judge && next.lease.Epoch.Generation() == g.lease.Epoch.Generation() {

@@ -75,7 +75,7 @@ func (j *Judge) Checked(s scope.Scope, skipped []string) {
 // isExempt reports whether the next holder may meet t: it is under a lease that is held, or nobody has to
 // answer for it.
 func (t trace) isExempt(of *ledger) bool {
-	return t.under.excused || t.under.lost == everywhere || slices.Contains(of.held, t.under)
+	return t.under.isExcused() || t.under.lost == everywhere || slices.Contains(of.held, t.under)
 }
 
 // checkTraces judges I6: nobody is granted a scope to work while an ended lease has left a trace in

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -132,6 +133,33 @@ func TestAJobOutlastsAShortFailoverThatLosesItsGrantAndAReplica(t *testing.T) {
 	require.Empty(t, r.lost)
 	require.Empty(t, r.blocked)
 	f.finishJobs()
+}
+
+func TestANodeThatOnlyTheLostCommitsKnewIsAwaitedUntilItIsRemoved(t *testing.T) {
+	skipUnlessLong(t)
+	f := startIdleFleet(t, asynchronous, "")
+	f.awaitExpiryOfDeadRunner()
+	f.db.expiresAtOnce = true
+	primary, standby := f.db.awaitHealthy()
+	f.db.pauseReplication()
+	young := f.startSidecarWith(cluster.SidecarConfig{Node: "young", Addresses: []string{f.replicas[0].Nodes}})
+	require.NoError(t, f.runShortJob(young, "environment:new"))
+	require.NoError(t, young.Kill())
+	f.killReplicaAndPrimary(primary, standby)
+
+	waitUntil(t, "the pause has ended, and a report is missing", func() bool {
+		n, err := f.db.queryInt(t.Context(), `SELECT count(*) FROM authority WHERE data_loss::jsonb -> 'tenants' = '["acme"]'`)
+		return err == nil && n == 1
+	})
+	require.ErrorContains(t, f.runShortJob(f.sidecars[0], "environment:new"), "blocked")
+	advice, err := f.runCommand("explain", "acme/environment:new")
+	require.NoError(t, err)
+	require.Contains(t, string(advice), "nodes remove young")
+
+	_, err = f.runCommand("nodes", "remove", "young", "--reason", "scrapped")
+	require.NoError(t, err)
+	waitUntil(t, "the scope reopens", func() bool { return len(f.listBlockedScopes()) == 0 })
+	require.NoError(t, f.runShortJob(f.sidecars[0], "environment:new"))
 }
 
 // awaitExpiryOfDeadRunner returns when that runner counts as dead in a failover. That takes ten minutes after

@@ -142,9 +142,11 @@ func (f *fleet) startSidecar(node string) *cluster.Sidecar {
 	return f.startSidecarWith(cluster.SidecarConfig{Node: node, More: map[string]any{"session": sessionSettings()}})
 }
 
-// startSidecarWith adds the replicas and the provider plans to c.
+// startSidecarWith adds the provider plans to c, and both replicas unless c names one.
 func (f *fleet) startSidecarWith(c cluster.SidecarConfig) *cluster.Sidecar {
-	c.Addresses = []string{f.replicas[0].Nodes, f.replicas[1].Nodes}
+	if len(c.Addresses) == 0 {
+		c.Addresses = []string{f.replicas[0].Nodes, f.replicas[1].Nodes}
+	}
 	c.Providers = append(c.Providers, f.plansProvider())
 	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], c)
 	require.NoError(f.t, err)

@@ -132,6 +132,9 @@ func newFactAction(verb Verb, fact restriction.Fact) Action {
 	if r := fact.Closure; r != nil {
 		a.freeze = freezeIDIfUnscoped(a.Scope, r.ID)
 	}
+	if fact.Session != nil {
+		a.Session = fact.Session.ID
+	}
 	return a
 }
 

@@ -20,6 +20,7 @@ import (
 type Fact struct {
 	Node       *Node                    `json:"node,omitempty"`
 	JoinToken  *JoinToken               `json:"join_token,omitempty"`
+	Session    *Session                 `json:"session,omitempty"`
 	Closure    *reservation.Reservation `json:"closure,omitempty"` // a freeze or a drain
 	Ordinal    *Ordinal                 `json:"ordinal,omitempty"`
 	Quarantine *Quarantine              `json:"quarantine,omitempty"`
@@ -51,6 +52,7 @@ const (
 	Invalid Kind = iota
 	OfNode
 	OfJoinToken
+	OfSession
 	OfClosure
 	OfOrdinal
 	OfQuarantine
@@ -80,6 +82,8 @@ func (f Fact) key() key {
 		return key{kind: OfNode, name: store.NodeKey(f.Node.Name, f.Node.Tenants)}
 	case f.JoinToken != nil:
 		return newJoinTokenKey(f.JoinToken.Hash)
+	case f.Session != nil && f.Session.ID != "":
+		return newSessionKey(f.Session.Node, f.Session.Tenants)
 	case f.Closure != nil && f.Closure.Kind == reservation.Freeze:
 		return key{kind: OfClosure, name: f.Closure.ID}
 	case f.Closure != nil:
@@ -105,11 +109,11 @@ func newScopeKey(kind Kind, s scope.Scope, name string, e epoch.Epoch) key {
 // Kind returns Invalid for a fact that is damaged, or of a later release.
 func (f Fact) Kind() Kind { return f.key().kind }
 
-// Scope returns the scope that a merge has to lock. It is zero for a node, a join token and a freeze.
+// Scope returns the scope that a merge has to lock. It is zero for a node, a session, a join token and a freeze.
 func (f Fact) Scope() scope.Scope { return f.key().scope }
 
-// IsInForce reports whether the fact stops something until it is undone. An ordinal has no end to wait for,
-// so it does not count.
+// IsInForce reports whether the fact stops something until it is undone. An ordinal and a session have no end
+// to wait for, so they do not count.
 func (f Fact) IsInForce() bool {
 	switch {
 	case f.Node != nil:

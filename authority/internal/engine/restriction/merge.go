@@ -28,7 +28,7 @@ func chooseAction(isInForce bool) string {
 	return ActionLifted
 }
 
-// Merger applies facts to one scope, or to freezes. The case needs its evidence.
+// Merger applies facts to one scope, to freezes or to a session. The case needs its evidence.
 type Merger struct {
 	Facts  lease.Facts
 	Policy lease.Policy
@@ -40,6 +40,8 @@ type Merger struct {
 // Merge returns what a fact changes. It is idempotent. It ends no lease and opens no scope.
 func (m Merger) Merge(f Fact, s Stored) lease.Change {
 	switch f.Kind() {
+	case OfSession:
+		return m.mergeSession(*f.Session)
 	case OfClosure:
 		return m.mergeClosure(*f.Closure, s.Closure)
 	case OfOrdinal:

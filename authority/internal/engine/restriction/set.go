@@ -14,15 +14,19 @@ import (
 // facts that have been unchanged for longest.
 const (
 	MaxOrdinals = 10_000
+	MaxSessions = 10_000
 	MaxUndoings = 500 // of each kind
 )
+
+// historyLimits has the limits of the kinds that have no undoings.
+var historyLimits = [OfBlock + 1]int{OfOrdinal: MaxOrdinals, OfSession: MaxSessions}
 
 // Set holds the last state that a replica has seen of each fact. After a data loss, the replica must merge
 // the set into the database before it learns from that database. Otherwise an older state would replace a
 // newer one. The zero value is empty.
 type Set struct {
 	inForce map[key]entry
-	history [OfBlock + 1]map[key]entry // by kind: ordinals and undoings
+	history [OfBlock + 1]map[key]entry // by kind: ordinals, sessions and undoings
 	version uint64
 }
 
@@ -86,10 +90,7 @@ func (s *Set) HasChangedSince(f Fact, version uint64) bool {
 // the average cost of a Put stays constant.
 func (s *Set) trimHistory(kind Kind) {
 	entries := s.history[kind]
-	limit := MaxUndoings
-	if kind == OfOrdinal {
-		limit = MaxOrdinals
-	}
+	limit := cmp.Or(historyLimits[kind], MaxUndoings)
 	if len(entries) <= limit+limit/10 {
 		return
 	}
@@ -125,6 +126,7 @@ func SortForMerge(facts []Fact) {
 type Rows struct {
 	Nodes      []store.Node
 	JoinTokens []JoinToken
+	Sessions   []lease.Session           // that nodes have got at their registration
 	Closures   []reservation.Reservation // reservations of units are ignored
 	Scopes     []lease.Record
 	Leases     []lease.Lease
@@ -177,6 +179,9 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 		if s.isJoinTokenNew(t) {
 			facts = append(facts, Fact{JoinToken: new(t)})
 		}
+	}
+	for _, session := range rows.Sessions {
+		facts = s.appendSession(facts, session)
 	}
 	for i := range rows.Closures {
 		r := &rows.Closures[i]

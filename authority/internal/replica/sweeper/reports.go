@@ -47,7 +47,31 @@ func (c *Maintenance) CollectReports(ctx context.Context) error {
 			c.cfg.Log.Warn("store what a node has left", zap.String("node", r.Node), zap.Error(err))
 		}
 	}
-	return errors.Join(c.narrowDataLoss(ctx, loss), c.reopenSettled(ctx, closed, first), c.vacateScopesOfOtherSites(ctx, closed))
+	return errors.Join(
+		c.addLostNodes(ctx, all, loss),
+		c.narrowDataLoss(ctx, loss),
+		c.reopenSettled(ctx, closed, first),
+		c.vacateScopesOfOtherSites(ctx, closed),
+	)
+}
+
+// addLostNodes gives a row to each node that is known only by a session that a replica has merged. An operator
+// can then see that node, and remove it if it is gone.
+func (c *Maintenance) addLostNodes(ctx context.Context, all []coordinator.Reporter, loss *lease.DataLoss) error {
+	if !loss.IsOpen() {
+		return nil
+	}
+	for _, w := range all {
+		isMerged := w.End == lease.SessionReplaced && w.EndedAt.Equal(loss.At)
+		if !isMerged || !w.HasNoRow {
+			continue
+		}
+		_, err := c.cfg.Store.SeeNode(ctx, store.Visit{Node: w.Node, Tenants: w.Tenants})
+		if err != nil {
+			return fmt.Errorf("store node %s again: %w", w.Node, err)
+		}
+	}
+	return nil
 }
 
 // earliestDataLoss returns when the first of these scopes was closed by a data loss, or the unseen ones.
