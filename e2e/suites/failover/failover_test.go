@@ -142,7 +142,11 @@ func TestANodeThatOnlyTheLostCommitsKnewIsAwaitedUntilItIsRemoved(t *testing.T) 
 	f.db.expiresAtOnce = true
 	primary, standby := f.db.awaitHealthy()
 	f.db.pauseReplication()
-	young := f.startSidecarWith(cluster.SidecarConfig{Node: "young", Addresses: []string{f.replicas[0].Nodes}})
+	young := f.startSidecarWith(cluster.SidecarConfig{
+		Node:      "young",
+		Addresses: []string{f.replicas[0].Nodes}, // the replica that survives
+		More:      map[string]any{"session": sessionSettings()},
+	})
 	require.NoError(t, f.runShortJob(young, "environment:new"))
 	require.NoError(t, young.Kill())
 	f.killReplicaAndPrimary(primary, standby)
