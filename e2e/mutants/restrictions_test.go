@@ -16,6 +16,7 @@ func restrictionRules() []mutant {
 		{"FC-38: an ordinal survives a data loss", merge, "before.Merge(known)", "before", storyBreaks("restore-keeps-an-ordinal-of-a-dead-node", "acknowledged")},
 		{"I6: a block survives a data loss", merge, "return m.mergeBlock(*f.Block, s.Lease)", "", storyBreaks("restore-keeps-a-block-of-an-unknown-node", "acknowledged")},
 		{"I6: the session of a new node survives a failover", merge, "return m.mergeSession(*f.Session)", "", storyBreaks("failover-keeps-a-new-node", "I6")},
+		{"nobody waits for a session that has left nothing", dir + "restriction/session.go", " || s.NothingLeft {", " {", storyBreaks("failover-loses-a-closed-session", "expect")},
 		{"FC-82: a quarantine survives a data loss", merge, "return m.mergeQuarantine(*f.Quarantine, s.Quarantined)", "", storyBreaks("restore-keeps-a-quarantine", "acknowledged")},
 		{"I6: a takeover keeps a block", sitesFolder + "transfer.go", "t.from, closed, now)", "t.from, nil, now)", storyBreaks("sites-take-over-keeps-a-block", "I6")},
 		{"a readmission undoes only what it has seen", dir + "restriction/node.go", "case n.State == store.NodeAdmitted && row.State != store.NodeAdmitted:", "case false:", pure + "TestMergeNode"},

@@ -216,6 +216,9 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	out := make([]Reporter, 0, len(sessions))
 	for _, s := range sessions {
 		n, hasRow := of[store.NodeKey(s.Node, s.Tenants)]
+		if !hasRow {
+			n, hasRow = of[store.NodeKey(s.Node, nil)] // a decision about any node with that name
+		}
 		w := Reporter{Session: s, Transient: n.Transient(), Revoked: n.State == store.NodeRevoked, HasNoRow: !hasRow, reportedAt: n.ReportedAt}
 		if s.End == lease.SessionOpen && s.ExpiresAt.Before(loss.StoredUntil) && n.SeenAt.Before(loss.StoredUntil) {
 			w.deadBefore = loss.At

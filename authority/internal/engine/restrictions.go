@@ -108,18 +108,21 @@ func (k *Restrictions) learnCommit(round uint64, l store.Loaded, changes store.C
 		return
 	}
 	before := restriction.RowsBefore(l)
-	after := restriction.RowsAfter(changes)
 	for i := range results {
 		a := &results[i].Answer
 		if results[i].Replayed && a.Code == lease.Done && a.Reservation != nil {
 			before.Closures = append(before.Closures, *a.Reservation)
 		}
-		isRegistration := a.Code == lease.Registered || a.Code == lease.Resumed
-		if isRegistration && a.Session != nil {
-			after.Sessions = append(after.Sessions, *a.Session)
-		}
 	}
+	after := restriction.RowsAfter(changes)
+	after.Sessions = changes.Sessions // a check-in has none, because it would lack NoteNothingLeft
 	k.learnRows(round, before, after)
+}
+
+// NoteNothingLeft records that a node has closed a session with nothing to report. No merge then waits for it.
+func (k *Restrictions) NoteNothingLeft(session string) {
+	round, _ := k.checkMerged() // it needs no order
+	k.learnRows(round, restriction.Rows{NothingLeft: []string{session}})
 }
 
 // learnRows records rows that were read or written in a round of mergeQueue. It waits for the disk only for

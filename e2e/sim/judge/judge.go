@@ -40,7 +40,9 @@ type Judge struct {
 	inventories  []inventory // oldest first
 	clonedNodes  map[string]bool
 	lostCovers   map[string]bool // by lease id
-	sessions     []keptSession
+
+	sessions           []keptSession // written since the last data loss
+	sessionsBeforeLoss []keptSession
 
 	hasLostHistory bool // by a restore or a failover that no recovery has undone
 	losses

@@ -41,6 +41,7 @@ func (j *Judge) NoteLossyFailover(leases []lease.Lease, sessions []lease.Session
 
 func (j *Judge) noteDataLoss(leases []lease.Lease, sessions []lease.Session, isFailover bool) {
 	j.reservations = nil // the database may have lost them
+	j.sessionsBeforeLoss, j.sessions = j.sessions, nil
 	for _, of := range j.scopes {
 		of.held = nil
 		for _, g := range of.all {
@@ -66,36 +67,42 @@ func (g *Grant) isExcused() bool {
 	return g.excused || (g.isLostWithNode && !g.isNodeAwaited)
 }
 
-// keptSession is a session that a replica has given to a node.
+// keptSession is a session that a transaction has written. The replica that has got its response keeps it.
 type keptSession struct {
 	lease.Session
-	by *Custodian
-}
-
-// NoteSession notes that a replica keeps the session in a response, if that is one to a registration.
-func (j *Judge) NoteSession(a *lease.Answer, by *Custodian) {
-	if by != nil && (a.Code == lease.Registered || a.Code == lease.Resumed) {
-		j.sessions = append(j.sessions, keptSession{*a.Session, by})
-	}
+	*custody
 }
 
 const (
 	shortestPause  = 10 * time.Second // after a data loss; until then no scope reopens
-	sessionKeptFor = time.Hour        // by the clock of the database
+	sessionKeptFor = time.Hour        // from its registration, by the clock of the database
 )
+
+// keepSessions notes the new sessions that a transaction writes.
+func (j *Judge) keepSessions(written []lease.Session) (facts Receipt) {
+	for _, s := range written {
+		if s.ExpiresAt.Sub(s.Registered) < sessionKeptFor {
+			c := &custody{}
+			j.sessions = append(j.sessions, keptSession{s, c})
+			facts = append(facts, c)
+		}
+	}
+	return facts
+}
 
 // awaitKeptNodes ends the exemption of the grants whose sessions a custodian has merged during the pause.
 func (j *Judge) awaitKeptNodes(by *Custodian) {
-	if j.now()-j.restoredAt >= shortestPause {
+	if by == nil || j.now()-j.restoredAt >= shortestPause {
 		return
 	}
-	for _, s := range j.sessions {
-		if s.by != by || j.Clock().Sub(s.Registered) >= sessionKeptFor {
-			continue
+	isMerged := map[string]bool{}
+	for _, s := range j.sessionsBeforeLoss {
+		if s.by == by && j.Clock().Sub(s.Registered) < sessionKeptFor {
+			isMerged[s.ID] = true
 		}
-		for _, g := range j.grants {
-			g.isNodeAwaited = g.isNodeAwaited || g.lease.Session == s.ID
-		}
+	}
+	for _, g := range j.grants {
+		g.isNodeAwaited = g.isNodeAwaited || isMerged[g.lease.Session]
 	}
 }
 

@@ -122,6 +122,7 @@ func (j *Judge) beginRestrictions(c *memory.Commit) (facts Receipt) {
 		facts = append(facts, j.newCustody())
 		return facts[len(facts)-1]
 	}
+	facts = j.keepSessions(c.Sessions)
 	for _, l := range c.Ended {
 		if l.Unsettled {
 			j.closings = append(j.closings, closing{keep(), l.Scope, grantKey{l.ID, l.Epoch}})

@@ -128,7 +128,6 @@ func (r *Replica) judgeOutcome(o inmemory.Outcome) {
 	r.receipt.Acknowledge(r.custodian)
 	for i := range o.Results {
 		r.site.Judge.NoteRefusal(&o.Results[i].Answer)
-		r.site.Judge.NoteSession(&o.Results[i].Answer, r.custodian)
 		if defect := o.Results[i].Defect; defect != nil {
 			r.site.Judge.Break("defect", "the rules refuse a change of their own: %v", defect)
 		}

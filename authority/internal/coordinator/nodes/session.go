@@ -48,6 +48,7 @@ func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, sessi
 func (c *Coordinator) CloseAndReport(ctx context.Context, caller Caller, r Request, nothingLeftIn epoch.Generation) (lease.Answer, bool, error) {
 	a, replayed, err := c.Close(ctx, caller, r.CommandID, r.Session, r.Nonce)
 	if err == nil && a.Code == lease.Done && nothingLeftIn != 0 {
+		c.cfg.Engine.Restrictions().NoteNothingLeft(r.Session)
 		err = c.core.RecordLastReport(ctx, r.Session, nothingLeftIn)
 	}
 	return a, replayed, err

@@ -83,7 +83,7 @@ func (f Fact) key() key {
 	case f.JoinToken != nil:
 		return newJoinTokenKey(f.JoinToken.Hash)
 	case f.Session != nil && f.Session.ID != "":
-		return newSessionKey(f.Session.Node, f.Session.Tenants)
+		return key{kind: OfSession, name: f.Session.ID}
 	case f.Closure != nil && f.Closure.Kind == reservation.Freeze:
 		return key{kind: OfClosure, name: f.Closure.ID}
 	case f.Closure != nil:

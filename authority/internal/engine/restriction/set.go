@@ -18,7 +18,7 @@ const (
 	MaxUndoings = 500 // of each kind
 )
 
-// historyLimits has the limits of the kinds that have no undoings.
+// historyLimits has the limits of the kinds that are never in force.
 var historyLimits = [OfBlock + 1]int{OfOrdinal: MaxOrdinals, OfSession: MaxSessions}
 
 // Set holds the last state that a replica has seen of each fact. After a data loss, the replica must merge
@@ -126,10 +126,12 @@ func SortForMerge(facts []Fact) {
 type Rows struct {
 	Nodes      []store.Node
 	JoinTokens []JoinToken
-	Sessions   []lease.Session           // that nodes have got at their registration
+	Sessions   []lease.Session
 	Closures   []reservation.Reservation // reservations of units are ignored
 	Scopes     []lease.Record
 	Leases     []lease.Lease
+
+	NothingLeft []string // the ids of sessions that were closed with nothing to report
 }
 
 // RowsBefore returns the restrictions among the rows that a transaction has loaded. With them, the set can
@@ -180,8 +182,11 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 			facts = append(facts, Fact{JoinToken: new(t)})
 		}
 	}
-	for _, session := range rows.Sessions {
-		facts = s.appendSession(facts, session)
+	for i := range rows.Sessions {
+		facts = s.appendSession(facts, &rows.Sessions[i])
+	}
+	for _, id := range rows.NothingLeft {
+		facts = s.appendNothingLeft(facts, id)
 	}
 	for i := range rows.Closures {
 		r := &rows.Closures[i]

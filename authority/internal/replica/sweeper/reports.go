@@ -39,6 +39,9 @@ func (c *Maintenance) CollectReports(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := c.addLostNodes(ctx, all, loss); err != nil {
+		return err
+	}
 	targets := c.listNodesToQuery(all, slices.Concat(closed, coordinator.UnseenScopes(all, loss)))
 	asked := c.cfg.Engine.StoreNow()
 	reports, _ := c.cfg.Connections.Inspect(ctx, targets, connections.Question{Effects: true, Left: true, Limit: input.MaxEffects})
@@ -47,12 +50,7 @@ func (c *Maintenance) CollectReports(ctx context.Context) error {
 			c.cfg.Log.Warn("store what a node has left", zap.String("node", r.Node), zap.Error(err))
 		}
 	}
-	return errors.Join(
-		c.addLostNodes(ctx, all, loss),
-		c.narrowDataLoss(ctx, loss),
-		c.reopenSettled(ctx, closed, first),
-		c.vacateScopesOfOtherSites(ctx, closed),
-	)
+	return errors.Join(c.narrowDataLoss(ctx, loss), c.reopenSettled(ctx, closed, first), c.vacateScopesOfOtherSites(ctx, closed))
 }
 
 // addLostNodes gives a row to each node that is known only by a session that a replica has merged. An operator
