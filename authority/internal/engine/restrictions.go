@@ -126,7 +126,8 @@ func (k *Restrictions) NoteNothingLeft(session string) {
 }
 
 // learnRows records rows that were read or written in a round of mergeQueue. It waits for the disk only for
-// what an operator has decided. Nodes bring ordinals, blocks and sessions again, so these can wait for the next sweep.
+// what an operator has decided. Nodes report ordinals and blocks again, so these can wait for the next sweep.
+// Sessions wait too, so that no grant waits for the disk.
 func (k *Restrictions) learnRows(round uint64, all ...restriction.Rows) {
 	var facts []restriction.Fact
 	k.mu.Lock()
