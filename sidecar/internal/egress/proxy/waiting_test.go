@@ -321,8 +321,12 @@ func TestGatedRead_KeepsItsResponseIfAnotherLeaseOfItsJobHasReconcile(t *testing
 		b.giveGrace(lease.FreeAfter)
 		resp := b.startRequest("GET", "").readResponse()
 		b.suspendHold()
-		close(finish)
+		want := io.ErrUnexpectedEOF
+		if other == lease.ReconcileAfter {
+			close(finish) // only here: a read is cut in the background, so its end could overtake the cut
+			want = nil
+		}
 		_, err := io.ReadAll(resp.Body)
-		require.Equal(t, other == lease.ReconcileAfter, err == nil, other)
+		require.ErrorIs(t, err, want, other)
 	}
 }
