@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/forgeyard/concurrency/e2e/cluster"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar"
@@ -26,6 +27,9 @@ import (
 type fleet struct {
 	t       *testing.T
 	members []*member
+	scopes  int // of each member
+	session sidecar.SessionConfig
+	log     *zap.Logger
 
 	uncertain atomic.Int64 // holds that became so
 	lost      atomic.Int64
@@ -86,22 +90,42 @@ func (k *controller) epoch() uint64 {
 // is not counted.
 func (s *site) startFleet(n, scopes int, session sidecar.SessionConfig) *fleet {
 	s.t.Helper()
-	f := &fleet{t: s.t}
 	log := fileLogger(s.t, filepath.Join(s.dir, "sidecars.log"))
+	f := &fleet{t: s.t, scopes: scopes, session: session, log: log}
 	s.t.Cleanup(f.stop)
+	s.addMembers(f, n)
+	return f
+}
+
+func (s *site) addMembers(f *fleet, n int) {
+	s.t.Helper()
+	first := len(f.members)
 	for i := range n {
-		f.members = append(f.members, s.startMember(f, fmt.Sprintf("node-%03d", i), session, log))
+		f.members = append(f.members, s.startMember(f, fmt.Sprintf("node-%03d", first+i), f.session, f.log))
 	}
-	for _, m := range f.members {
-		for i := range scopes {
+	for _, m := range f.members[first:] {
+		for i := range f.scopes {
 			m.startController(f.t, fmt.Sprintf("%s-%d", m.node, i))
 		}
 	}
-	waitUntil(s.t, 2*time.Minute, "every scope is owned", func() bool { return f.countOwned() == n*scopes })
+	waitUntil(s.t, 2*time.Minute, "every scope is owned", func() bool { return f.countOwned() == len(f.members)*f.scopes })
 	f.uncertain.Store(0)
 	f.lost.Store(0)
 	f.former = s.lostLeases()
-	return f
+}
+
+// ensureMembersOn returns how many sidecars use a replica. All may have left it, if it was slow while the fleet
+// started. The fleet then grows until one uses it.
+func (s *site) ensureMembersOn(f *fleet, replica *cluster.Authority) (on int) {
+	s.t.Helper()
+	waitUntil(s.t, 2*time.Minute, "a sidecar uses the replica", func() bool {
+		on = countEqual(f.uplinks(), replica.Nodes)
+		if on == 0 {
+			s.addMembers(f, 1)
+		}
+		return on > 0
+	})
+	return on
 }
 
 // stop ends every controller, then every sidecar.

@@ -28,12 +28,11 @@ func TestFC07_AStalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 	s := newSite(t)
 	session := failoverSession()
 	f := s.startFleet(fleetSize()/2, 2, session)
+	stalled := s.replicas[0]
+	on := s.ensureMembersOn(f, stalled)
 	before := f.epochs()
 	stopLoad := f.startLoad(time.Second)
 	longest := s.watchRenewalGaps(session.TTL)
-	stalled := s.replicas[0]
-	on := countEqual(f.uplinks(), stalled.Nodes)
-	require.NotZero(t, on)
 	began := time.Now()
 	require.NoError(t, stalled.Pause())
 	moved := waitUntil(t, session.TTL, "nobody waits for the stalled replica", func() bool { return countEqual(f.uplinks(), stalled.Nodes) == 0 })
@@ -70,10 +69,9 @@ func TestAReplicaCutOffFromPostgresIsLeft(t *testing.T) {
 	})
 	session := failoverSession()
 	f := s.startFleet(50, 2, session)
-	before := f.epochs()
 	cut := s.replicas[0]
-	on := countEqual(f.uplinks(), cut.Nodes)
-	require.NotZero(t, on)
+	on := s.ensureMembersOn(f, cut)
+	before := f.epochs()
 	longest := s.watchRenewalGaps(session.TTL)
 	r.Silence(relay.ToServer, true)
 	moved := waitUntil(t, session.TTL, "nobody waits for the replica without Postgres", func() bool { return countEqual(f.uplinks(), cut.Nodes) == 0 })
