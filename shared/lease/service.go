@@ -87,7 +87,8 @@ func (f Facts) RequireReset(p Policy, c Case, id, why string) Change {
 		marked.Leases = append(marked.Leases, l)
 	}
 	mayBeGranted := f.Seen(p, c.Scope).State == Open && units < p.Slots()
-	if !mayBeGranted {
+	opensWithoutReset := c.Scope.State == Blocked && c.Scope.Epoch == 0 // see ReopenAfterCut
+	if !mayBeGranted && !opensWithoutReset {
 		return marked
 	}
 	closed, _ := f.CloseForMissedReset(p, c.Scope, id, why) // if no epoch is left, no grant follows either
@@ -118,7 +119,7 @@ func (f Facts) blockUntilReset(rec Record, l Lease, reason string) Change {
 	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, ActionResetDue, l, rec.Reason)}}
 }
 
-// CloseForMissedReset blocks an open scope whose last use has left no lease that waits for a reset. An ended
+// CloseForMissedReset blocks a scope whose last use has left no lease that waits for a reset. An ended
 // lease with the given id stands in for that use, so the scope opens like any other that waits for its reset.
 func (f Facts) CloseForMissedReset(p Policy, rec Record, id, why string) (Change, error) {
 	rec, err := f.withNextEpoch(p, rec)
