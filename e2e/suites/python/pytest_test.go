@@ -60,7 +60,7 @@ func TestTwoPytestWorkersShareOneBoard(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "clean")
 	node, console := s.startLab()
-	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "-n", "2", "-v", "test_board.py::test_shares")
+	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "-n", "2", "test_board.py::test_shares")
 	workers, last := map[string]bool{}, uint64(0)
 	for turn := range 4 {
 		conn, worker, epoch := console.acceptNextTest(pytest)
@@ -115,4 +115,21 @@ func TestAForceReleaseFailsOnlyTheTestThatHeldTheBoard(t *testing.T) {
 			require.FileExists(t, filepath.Join(s.opts.Dir, "not-interrupted-again"))
 		})
 	}
+}
+
+func TestFixture_WarnsOutsideTheMainThreadAndStillFailsAfterALoss(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "clean")
+	node, console := s.startLab()
+	const runInThread = `
+import pytest, threading
+threading.Thread(target=pytest.main, args=(["test_board.py::test_loses_and_ignores_it"],)).start()
+`
+	pytest := s.startPython(node.Socket, "-c", runInThread)
+	conn, _, epoch := console.acceptNextTest(pytest)
+	resumeTest(t, conn)
+	s.forceRelease(strconv.FormatUint(epoch, 10), "went home")
+	out := pytest.wait()
+	require.Contains(t, out, "this test runs outside the main thread, so a loss cannot interrupt it")
+	require.Regexp(t, `FAILED test_board.py::test_loses_and_ignores_it - forgeyard.LostError: .* was lost: revoked`, out)
 }

@@ -158,6 +158,8 @@ type program struct {
 	read  map[string]int // how many lines with each first word were returned
 }
 
+// startPython runs Python with the client. Do not pass -v to pytest together with -n. pytest-xdist before 3.6
+// then asks each worker for its version first. If that call still has the main thread, the tests run in another.
 func (s *stack) startPython(socket string, args ...string) *program {
 	s.t.Helper()
 	return s.startProgram(socket, s.python, args...)

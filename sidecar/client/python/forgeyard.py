@@ -1047,7 +1047,10 @@ class _GuardedTest:
                 previous = signal.signal(signal.SIGURG, self._raise_if_stopped)
                 stack.callback(signal.signal, signal.SIGURG, previous or signal.SIG_DFL)
             else:
-                warnings.warn("forgeyard: a loss cannot interrupt a test outside the main thread: call check()")
+                warnings.warn(
+                    "forgeyard: this test runs outside the main thread, so a loss cannot interrupt it. "
+                    "Call check() in it. If you use pytest-xdist, upgrade that to 3.6 or later"
+                )
             yield
 
     def _run_interruptibly(self) -> None:
