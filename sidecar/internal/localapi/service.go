@@ -113,6 +113,9 @@ func (v *service) startOrReattach(
 
 // reattach binds a hold to the stream of r, and to the client that r names.
 func (v *service) reattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, error) {
+	if v.s.root.Err() != nil { // the connection is about to close, so the caller must not read that it owns again
+		return ownership.Key{}, nil, keeper.ErrStopped
+	}
 	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return key, nil, err
