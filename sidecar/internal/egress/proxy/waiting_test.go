@@ -59,6 +59,7 @@ func (b *bench) startRequest(method, body string) caller {
 	conn, err := net.Dial("tcp", b.addr)
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { conn.Close() })
+	require.NoError(b.t, conn.SetReadDeadline(time.Now().Add(2*time.Minute)))
 	go fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", method, b.proxyPath("/plan"), b.addr, len(body), body)
 	return caller{conn, b.t}
 }
