@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
@@ -45,7 +46,7 @@ func (c Config) Validate() error {
 	addProblems(&p, "", c.Quotas.Problems())
 	c.parseDevices(&p)
 	webhook.LoadEndpoints(c.Webhooks, &p)
-	checkAtLeast(&p, "retention.commands", c.Retention.Commands, time.Hour)
+	checkAtLeast(&p, "retention.commands", c.Retention.Commands, restriction.MaxSessionAge)
 	checkAtLeast(&p, "retention.ended", c.Retention.Ended, c.Retention.Commands)
 	checkAtLeast(&p, "retention.audit", c.Retention.Audit, c.Retention.Ended)
 	c.Dashboard.validate(&p)

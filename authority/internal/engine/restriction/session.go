@@ -18,7 +18,8 @@ type Session struct {
 	NothingLeft bool          `json:"nothing_left,omitempty"` // its node has closed it, and has nothing to report
 }
 
-// MaxSessionAge is the shortest retention of an ended session. An older one may be missing because it was deleted.
+// MaxSessionAge is the shortest retention that a configuration may set. An older session may be missing because
+// it was deleted.
 const MaxSessionAge = time.Hour
 
 func (s *Set) findSession(id string) *Session {
