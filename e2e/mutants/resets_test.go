@@ -7,7 +7,7 @@ func resetGuards() []mutant {
 	const due, healing, keep = "shared/lease/service.go", "shared/lease/reset.go", "shared/lease/keep.go"
 	const unlisted = "authority/internal/engine/decide/reset.go"
 	return []mutant{
-		{"FC-82: a lift during a data loss is followed by a reset", due, " && !opensWithoutReset {", " && (!opensWithoutReset || true) {", storyBreaks("device-undrained-during-a-data-loss", "FC-82")},
+		{"FC-82: a lift during a data loss is followed by a reset", due, "c.Scope.State == Blocked && !c.Scope.wasGranted()", "false", storyBreaks("device-undrained-during-a-data-loss", "FC-82")},
 		{"a use without a hook needs a reset", due, "return l.isTouchedSinceReset(how.hook)", "return false", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},
 		{"a reopening is no reset", due, "l.Purpose == Reconcile && c.Scope.State != Open", "l.Purpose == Reconcile", storyBreaks("device-reopened-after-a-failed-reset", "FC-82")},
 		{"a reset follows a drain by its epoch", "shared/lease/reset.go", "case l.standsInForTouch():", "case false:", storyBreaks("reset-after-a-drain-and-a-clock-step", "I9")},

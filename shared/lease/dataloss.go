@@ -62,8 +62,8 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	isSameLoss := c.Scope.State == Blocked && c.Scope.Forgotten && c.Scope.ForgottenAt.Equal(rec.ForgottenAt)
-	hasNewReceipt := c.Scope.Epoch != rec.Epoch                      // its node may not have reported
-	needsReset := p.OnUncleanEnd == CleanAfter && c.Scope.Epoch != 0 // a receipt would have given it an epoch
+	hasNewReceipt := c.Scope.Epoch != rec.Epoch // its node may not have reported
+	needsReset := p.OnUncleanEnd == CleanAfter && c.Scope.wasGranted()
 	reportsAreCurrent := isSameLoss && !hasNewReceipt
 	if !reportsAreCurrent || f.hasFormerHolders(c) || needsReset {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
@@ -78,6 +78,10 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	opened := f.openScope(c, Authority, "scope-reopened", why)
 	return ch.merge(opened), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
+
+// wasGranted reports whether the scope has had an epoch. If not, it opens after a data loss without a reset:
+// the receipt of a lost grant would have given it one.
+func (r Record) wasGranted() bool { return r.Epoch != 0 }
 
 // hasFormerHolders reports whether a closed scope has a lease or evidence besides those of reclaimed leases.
 func (f Facts) hasFormerHolders(c Case) bool {

@@ -87,7 +87,7 @@ func (f Facts) RequireReset(p Policy, c Case, id, why string) Change {
 		marked.Leases = append(marked.Leases, l)
 	}
 	mayBeGranted := f.Seen(p, c.Scope).State == Open && units < p.Slots()
-	opensWithoutReset := c.Scope.State == Blocked && c.Scope.Epoch == 0 // see ReopenAfterCut
+	opensWithoutReset := c.Scope.State == Blocked && !c.Scope.wasGranted()
 	if !mayBeGranted && !opensWithoutReset {
 		return marked
 	}

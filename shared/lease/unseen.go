@@ -66,14 +66,13 @@ func (f Facts) CloseUnseen(p Policy, r Record) Change {
 	if r.Forgotten || p.OnUncleanEnd == FreeAfter || !f.predatesDataLoss(r) {
 		return Change{}
 	}
-	wasGranted := r.Epoch != 0
-	needsReset := wasGranted && p.OnUncleanEnd == CleanAfter
+	needsReset := r.wasGranted() && p.OnUncleanEnd == CleanAfter
 	mustClose := needsReset || f.DataLoss.Awaits(r.Scope.Tenant())
 	if !mustClose || f.Elsewhere(r.Scope) != nil {
 		return Change{}
 	}
 	why := unseenReason
-	if wasGranted {
+	if r.wasGranted() {
 		why = f.DataLoss.Cause + mayStillRun
 	}
 	r.ForgottenAt = f.DataLoss.At
@@ -91,7 +90,7 @@ func (f Facts) predatesDataLoss(r Record) bool {
 		// A domain can be behind the others. It has got a new generation before it is served again (S3).
 		first = min(first, f.GenerationOf(r.Scope))
 	}
-	return r.Epoch == 0 || r.Epoch.Generation() < first
+	return !r.wasGranted() || r.Epoch.Generation() < first
 }
 
 // checkNotAwaitingOperator refuses every request of a node, also one to reset or to reconcile the scope.
