@@ -1,6 +1,10 @@
 package lease
 
-import "time"
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
 
 // Settle ends every lease of the scope whose session has gone silent, that was not
 // claimed in time, or that has drained. A lease that was held for longer than the policy
@@ -88,14 +92,11 @@ func (f Facts) isPastMaxUntil(l Lease, s Session) bool {
 	return !l.MaxUntil.IsZero() && f.isExpiryPauseOver(s.TTL, 0) && f.timeUntilLimit(l) <= 0
 }
 
-// unnoticedSkew is how far the store's clock can be ahead without any doubt (DESIGN 4.2).
-const unnoticedSkew = 5 * time.Second
-
 // timeUntilLimit returns how long it takes until MaxUntil has certainly come. A lease that was granted by
 // a clock that is ahead has its limit from that clock too, and would otherwise last too long.
 func (f Facts) timeUntilLimit(l Lease) time.Duration {
 	earliest := f.Doubt.Earliest(f.Now)
-	if l.AcquiredAt.Sub(earliest) > unnoticedSkew {
+	if l.AcquiredAt.Sub(earliest) > reservation.ClockTolerance {
 		return l.MaxUntil.Sub(f.Now)
 	}
 	return l.MaxUntil.Sub(earliest)

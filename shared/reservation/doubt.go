@@ -2,6 +2,10 @@ package reservation
 
 import "time"
 
+// ClockTolerance is the largest difference at which two clocks agree. The store's clock can be wrong by so
+// much without any doubt (DESIGN 4.2).
+const ClockTolerance = 5 * time.Second
+
 // ClockDoubt says by how much the clock that the caller reads may be wrong. The zero value trusts it.
 //
 // A reservation is in force if any time within the doubt says so. Its stored state cannot be taken

@@ -7,13 +7,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-const (
-	// tolerance is the largest difference at which two clocks agree.
-	tolerance = 5 * time.Second
-	// referenceLifetime is how long a Reference holds against clocks that have left it. A step can also
-	// be the correction of a clock that was wrong before.
-	referenceLifetime = 24 * time.Hour
-)
+// referenceLifetime is how long a Reference holds against clocks that have left it. A step can also
+// be the correction of a clock that was wrong before.
+const referenceLifetime = 24 * time.Hour
 
 // Reference is a clock that cannot be set: the last time on which the store and the replica's wall
 // clock agreed, continued by boottime. It shows a step of both, as when they share a machine. It is a
@@ -59,7 +55,7 @@ func (r Reference) isValid(at boottime.Instant) bool {
 
 func (r Reference) now(at boottime.Instant) time.Time { return r.wall.Add(at.Sub(r.at)) }
 
-func doAgree(a, b time.Time) bool { return difference(a, b).Abs() <= tolerance }
+func doAgree(a, b time.Time) bool { return difference(a, b).Abs() <= reservation.ClockTolerance }
 
 // difference returns a less b. It ignores Go's monotonic readings, which would hide a step.
 func difference(a, b time.Time) time.Duration { return a.Round(0).Sub(b) }
