@@ -58,7 +58,7 @@ func New(cfg Config) (d *Dashboard, err error) {
 	if d.assets, err = hashAssets(); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
-	if d.templates, err = parseTemplates(d.templateFuncs()); err != nil {
+	if d.templates, err = listTemplates(d.templateFuncs()); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
 	origins := http.NewCrossOriginProtection()

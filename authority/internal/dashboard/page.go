@@ -153,7 +153,7 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 		f.Recovery = d.Operator.RecoveryState(r.Person)
 	}
 	var page bytes.Buffer
-	if err := d.templates[v.Template].Execute(&page, f); err != nil {
+	if err := d.templates.renderPage(&page, v.Template, f); err != nil {
 		d.Log.Error("a page of the dashboard cannot be rendered", zap.String("page", v.Template), zap.Error(err))
 		return func() {
 			http.Error(w, "This page cannot be shown. The log of the authority says why.", http.StatusInternalServerError)

@@ -3,12 +3,14 @@ package dashboard
 import (
 	"fmt"
 	"html/template"
+	"io"
 	"io/fs"
 	"net/url"
 	"path"
 	"reflect"
 	"regexp"
 	"strings"
+	"sync"
 	"text/template/parse"
 	"time"
 
@@ -20,29 +22,42 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// templates has one template for each page, by the name of its file. Each contains the files
-// whose names begin with "frame" or "parts" too.
-type templates map[string]*template.Template
+// templates has one template for each page, by the name of its file. Each is parsed at its first use,
+// because parsing all of them would be most of the time that an authority takes to start.
+type templates map[string]func() (*template.Template, error)
 
-func parseTemplates(functions template.FuncMap) (templates, error) {
+func listTemplates(functions template.FuncMap) (templates, error) {
 	functions["visible"] = escapeInvisibleChars
 	names, err := fs.Glob(files, "templates/*.html")
 	out := templates{}
 	for _, name := range names {
 		page := strings.TrimSuffix(path.Base(name), ".html")
-		if page == "frame" || page == "parts" {
-			continue
+		if page != "frame" && page != "parts" {
+			out[page] = sync.OnceValues(func() (*template.Template, error) { return parsePage(name, functions) })
 		}
-		t, err := template.New("frame.html").Funcs(functions).Option("missingkey=error").ParseFS(files, "templates/frame.html", "templates/parts.html", name)
-		if err != nil {
-			return nil, err
-		}
-		for _, defined := range t.Templates() {
-			appendVisibleCalls(defined.Tree.Root)
-		}
-		out[page] = t
 	}
 	return out, err
+}
+
+// parsePage parses the file of a page together with the frame and the parts.
+func parsePage(name string, functions template.FuncMap) (*template.Template, error) {
+	t := template.New("frame.html").Funcs(functions).Option("missingkey=error")
+	t, err := t.ParseFS(files, "templates/frame.html", "templates/parts.html", name)
+	if err != nil {
+		return nil, err
+	}
+	for _, defined := range t.Templates() {
+		appendVisibleCalls(defined.Tree.Root)
+	}
+	return t, nil
+}
+
+func (ts templates) renderPage(w io.Writer, page string, data any) error {
+	t, err := ts[page]()
+	if err != nil {
+		return err
+	}
+	return t.Execute(w, data)
 }
 
 // appendVisibleCalls ends every action that prints with the template function "visible", so that no

@@ -39,17 +39,21 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 		"handover": typeChecked[handoverData]{}, "cancel-handover": typeChecked[*domainData]{}, "standby": typeChecked[*domainData]{},
 		"take-over": typeChecked[*domainData]{}, "take-over-confirm": typeChecked[takeOverData]{}, "open-domain": typeChecked[*domainData]{},
 	}
-	pages, err := parseTemplates((&Dashboard{}).templateFuncs())
+	pages, err := listTemplates((&Dashboard{}).templateFuncs())
 	require.NoError(t, err)
 	require.ElementsMatch(t, slices.Collect(maps.Keys(pages)), slices.Collect(maps.Keys(data)))
-	for name, page := range pages {
+	for name, parse := range pages {
+		page, err := parse()
+		require.NoError(t, err, name)
 		assert.NoError(t, templatecheck.CheckHTML(page, data[name]), name)
 	}
 }
 
 func TestWhose_LinksOnlyToASafeAddress(t *testing.T) {
 	t.Parallel()
-	pages, err := parseTemplates((&Dashboard{}).templateFuncs())
+	pages, err := listTemplates((&Dashboard{}).templateFuncs())
+	require.NoError(t, err)
+	home, err := pages["home"]()
 	require.NoError(t, err)
 	const link = `<a href="https://ci.example.com/1" rel="noreferrer" target="_top">CI job</a>`
 	for origin, want := range map[lease.Origin]string{
@@ -61,7 +65,7 @@ func TestWhose_LinksOnlyToASafeAddress(t *testing.T) {
 		{Link: "https://ada:secret@ci.example.com/1"}:    "",
 	} {
 		var got strings.Builder
-		require.NoError(t, pages["home"].ExecuteTemplate(&got, "whose-beside", origin))
+		require.NoError(t, home.ExecuteTemplate(&got, "whose-beside", origin))
 		assert.Equal(t, want, got.String(), origin)
 	}
 }
