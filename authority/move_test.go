@@ -65,7 +65,7 @@ func TestMoveStore_IsUndoneOnlyByRecover(t *testing.T) {
 	s.cfg = former
 	_, err := Recover(t.Context(), s.cfg, "a mistake", zap.NewNop())
 	require.ErrorIs(t, err, move.ErrMoved)
-	s.cfg.Store.Path = filepath.Join(t.TempDir(), "authority.db")
+	s.cfg.Store.Path = filepath.Join(newDirInMemory(t), "authority.db")
 	require.NoError(t, sqlite.Backup(t.Context(), former.Store.Path, s.cfg.Store.Path))
 	_, err = openStore(t.Context(), s.cfg, clock.System())
 	require.ErrorContains(t, err, "has gone on with Postgres")

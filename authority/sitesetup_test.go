@@ -58,7 +58,7 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 	exectest.SkipIfShort(t)
 	hosts, err := setup.ParseHosts(nil)
 	require.NoError(t, err)
-	o := setup.Options{Dir: t.TempDir(), DataDir: t.TempDir(), Hosts: hosts, Admin: "admin", Site: name, Now: time.Now()}
+	o := setup.Options{Dir: t.TempDir(), DataDir: newDirInMemory(t), Hosts: hosts, Admin: "admin", Site: name, Now: time.Now()}
 	if kind == StorePostgres {
 		o.StoreURL = pgtest.Database(t)
 	}
@@ -72,6 +72,18 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 	require.NoError(t, err)
 	s.admin = metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+strings.TrimSpace(string(token)))
 	return s
+}
+
+// newDirInMemory keeps a store off the disk that all tests share. These sites commit ten times a second, and a
+// site that needs more than 3 s for the commits of a response counts as down.
+func newDirInMemory(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/dev/shm", "forgeyard-")
+	if err != nil { // the machine has no file system in memory
+		return t.TempDir()
+	}
+	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(dir)) })
+	return dir
 }
 
 // start stops what runs, so it also restarts.
@@ -105,7 +117,17 @@ func (s *testSite) start() *testSite {
 		assert.NoError(s.t, <-done)
 	})
 	s.t.Cleanup(s.stop)
+	s.t.Cleanup(func() { s.printLogIfFailed(logs) })
 	return s
+}
+
+func (s *testSite) printLogIfFailed(logs *observer.ObservedLogs) {
+	if !s.t.Failed() {
+		return
+	}
+	for _, line := range logs.All() {
+		s.t.Log(s.cfg.Site.Name, line.Time.Format(time.StampMilli), line.Message, line.ContextMap())
+	}
 }
 
 // eventually repeats a check: sites talk in the background, and a busy machine lets a call time out.
