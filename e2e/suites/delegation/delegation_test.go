@@ -5,12 +5,15 @@ import (
 	"net/url"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/e2e/web"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -53,12 +56,19 @@ func (s *stack) checkOutageAndAudit(t *testing.T) {
 
 func (s *stack) checkRuns(t *testing.T) {
 	sc := s.delegateScope(t, "runs")
-	for _, n := range []node{s.a, s.a, s.b, s.a} {
+	runOn := func(n node) {
 		out, err := exec.CommandContext(t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), "--socket", n.Socket, "run", "--wait", "1m", "--scope", sc.String(),
 			"--", "sh", "-c", `curl -fsS -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/runs"`).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
-	s.awaitOutput(t, "by run:", "audit", sc.String(), "--action", "delegation-used")
+	// On a busy machine a run can take more than a second. It then becomes a lease of its own, and is no use.
+	require.True(t, poll.Until(waitTimeout, 100*time.Millisecond, func() bool {
+		runOn(s.a)
+		return strings.Contains(s.runCommand(t, "audit", sc.String(), "--action", "delegation-used"), "by run:")
+	}), "no run is audited as a use of the delegation")
+	for _, n := range []node{s.a, s.b, s.a} {
+		runOn(n)
+	}
 }
 
 func (s *stack) checkIdleRecall(t *testing.T) {
