@@ -9,7 +9,11 @@ $(error make cannot work in "$(CURDIR)": the path has a space. Move the checkout
 endif
 
 GO      ?= go
-TOOL    := $(GO) tool -modfile=deploy/tools/go.mod
+# With a larger heap, the compiler and the linker spend less time on garbage.
+BUILD   := GOGC=400 $(GO) build
+# `go tool` ignores the build flags of GOFLAGS, so it would compile the standard library again.
+TOOL    := $(GO) run -modfile=$(CURDIR)/deploy/tools/go.mod
+BUF     := $(TOOL) github.com/bufbuild/buf/cmd/buf
 BIN     := $(CURDIR)/bin
 RUN_DIR ?= $(CURDIR)/.run
 # Packages of every target; `make test PKG=./shared/...` narrows it.
@@ -18,8 +22,9 @@ PKG     ?= ./...
 MODULES := deploy/pack e2e/bench
 # Empty, or -race.
 RACE    ?=
-# Paths of the machine in what is compiled would make every target compile for itself.
-export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
+# All targets and tools share these flags, so that Go compiles each package once. DEBUG=1 keeps the data for debuggers.
+BUILD_FLAGS := -trimpath $(if $(DEBUG),,-gcflags=all=-dwarf=false -ldflags=-w)
+export GOFLAGS := $(strip $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS)) $(BUILD_FLAGS))
 # How long each fuzz target runs. They run beside each other: 5s take 25 in all on two cores.
 FUZZ    ?= 5s
 # Where `make tofu` builds to.
@@ -62,9 +67,9 @@ tofu: ## Build OpenTofu for the tests with a real Terraform, where there is none
 	@deploy/deps tofu
 
 .PHONY: build
-build: ## Build forgeyard with its supervisor, forgeyard-authority and forgeyard-sidecar into bin/
+build: ## Build forgeyard with its supervisor, forgeyard-authority and forgeyard-sidecar into bin/ (DEBUG=1: for a debugger)
 	@mkdir -p $(BIN)
-	$(GO) build $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard ./sidecar/cmd/forgeyard-supervisor
+	$(BUILD) $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard ./sidecar/cmd/forgeyard-supervisor
 	@# forgeyard uses its supervisor only if others cannot write it. A build without a version also needs equal times.
 	@chmod go-w $(BIN)/forgeyard-supervisor && touch -r $(BIN)/forgeyard $(BIN)/forgeyard-supervisor
 
@@ -80,7 +85,7 @@ install: build ## Install the programs into /usr/bin, with their units and users
 
 .PHONY: bin/demo
 bin/demo:
-	@$(GO) build -o $@ ./e2e/demo
+	@$(BUILD) -o $@ ./e2e/demo
 
 .PHONY: demo
 demo: build bin/demo ## A job freezes and wakes up after its successor: with a lock alone, and with the fence
@@ -155,10 +160,10 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the com
 	@deploy/deps install lint
 	@out=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	for os in darwin windows; do GOOS=$$os $(GO) build -o /dev/null ./sidecar/cmd/forgeyard; done
-	$(TOOL) staticcheck ./...
-	staticcheck=$$($(TOOL) -n staticcheck); for module in $(MODULES); do (cd $$module && $(GO) vet ./... && "$$staticcheck" ./...); done
-	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint
+	for os in darwin windows; do GOOS=$$os $(BUILD) -o /dev/null ./sidecar/cmd/forgeyard; done
+	for module in $(MODULES); do $(GO) -C $$module vet ./...; done
+	for module in . $(MODULES); do $(TOOL) -exec="env -C $$module" honnef.co/go/tools/cmd/staticcheck ./...; done
+	cd proto && $(BUF) lint
 	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep --untracked -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
 	flake8 --max-line-length=120 $(PYTHON_FILES)
 	mypy --strict --python-version=3.9 --cache-dir=$(BIN)/mypy $(PYTHON_FILES)
@@ -186,7 +191,7 @@ VULNDB ?= https://vuln.go.dev
 .PHONY: vuln
 vuln: ## Look for known vulnerabilities in what the programs call (VULNDB=URL of a mirror)
 	@if curl --fail --silent --show-error --max-time 20 --output /dev/null $(VULNDB)/index/db.json; then \
-		$(GO) tool -modfile=deploy/tools/govulncheck/go.mod govulncheck -db $(VULNDB) ./...; \
+		$(GO) run -modfile=deploy/tools/govulncheck/go.mod golang.org/x/vuln/cmd/govulncheck -db $(VULNDB) ./...; \
 	else echo "skipped: govulncheck cannot reach its database $(VULNDB)"; fi
 
 # Their tests write the reference, one at a time because the programs share a page.
@@ -194,7 +199,7 @@ GENERATORS := ./deploy/referencetest ./authority/cmd/forgeyard-authority ./sidec
 GENERATED  := proto deploy/man 'deploy/config/*.schema.json' $(addprefix docs/reference/,commands.md configuration.md codes.md)
 .PHONY: generate
 generate: ## Regenerate code and the OpenAPI documents from proto/, and the reference, schemas and man pages from the code
-	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf generate
+	cd proto && $(BUF) generate
 	$(GO) run ./proto/internal/openapi authority bin/apidocs.swagger.json proto/openapi.base.yaml proto/openapi.json
 	$(GO) run ./proto/internal/openapi local bin/apidocs.swagger.json proto/local.openapi.base.yaml proto/local.openapi.json
 	$(GO) test -p=1 -vet=off -run=^TestGeneratedReference $(GENERATORS) -update

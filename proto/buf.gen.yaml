@@ -1,19 +1,19 @@
 version: v2
 clean: false
 plugins:
-  - local: ["go", "tool", "-modfile=../deploy/tools/go.mod", "protoc-gen-go"]
+  - local: ["go", "run", "-modfile=../deploy/tools/go.mod", "google.golang.org/protobuf/cmd/protoc-gen-go"]
     out: .
     opt: paths=source_relative
-  - local: ["go", "tool", "-modfile=../deploy/tools/go.mod", "protoc-gen-go-grpc"]
+  - local: ["go", "run", "-modfile=../deploy/tools/go.mod", "google.golang.org/grpc/cmd/protoc-gen-go-grpc"]
     out: .
     opt: paths=source_relative
-  - local: ["go", "tool", "-modfile=../deploy/tools/go.mod", "protoc-gen-grpc-gateway"]
+  - local: ["go", "run", "-modfile=../deploy/tools/go.mod", "github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-grpc-gateway"]
     out: .
     opt:
       - paths=source_relative
       - grpc_api_configuration=http.yaml
   # The input of internal/openapi, which writes openapi.json.
-  - local: ["go", "tool", "-modfile=../deploy/tools/go.mod", "protoc-gen-openapiv2"]
+  - local: ["go", "run", "-modfile=../deploy/tools/go.mod", "github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-openapiv2"]
     out: ../bin
     strategy: all
     opt:
