@@ -108,6 +108,8 @@ type Policy struct {
 
 	// ReopenAfter is how long remote work can outlast its job; zero: unknown. See AllowsTimedBlocks.
 	ReopenAfter time.Duration `json:"reopen_after,omitempty"`
+	// CoversInterruptions gives the time of ReopenAfter to each cancel, crash and lost runner.
+	CoversInterruptions bool `json:"covers_interruptions,omitempty"`
 }
 
 // Slots is how many units of the scope can be held at once; zero where nobody

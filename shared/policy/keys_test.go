@@ -23,6 +23,8 @@ func setUnusualValue(field reflect.Value) {
 		*to = policy.CheckAllowed
 	case *policy.Reopen:
 		*to = policy.ReopenByOperators
+	case *policy.ReopenCovers:
+		*to = policy.CoversInterruptions
 	case *policy.Reservations:
 		*to = policy.Hard
 	case *bool:

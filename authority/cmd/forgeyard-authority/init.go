@@ -40,6 +40,10 @@ To start empty, move %[1]s and the new files in %[2]s away, and repeat this comm
 With Postgres, that needs an empty database too.
 `
 
+const reopenNotice = `After a cancel, a crash or a lost runner, an environment waits for %s, and then the next job starts.
+The keys reopen_after and reopen_covers say so. Remote work that lasts longer can overlap with the next job.
+`
+
 // initOptions are init's flags.
 type initOptions struct {
 	dir, data, store, admin, user, site string
@@ -66,7 +70,7 @@ func newInitCommand() *cobra.Command {
 	f.StringSliceVar(&o.hosts, "host", nil, "`name` or address by which sidecars and operators reach this authority; separate several by commas (default: those of this machine)")
 	f.StringVar(&o.admin, "admin", "admin", "name of the first administrator, as the audit log shows it")
 	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; also creates its key")
-	f.DurationVar(&o.reopenAfter, "reopen-after", 0, "how long remote work can outlast a cancelled job. A blocked environment reopens after this `time`, without a check")
+	f.DurationVar(&o.reopenAfter, "reopen-after", 0, "how long remote work can outlast its job. After a cancel, a crash or a lost runner, an environment reopens after this `time`, without a check")
 	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which will own the keys; only root can name another user")
 	return cmd
 }
@@ -90,7 +94,7 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 	}
 	fmt.Fprintf(out, "The authority is set up in %s.\nIts certificate is valid for %s.\n", want.Dir, want.Hosts)
 	if o.reopenAfter > 0 {
-		fmt.Fprintf(out, "An environment that a cancel has blocked reopens after %s. Remote work that lasts longer can overlap with the next job.\n", o.reopenAfter)
+		fmt.Fprintf(out, reopenNotice, o.reopenAfter)
 	}
 	if want.HasRecords() {
 		fmt.Fprintf(out, formerRecordsWarning, want.DataDir, want.Dir)
