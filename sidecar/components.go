@@ -166,6 +166,7 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		Budget:        s.cfg.sessionBudget(),
 		Grace:         s.cfg.Session.Grace,
 		CacheLostAt:   cacheLostAt,
+		OneJob:        s.cfg.Job.Enabled,
 		SettleTimeout: s.cfg.SettleTimeout,
 		FetchPause:    fetchPause,
 		Cache:         s.cache,

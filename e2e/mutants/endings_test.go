@@ -25,7 +25,7 @@ func endingGuards() []mutant {
 		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortsFromLeaves && ", "if false && ", command + "TestAbort_"},
 
 		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
-		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", "c != nil && !c.restored && ", "c != nil && ", gate + " -run=TestHasReadAllWrites"},
+		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", " || c.restored {", " {", gate + " -run=TestHasReadAllWrites"},
 		{"a declared effect is not read", "sidecar/internal/egress/effects.go", " || l.Effect.Declared {", " {", command + "TestCrash_BlocksNothing"},
 		{"a part of a response is none", forward + "httpcalls.go", " && len(c.pending) == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash beside another unknown effect blocks", "sidecar/keeper/work.go", "if open+unknown != 1 {", "if open+unknown == 0 {", command + "TestCrash_BlocksNothing"},
@@ -33,7 +33,7 @@ func endingGuards() []mutant {
 		{"a crash after an engine without a fence blocks", "sidecar/internal/process/confine/socketcall.go", "c.hasGap.Store(true)", "", command + "TestCrash_BlocksAfter"},
 		{"a nested job does not start without the wrapper of ssh", confineFolder + "steps.go", "checkSSHWrapper(sshErr, providers.HasConnectProvider,", "checkSSHWrapper(sshErr, false,", confineTest + "TestCheckNestedRun_"},
 		{"a job that cannot be fenced does not start", "sidecar/internal/process/confine/steps.go", "if s.isRequired {", "if false {", command + "TestConfineRefusesIfASocket"},
-		{"a crash of a job that is not fenced blocks", "sidecar/node/releases.go", "if h.ending.Crashed && isFenced && ", "if h.ending.Crashed && (isFenced || true) && ", node + " -run=TestCrash_"},
+		{"a crash of a job that is not fenced blocks", "sidecar/node/releases.go", "if h.ending.Crashed && h.isFenced() && ", "if h.ending.Crashed && ", node + " -run=TestCrash_"},
 		{"a crash after a loss blocks", "sidecar/node/releases.go", " && h.term.State != ownership.Lost {\n\t\tn.work.Crashed", " {\n\t\tn.work.Crashed", node + " -run=TestCrash_"},
 
 		{"a damaged release is none", keptFile, "case !hasValidChecksum(content, key):", "case len(content) < sha256.Size:", keptFileTests},

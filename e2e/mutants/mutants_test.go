@@ -47,7 +47,7 @@ func everyMutant() []mutant {
 	return slices.Concat(
 		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
-		timedBlockGuards(),
+		timedBlockGuards(), interruptionGuards(),
 		placeGuards(),
 		endingGuards(),
 		lateWriterGuards(),

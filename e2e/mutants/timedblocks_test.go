@@ -5,7 +5,7 @@ import "testing"
 // timedBlockGuards are the conditions under which a block ends by itself (DESIGN 5.9).
 func timedBlockGuards() []mutant {
 	const (
-		rule    = "shared/lease/timedblock.go"
+		rule    = timedBlockRule
 		sweep   = "authority/internal/replica/sweeper/timedblocks.go"
 		queue   = "authority/internal/engine/decide/timedblock.go"
 		unit    = rules + " -run=TestReopenAfterTime_"
@@ -25,10 +25,10 @@ func timedBlockGuards() []mutant {
 			"if slices.ContainsFunc(unsettled, predatesDataLoss) && false {", unit + "LeavesEveryOtherBlock"},
 		{"the time opens no scope of another site", rule, "return f.Elsewhere(r.Scope) != nil || ", "return ", unit + "LeavesEveryOtherBlock"},
 		{"the time opens no block from before a takeover", rule, " || f.mayBeUsedBeforeTakeover(p, r, unsettled)", "", unit + "LeavesEveryOtherBlock"},
-		{"the time begins with the report of the node", rule, "if !isReported || !isUnclaimed {", "if !isReported && false || !isUnclaimed {",
+		{"the time begins with the report of the node", rule, "if !hasTime || ", "if !hasTime && false || ",
 			storyBreaks("timed-block-waits-for-its-node", "I6")},
 		{"a restored lease needs a new report", rule, "isReported := l.Accounted && ", "isReported := ", unit + "LeavesEveryOtherBlock"},
-		{"a claim or a check cancels the time", rule, "== formatEpochMark(r)\n", `!= ""` + "\n", unit + "IsCancelledByAClaim"},
+		{"a claim or a check cancels the time", rule, "== formatEpochMark(r) }", `!= "" }`, unit + "IsCancelledByAClaim"},
 		{"a further lease begins the time again", rule, "fmt.Sprint(r.Epoch, ids)", "fmt.Sprint(r.Epoch, ids[:0])", storyBreaks("timed-block-of-two-leases", "I6")},
 		{"a replica opens only the block that it has watched", rule, "isDue := block.ID == watched && ", "isDue := ", unit + "BeginsAgain"},
 		{"the rule waits for the whole time", rule, " && waited >= block.After", "", unit + "OpensTheScope"},
@@ -36,8 +36,8 @@ func timedBlockGuards() []mutant {
 			"waited := now.Sub(now) + block.After - block.ReopensAt.Sub(f.Now)", storyBreaks("timed-block-and-a-clock-step", "I6")},
 		{"a partial report begins no time", rule, "isComplete := !q.Partial && ", "isComplete := ", unit + "NeedsACompleteReport"},
 		{"a report that lacks an effect begins no time", rule, " && len(unknown) >= q.Unknown", "", unit + "NeedsACompleteReport"},
-		{"a later report can take the time back", rule, "l.Marks = l.Marks.without(markReopensAt)\n", "", unit + "FollowsTheLastReport"},
-		{"a write that the sidecar could read needs a check", rule, "return !isRemoteWork(e) }", "return !isRemoteWork(e) && false }",
+		{"a later report can take the time back", rule, "return f.cancelTime(l, formatBlockReason(*l, q))", "return nil", unit + "FollowsTheLastReport"},
+		{"a write that the sidecar could read needs a check", rule, "return !p.isRemoteWork(e) }", "return !p.isRemoteWork(e) && false }",
 			storyBreaks("timed-block-needs-a-check-for-a-write", "I6")},
 		{"only the cause connection is timed", rule, "return e.UnknownCause == effect.CauseConnection || ", `return e.UnknownCause != "" || `, unit + "LeavesOtherEffects"},
 		{"an idempotency key needs a check", rule, ` || e.Key != "" {`, " {", unit + "LeavesOtherEffects"},
@@ -46,7 +46,7 @@ func timedBlockGuards() []mutant {
 		{"the time leaves outcomes unknown", rule, "Resolution{Outcome: effect.Unknown,", "Resolution{Outcome: effect.Succeeded,", unit + "OpensTheScope"},
 		{"a job that is not patient waits for the time", queue, "return isTimed || s.buildCase", "return isTimed && false || s.buildCase", storyBreaks("timed-block-reopens", "expect")},
 		{"a job that is not patient waits for the check of a timed block", queue, " || s.buildCase(Action{Scope: sc}).IsCheckingTimedBlock()", "", sweeper + "TestAcquire_WaitsForTheCheck"},
-		{"a request finds the leases of a timed block", queue, "if rec.State == lease.Blocked && ", "if false && ", sweeper + "TestAcquire_WaitsForATimedBlock"},
+		{"a request finds the leases of a timed block", queue, ":= rec.State == lease.Blocked && ", ":= false && ", sweeper + "TestAcquire_WaitsForATimedBlock"},
 	}
 }
 

@@ -61,6 +61,8 @@ func (e Effect) HasScheduledProbe() bool {
 func (e Effect) describeCause() string {
 	write := e.Name()
 	switch {
+	case e.hasCause(CauseEndNotSeen):
+		return "nobody has seen " + write + " end, so it may still be running on its node"
 	case e.IsKilledCommand():
 		return write + " was killed, so its outcome is unknown"
 	case e.Open():

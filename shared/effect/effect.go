@@ -113,6 +113,10 @@ const (
 
 	CauseConnectionWrite UnknownCause = "connection-write" // an HTTP write on a raw connection got no response
 	CauseSidecarStop     UnknownCause = "sidecar-stop"     // it was open when its sidecar stopped or died
+	CauseConnectionCut   UnknownCause = "connection-cut"
+
+	// CauseEndNotSeen is for the command of a job whose hold has ended while it may still have run.
+	CauseEndNotSeen UnknownCause = "end-not-seen"
 )
 
 // CommandProvider is the provider of the effect that stands for the killed command of a job.

@@ -73,6 +73,11 @@ type AcquireRequest struct {
 
 	// Options are as the job has sent them. Zero: it has sent none.
 	Options RequestOptions `json:",omitzero"`
+
+	// Confined says that the job has no network but its sidecar, and OneJob that the sidecar ends with the job.
+	// They matter only with Policy.CoversInterruptions.
+	Confined bool `json:",omitempty"`
+	OneJob   bool `json:",omitempty"`
 }
 
 // RequestOptions holds the options of a request that have no field of their own in the messages. Each layer between
@@ -371,6 +376,7 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	if p.MaxHold > 0 {
 		l.MaxUntil = f.Now.Add(p.MaxHold)
 	}
+	l.noteRunner(p, r)
 	l.takeUncheckedEnd(&rec)
 	l, consumed, limitedBy := f.applyReservationsToLease(p, c, r, l)
 	ch := consumed.merge(Change{Scope: &rec, Leases: []Lease{l}, Sessions: []Session{s}})

@@ -47,7 +47,7 @@ const (
 	ScopeBlocked     Reason = "blocked"
 	ScopeQuarantined Reason = "quarantined"
 	ScopeCleaning    Reason = "cleaning"  // blocked until its reset hook has run, which happens by itself
-	ScopeReopening   Reason = "reopening" // of a parked waiter: blocked until the time of Policy.ReopenAfter is over
+	ScopeReopening   Reason = "reopening" // of a parked waiter: blocked until the time of Policy.ReopenAfter is over, or until a report that is due
 	EpochExhausted   Reason = "epoch-exhausted"
 	WrongEpoch       Reason = "wrong-epoch"
 	NoLease          Reason = "no-lease"

@@ -17,7 +17,8 @@ import (
 // Every reason contains "lease ID of HOLDER". That makes the reasons of two blocks differ.
 func formatBlockReason(l Lease, q Quiescence) string {
 	unknown := q.listUnknown()
-	if len(unknown) == 0 {
+	isOnlyInterrupted := q.Unknown == 0 && l.hasMark(markInterrupted)
+	if len(unknown) == 0 && !isOnlyInterrupted {
 		return describeUncleanEnd(l, l.formatNameWithOrigin(), q.describeCounts())
 	}
 	cause, origin := describeEffects(l, unknown, q.Unknown)
@@ -34,6 +35,10 @@ func formatBlockReason(l Lease, q Quiescence) string {
 // that are not listed. If the job was interrupted, the text begins with the job. Otherwise the caller has to
 // name the returned origin.
 func describeEffects(l Lease, unknown []effect.Effect, count int) (cause string, unnamed Origin) {
+	if len(unknown) == 0 {
+		how := cmp.Or(describeInterruption(l, nil), "was interrupted")
+		return l.Origin.formatJob() + " " + how + ", so remote work that it has started may still be running", Origin{}
+	}
 	first := firstEffect(unknown)
 	switch how := describeInterruption(l, unknown); {
 	case how == "":
@@ -58,6 +63,7 @@ func describeInterruption(l Lease, unknown []effect.Effect) string {
 	reported := l.JobResult().Interruption
 	wasEndedByAuthority := l.EndReason != Released && l.EndReason != CallerGone && l.EndReason != HandedOff
 	wasCutByStop := func(e effect.Effect) bool { return e.UnknownCause == effect.CauseSidecarStop }
+	wasKilled := func(e effect.Effect) bool { return e.IsKilledCommand() && e.UnknownCause != effect.CauseEndNotSeen }
 	switch {
 	case slices.ContainsFunc(unknown, wasCutByStop):
 		return "was cut by a stop of its sidecar"
@@ -67,7 +73,7 @@ func describeInterruption(l Lease, unknown []effect.Effect) string {
 		return "was superseded"
 	case reported == JobCancelled:
 		return "was cancelled"
-	case slices.ContainsFunc(unknown, effect.Effect.IsKilledCommand):
+	case slices.ContainsFunc(unknown, wasKilled):
 		return "crashed"
 	case reported == JobTimeOver:
 		return "ran out of time"
@@ -225,6 +231,9 @@ func (c Case) describeBlock(unlisted int) string {
 	if unlisted > 0 {
 		return formatBlockReason(leases[0], Quiescence{Unknown: unlisted})
 	}
+	if leases[0].Unknown == 0 && leases[0].hasMark(markInterrupted) {
+		return formatBlockReason(leases[0], Quiescence{})
+	}
 	return "every reported effect is resolved, but nobody has reopened the scope (" + appendOrigin(leases[0].formatName(), leases[0].Origin) + ")"
 }
 
@@ -257,7 +266,7 @@ func AdviseAtBlock(name string) string {
 func BlockNotice(l Lease, q Quiescence) string {
 	notice := fmt.Sprintf("%s is blocked: %s. ", l.Scope, formatBlockReason(l, q))
 	if l.IsReopenScheduled() && l.Exclusive { // another holder could keep the scope blocked
-		notice += describeReopenTime(l.reopensAt()) + ". "
+		notice += describeReopenTime(l.readTimeMark(markReopensAt)) + ". "
 	}
 	notice += AdviseAtBlock(l.Scope.String())
 	if prevention := BlockPrevention(q.listUnknown()); prevention != "" {

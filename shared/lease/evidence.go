@@ -83,8 +83,8 @@ type AccountRequest struct {
 // any more, the lease is settled, and the scope reopens unless something else keeps it closed
 // (DESIGN 5.9). Effects that are still Unknown are added to the evidence. A retry answers AlreadyEnded.
 //
-// An account does not replace a reset that the policy requires. It never ends a lease: use Release
-// for one that has not ended.
+// An account does not replace a reset or a time that the policy requires. It never ends a lease: use
+// Release for one that has not ended.
 func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
@@ -106,6 +106,8 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	l.clearSurvivors()
 	l.Accounted = true
 	l.Unknown = r.Quiescence.Unknown
+	l.Marks = l.Marks.without(markReportDue)
+	l.noteInterruption(p, r.Quiescence)
 	report := Change{Evidence: f.evidenceFromEffects(l, r.Quiescence.Left)}
 	if l.Unknown == 0 {
 		// The evidence may still have open effects, because the report of an outcome can be lost.
@@ -113,7 +115,8 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	}
 
 	needsReset := p.needsResetAfter(l.EndReason) || l.ResetFailure() != ""
-	leftSomething := l.Unknown > 0 || needsReset
+	needsTime := f.needsTime(p, c.Scope, l) && l.isBlockUnclaimed(c.Scope)
+	leftSomething := l.Unknown > 0 || needsReset || needsTime
 	hasHook := p.ResetHook != NoResetHook
 	if !leftSomething && hasHook {
 		l.setMark(markResetDue, "")
@@ -261,10 +264,12 @@ func (f Facts) recordSurvivors(c Case, s Session, r ResultRequest) (Change, Answ
 	l := leases[i]
 	isFirstReport := !l.hasSurvivors()
 	l.setMark(markSurvivors, r.Survivors)
-	ch := Change{Leases: []Lease{l}}
+	var ch Change
 	if isFirstReport {
 		ch.Audit = []Audit{f.newAuditLine("node "+s.Node, "lease-outlived", l, l.describeSurvivors())}
 	}
+	ch.Audit = append(ch.Audit, f.cancelTime(&l, l.describeSurvivors())...)
+	ch.Leases = []Lease{l}
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
 

@@ -3,6 +3,7 @@ package lease
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // Mark names a fact about a lease that has no field of its own. Marks persist and travel as their text.
@@ -71,6 +72,16 @@ func (l *Lease) setMark(mark Mark, value string) {
 	}
 	l.Marks = marks.with(mark, value)
 	l.writeLegacyMark(mark, value)
+}
+
+func (l *Lease) setTimeMark(mark Mark, at time.Time) {
+	l.setMark(mark, at.UTC().Format(time.RFC3339Nano))
+}
+
+// readTimeMark returns zero without the mark.
+func (l Lease) readTimeMark(mark Mark) time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, l.Marks[mark])
+	return at
 }
 
 // clearMarks removes all marks of a lease that has no end, also the unknown ones.

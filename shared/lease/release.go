@@ -16,6 +16,11 @@ type Quiescence struct {
 	// may still believe open, and the last ones of the job. Read listUnknown for the former alone.
 	Left    []effect.Effect
 	Partial bool // the holder's journal does not reach back to the grant: there may be more
+
+	// Interrupted says that the job did not end by itself: it was cancelled, has crashed, or has lost its lease.
+	Interrupted bool `json:",omitempty"`
+	// SentNoWrite says that the job could act only through its sidecar, and has sent nothing that may be a write.
+	SentNoWrite bool `json:",omitempty"`
 }
 
 // listUnknown returns the effects of Left that have no outcome.
@@ -39,7 +44,8 @@ type ReleaseRequest struct {
 //
 // The end is clean if no effect is Unknown and the journal reaches back to the grant. That also holds
 // if the holder's process has died, because the receipt says that every write got a response. Under
-// the policy clean, the holder must also have asked for the release.
+// the policy clean, the holder must also have asked for the release. With Policy.CoversInterruptions, its job
+// must have ended by itself.
 //
 // A retry answers AlreadyEnded and changes nothing (FC-10). If another process has resumed the session,
 // the former one is refused with WrongNonce: its report says nothing about the gate of the new process.
@@ -68,6 +74,7 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hook hookResult)
 	}
 	l.clearSurvivors()
 	l.markJobEnd(r.Result, r.SentWrites)
+	l.noteInterruption(p, r.Quiescence)
 	how := endDetails{
 		by:        "node " + s.Node,
 		detail:    r.Quiescence.describeCounts(),
@@ -78,6 +85,9 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hook hookResult)
 	}
 	if r.Unfenced && how.clean && l.State == Live {
 		how.detail = "its sidecar fenced no request"
+	}
+	if f.needsTime(p, c.Scope, l) {
+		how.clean = false
 	}
 	why := r.Why
 	switch l.State {

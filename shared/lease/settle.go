@@ -166,6 +166,11 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		l.recordBlockEpoch(p, c.Scope)
 		scheduled = f.scheduleReopen(p, &l, how.receipt)
 	}
+	lacksReport := !l.Accounted && !how.receipt.Partial
+	if leftWork && lacksReport {
+		f.expectReport(p, c.Scope, &l, s)
+		scheduled = f.scheduleReopenWithoutReport(p, c.Scope, &l, s)
+	}
 	ch.Leases = []Lease{l}
 	if s.ID != "" {
 		s.SetVersion++

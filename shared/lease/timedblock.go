@@ -21,7 +21,7 @@ const (
 	// markBlockEpoch is the epoch that the scope had when the lease ended. A claim or a check raises the
 	// epoch of the scope, and so cancels the time.
 	markBlockEpoch Mark = "block-epoch"
-	// markReopensAt says that the node has reported the end of the job, and that only remote work is unknown.
+	// markReopensAt says that the job has ended or its runner is lost, and that only remote work is unknown.
 	// The value is the time at which the scope should reopen, which is only shown to users.
 	markReopensAt Mark = "reopens-at"
 	// markFollowsUncheckedEnd is the Record.UncheckedEnd that the grant has taken.
@@ -34,15 +34,18 @@ const (
 	ActionReopenScheduled = "reopen-scheduled"
 	// ActionReopenCancelled says that a timed block has come to need an operator.
 	ActionReopenCancelled = "reopen-cancelled"
+	// ActionReportedLate says that a lost runner has reported unknown outcomes after its scope had reopened.
+	ActionReportedLate = "reported-late"
 )
 
 // TimedBlock is a block that ends by itself.
 type TimedBlock struct {
-	// ID is opaque. It changes when a further lease adds to the block, so that the time begins again.
+	// ID is opaque. It changes when a further lease adds to the block, or a lost runner reports. The time then
+	// begins again.
 	ID string
 	// ReopensAt is only shown to users. A restart of the authority can make the reopening later.
 	ReopensAt time.Time
-	// After is the ReopenAfter of the policy.
+	// After is the ReopenAfter of the policy, and the grace that a lost runner had left.
 	After time.Duration
 }
 
@@ -70,14 +73,15 @@ func (f Facts) FindTimedBlock(p Policy, r Record, unsettled []Lease) (TimedBlock
 	var ids []string
 	for _, l := range unsettled {
 		isReported := l.Accounted && l.IsReopenScheduled() // after a data loss, its node must report again
-		isUnclaimed := l.Marks[markBlockEpoch] == formatEpochMark(r)
-		if !isReported || !isUnclaimed {
+		hasTime := isReported || l.IsOfLostRunner()
+		if !hasTime || !l.isBlockUnclaimed(r) {
 			return TimedBlock{}, false
 		}
-		if at := l.reopensAt(); at.After(block.ReopensAt) {
+		if at := l.readTimeMark(markReopensAt); at.After(block.ReopensAt) {
 			block.ReopensAt = at
 		}
-		ids = append(ids, l.ID)
+		block.After = max(block.After, p.ReopenAfter+l.graceLeftAtEnd())
+		ids = append(ids, fmt.Sprint(l.ID, l.Accounted))
 	}
 	slices.Sort(ids)
 	block.ID = fmt.Sprint(r.Epoch, ids)
@@ -105,16 +109,19 @@ func (c Case) IsCheckingTimedBlock() bool {
 // ReopenAfterTime opens a scope whose block a replica has watched for the time of the policy. watched is the ID
 // of that block, and waited is the boottime since the replica first read it.
 //
+// Call it also when the block of a lost runner begins. It cancels the time if the evidence needs a check.
+//
 // The unknown effects are resolved as unknown, so that their nodes can forget them. That records no ordinal.
 func ReopenAfterTime(f Facts, p Policy, c Case, watched string, waited time.Duration) (Change, Answer) {
 	ch := f.Settle(p, c)
+	ch = ch.merge(f.reviewLostRunners(p, c.Apply(ch)))
 	c = c.Apply(ch)
 	block, isTimed := f.FindTimedBlock(p, c.Scope, c.Unsettled)
 	isDue := block.ID == watched && waited >= block.After
 	if !isTimed || !isDue {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope has no block whose time is over"}
 	}
-	why := fmt.Sprintf("the time of reopen_after, %s, has passed, and nobody has checked the provider", block.After)
+	why := fmt.Sprintf("the time of reopen_after, %s, has passed, and nobody has checked the provider", p.ReopenAfter)
 	opened := f.openScope(c, Authority, "scope-reopened", why)
 	opened.Scope.UncheckedEnd = fmt.Sprintf("%s was reopened without a check, %s after an unclean end: %s",
 		c.Scope.Scope, block.After, c.Scope.Reason)
@@ -127,6 +134,9 @@ func ReopenAfterTime(f Facts, p Policy, c Case, watched string, waited time.Dura
 
 func formatEpochMark(r Record) string { return strconv.FormatUint(uint64(r.Epoch), 10) }
 
+// isBlockUnclaimed reports whether nobody has claimed or checked the scope r since the end of l.
+func (l Lease) isBlockUnclaimed(r Record) bool { return l.Marks[markBlockEpoch] == formatEpochMark(r) }
+
 // recordBlockEpoch lets the time begin for a job that ends now, once its node has reported.
 func (l *Lease) recordBlockEpoch(p Policy, r Record) {
 	if p.AllowsTimedBlocks() && !l.Confirm {
@@ -134,35 +144,59 @@ func (l *Lease) recordBlockEpoch(p Policy, r Record) {
 	}
 }
 
-// scheduleReopen applies q, the report of its node, to an unsettled lease. It returns the audit line, if the time
-// begins. The stored evidence cannot decide that: it may lack effects, and keeps the first cause of each.
+// scheduleReopen applies q, the report of its node, to a lease. It returns the audit line, if the time begins or is
+// cancelled. The stored evidence cannot decide that: it may lack effects, and keeps the first cause of each.
 func (f Facts) scheduleReopen(p Policy, l *Lease, q Quiescence) []Audit {
-	if !l.hasMark(markBlockEpoch) || !q.leavesOnlyRemoteWork() {
-		l.Marks = l.Marks.without(markReopensAt)
+	if !l.Unsettled {
+		l.clearTime()
 		return nil
+	}
+	hasRemoteWork := q.Unknown > 0 || l.hasMark(markInterrupted)
+	if !l.hasMark(markBlockEpoch) || !hasRemoteWork || !p.isAllRemoteWork(q) {
+		return f.cancelTime(l, formatBlockReason(*l, q))
+	}
+	if l.IsOfLostRunner() { // its job may have been paused until now
+		l.clearTime()
 	}
 	if l.IsReopenScheduled() || !p.AllowsTimedBlocks() {
 		return nil
 	}
-	at := f.Stamp().Add(p.ReopenAfter).UTC()
-	l.setMark(markReopensAt, at.Format(time.RFC3339Nano))
-	reason := fmt.Sprintf("only remote work is unknown, so the lease blocks the scope for %s (reopen_after)", p.ReopenAfter)
+	return f.beginTime(l, p.ReopenAfter, "only remote work is unknown")
+}
+
+// beginTime lets l block its scope for a time, and returns the audit line.
+func (f Facts) beginTime(l *Lease, d time.Duration, why string) []Audit {
+	l.setTimeMark(markReopensAt, f.Stamp().Add(d))
+	reason := fmt.Sprintf("%s, so the lease blocks the scope for %s (reopen_after)", why, d)
 	return []Audit{f.newAuditLine(Authority, ActionReopenScheduled, *l, reason)}
 }
 
-// leavesOnlyRemoteWork reports whether q lists all that is unknown, and that is raw connections or the killed
-// command.
-func (q Quiescence) leavesOnlyRemoteWork() bool {
-	unknown := q.listUnknown()
-	isComplete := !q.Partial && len(unknown) >= q.Unknown
-	needsCheck := func(e effect.Effect) bool { return !isRemoteWork(e) }
-	return isComplete && len(unknown) > 0 && !slices.ContainsFunc(unknown, needsCheck)
+// cancelTime leaves the block by l to a check. It returns the audit line, if the time had begun.
+func (f Facts) cancelTime(l *Lease, why string) []Audit {
+	if !l.IsReopenScheduled() {
+		return nil
+	}
+	l.clearTime()
+	return []Audit{f.newAuditLine(Authority, ActionReopenCancelled, *l, "it no longer reopens by itself: "+why)}
 }
 
-// isRemoteWork reports whether e stands for work that the sidecar could not read.
-func isRemoteWork(e effect.Effect) bool {
+func (l *Lease) clearTime() { l.Marks = l.Marks.without(markReopensAt, markLostRunner) }
+
+// isAllRemoteWork reports whether q lists all that is unknown, and the time of p covers that.
+func (p Policy) isAllRemoteWork(q Quiescence) bool {
+	unknown := q.listUnknown()
+	isComplete := !q.Partial && len(unknown) >= q.Unknown
+	needsCheck := func(e effect.Effect) bool { return !p.isRemoteWork(e) }
+	return isComplete && !slices.ContainsFunc(unknown, needsCheck)
+}
+
+// isRemoteWork reports whether e is a raw connection or a killed command that the time of p covers.
+func (p Policy) isRemoteWork(e effect.Effect) bool {
 	if e.State != effect.Unknown || e.Key != "" {
 		return false
+	}
+	if e.UnknownCause == effect.CauseConnectionCut {
+		return p.CoversInterruptions
 	}
 	return e.UnknownCause == effect.CauseConnection || isRecordOfKill(e)
 }
@@ -178,11 +212,6 @@ func isRecordOfKill(e effect.Effect) bool {
 // IsReopenScheduled reports whether the time of Policy.ReopenAfter has begun for l. It stays true when the time
 // is cancelled: ask [Facts.FindTimedBlock] whether the scope reopens.
 func (l Lease) IsReopenScheduled() bool { return l.hasMark(markReopensAt) }
-
-func (l Lease) reopensAt() time.Time {
-	at, _ := time.Parse(time.RFC3339Nano, l.Marks[markReopensAt]) // zero without the mark
-	return at
-}
 
 // reopenSlack is how much later than ReopensAt a scope can reopen without a restart: the time begins and ends
 // with a sweep.

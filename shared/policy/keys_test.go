@@ -103,3 +103,13 @@ func TestReopen_RejectsAWrongValueAndACheckBesideIt(t *testing.T) {
 		require.Contains(t, problems[0].Path, key)
 	}
 }
+
+func TestReopenCovers_RejectsAWrongValueAndAMissingTime(t *testing.T) {
+	t.Parallel()
+	listProblems := func(covers policy.ReopenCovers) []policy.Problem {
+		return policy.Config{Version: 1, Rules: []policy.Rule{{Match: "*", ReopenCovers: covers}}}.Problems()
+	}
+	require.Contains(t, listProblems("all")[0].Text, "interruptions")
+	require.Contains(t, listProblems(policy.CoversInterruptions)[0].Text, "set reopen_after in the same rule")
+	require.Empty(t, listProblems(policy.CoversConnections), "it exempts a scope from an earlier rule")
+}

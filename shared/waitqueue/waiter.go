@@ -65,17 +65,19 @@ type Waiter struct {
 	Covered bool `json:"-"`
 	// Options are as the job has sent them, and go to the rules with each Request. Zero: it has sent none.
 	Options lease.RequestOptions `json:"options,omitzero"`
+	// Confined says that its job has no network but the sidecar, which the policy of a device can require.
+	Confined bool `json:"confined,omitempty"`
+	// OneJob says that its sidecar ends with its job.
+	OneJob bool `json:"one_job,omitempty"`
 
 	// Devices has an entry for each device that the authority is to choose; see AsksForDevices. The grant
-	// fills in their scopes. Only such a request has the next four fields, which are set when it arrives.
+	// fills in their scopes. Only such a request has the next three fields, which are set when it arrives.
 	Devices []DeviceAsk `json:"devices,omitempty"`
 	// Enclosed says that its job runs inside the hold of a device, as its sidecar knows.
 	Enclosed bool `json:"enclosed,omitempty"`
 	// Nested says that its operation had a lease whose holder may wait for it. It may then take a device that
 	// is set aside for an earlier waiter, which could otherwise wait for ever.
 	Nested bool `json:"nested,omitempty"`
-	// Confined says that its job has no network but the sidecar, which the policy of a device can require.
-	Confined bool `json:"confined,omitempty"`
 	// SessionTTL is the ttl of Session, which the policy of a device must allow. Zero: it is not checked yet.
 	SessionTTL time.Duration `json:"session_ttl,omitempty"`
 
@@ -186,6 +188,8 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable, Rollback: w.Rollback,
 		Reservation: a.Reservation, Override: a.Override, Live: w.Live, Covered: w.Covered, IfKept: w.IfKept,
 		Finishing: w.Finishing || w.Continues, GivenBackBy: a.GivenBackBy, Options: w.Options,
+		Confined: w.Confined,
+		OneJob:   w.OneJob,
 	}
 }
 

@@ -66,11 +66,16 @@ func ToResolutions(all []lease.Resolution) []*pb.Resolution {
 	return out
 }
 
-// ToEffects converts; node is where the effects were journalled.
+// ToEffects converts; node is where the effects were journalled. Unlike ToEffect, it keeps the cause of an open
+// raw connection. That tells it from a write, if the node never reports again.
 func ToEffects(all []effect.Effect, node string) []*pb.Effect {
 	var out []*pb.Effect
 	for _, e := range all {
-		out = append(out, ToEffect(e, node))
+		m := ToEffect(e, node)
+		if e.Open() && e.UnknownCause == effect.CauseConnection {
+			m.UnknownCause = new(string(e.UnknownCause))
+		}
+		out = append(out, m)
 	}
 	return out
 }

@@ -98,8 +98,12 @@ func TestFC12_TheWorkOfADeadCallerHasAnUnknownOutcome(t *testing.T) {
 			r := <-s.Authority.Releases()
 			require.Equal(t, lease.CallerGone, r.Why)
 			require.Equal(t, c.unknown, r.Unknown)
+			reason := "it was killed before it had ended"
+			if c.away { // nobody has seen the caller leave, and its process is this test
+				reason = "its hold has ended, and its process may still run"
+			}
 			for _, e := range r.Left {
-				require.Equal(t, []string{"command", "migrate", "it was killed before it had ended"}, []string{e.Provider, e.Operation, e.Reason})
+				require.Equal(t, []string{"command", "migrate", reason}, []string{e.Provider, e.Operation, e.Reason})
 			}
 		})
 	}

@@ -16,6 +16,13 @@ func (p Permit) AddUnreadWrites(n int64) {
 	}
 }
 
+// CountAsRead notes that one of the sent writes of the lease was a raw connection that has carried only reads.
+func (p Permit) CountAsRead() {
+	if c := p.findCounter(); c != nil {
+		c.reads.Add(1)
+	}
+}
+
 func (p Permit) findCounter() *leaseCounter {
 	if p.hold == nil {
 		return nil
@@ -23,22 +30,36 @@ func (p Permit) findCounter() *leaseCounter {
 	return p.hold.counter.Load()
 }
 
-// HasReadAllWrites reports whether a lease has no unread write. It is false if no hold has the lease, or if it is
-// older than this process.
-func (g *Gate) HasReadAllWrites(lease string) bool {
+// findWholeCounter returns nil if no hold has the lease, or if it is older than this process.
+func (g *Gate) findWholeCounter(lease string) *leaseCounter {
 	g.counters.mu.Lock()
 	defer g.counters.mu.Unlock()
 	c := g.counters.byLease[lease]
-	return c != nil && !c.restored && c.unread.Load() == 0
+	if c == nil || c.restored {
+		return nil
+	}
+	return c
+}
+
+// HasReadAllWrites reports whether a lease has no unread write. It is false if no hold has the lease, or if it is
+// older than this process.
+func (g *Gate) HasReadAllWrites(lease string) bool {
+	c := g.findWholeCounter(lease)
+	return c != nil && c.unread.Load() == 0
+}
+
+// HasSentOnlyReads reports whether nothing that may be a write was sent under a lease. It is false if no hold has the
+// lease, or if it is older than this process.
+func (g *Gate) HasSentOnlyReads(lease string) bool {
+	c := g.findWholeCounter(lease)
+	return c != nil && c.sent.Load() == c.reads.Load()
 }
 
 // CountSentWrites returns how many writes were sent under a lease. known is false if no hold has the
 // lease, or if it is older than this process.
 func (g *Gate) CountSentWrites(lease string) (n uint64, known bool) {
-	g.counters.mu.Lock()
-	defer g.counters.mu.Unlock()
-	c := g.counters.byLease[lease]
-	if c == nil || c.restored {
+	c := g.findWholeCounter(lease)
+	if c == nil {
 		return 0, false
 	}
 	return uint64(max(c.sent.Load(), 0)), true

@@ -191,7 +191,10 @@ func (j *Journal) Refuse(e effect.Effect, code string) {
 func (j *Journal) Leave(e effect.Effect, reason string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if _, known := j.index.get(e.ID); known {
+	earlier, known := j.index.get(e.ID)
+	// Nested holds share one record, and the work that may still run counts for it.
+	replacesKill := earlier.State == effect.Unknown && e.UnknownCause == effect.CauseEndNotSeen
+	if known && !replacesKill {
 		return
 	}
 	e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()

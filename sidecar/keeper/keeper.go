@@ -36,6 +36,7 @@ type Config struct {
 	FetchPause    time.Duration // as in node.Config
 	Grace         time.Duration // the same
 	CacheLostAt   time.Time     // the same
+	OneJob        bool          // the same
 	Cache         *cache.Cache
 	LockFile      lease.LockFile
 	Gate          Gate
@@ -131,6 +132,7 @@ func (cfg *Config) nodeConfig(nonce string) node.Config {
 		Node: cfg.Node, BootID: cfg.BootID, LockFile: cfg.LockFile, Nonce: nonce, Budget: cfg.Budget, SettleTimeout: cfg.SettleTimeout,
 		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(), Grace: cfg.Grace,
 		CacheLostAt: cfg.CacheLostAt, SearchesProcesses: cfg.Search != nil, HasDeclaredEffect: cfg.hasDeclaredEffect,
+		OneJob: cfg.OneJob,
 	}
 	rand.Read(c.Seed[:]) // never fails
 	if cfg.Cleaner != nil {

@@ -113,6 +113,7 @@ func (k *Keeper) ReleaseAll(ctx context.Context) error {
 		return err
 	}
 	for _, h := range held {
+		k.ReportCancel(h.Term.Key)                                                                              // its job has not ended by itself
 		if _, err := k.Release(ctx, h.Term.Key, node.Ending{}); err != nil && !errors.Is(err, node.ErrNoHold) { // it went with another
 			return fmt.Errorf("release %s: %w", h.Term.Scope, err)
 		}
@@ -132,6 +133,9 @@ func (k *Keeper) Abandon(key ownership.Key) { k.postEvent(node.Abandon{Hold: key
 // Silence reports that the work of a caller (Binding.Work) has stopped completely. If its hold was lost, the
 // end counts as applied from then on (DESIGN 3, Session 7).
 func (k *Keeper) Silence(key ownership.Key) { k.postEvent(node.Silent{Hold: key}) }
+
+// ReportCancel reports that the work under a hold was told to end, as node.Cancelled does.
+func (k *Keeper) ReportCancel(key ownership.Key) { k.postEvent(node.Cancelled{Hold: key}) }
 
 // ReportPaused reports that the work of a caller is paused, as node.Paused does.
 func (k *Keeper) ReportPaused(key ownership.Key, period boottime.Instant) {

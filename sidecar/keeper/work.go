@@ -156,8 +156,14 @@ func (k *Keeper) countEffects(c node.Count, listsRecent bool) node.Counted {
 	if gate, ok := k.cfg.Gate.(writeCounter); ok {
 		counted.SentWrites.N, counted.SentWrites.Known = gate.CountSentWrites(c.Lease)
 	}
+	if gate, ok := k.cfg.Gate.(readCounter); ok {
+		counted.SentNoWrite = gate.HasSentOnlyReads(c.Lease)
+	}
 	return counted
 }
+
+// readCounter is a Gate that knows whether anything but reads was sent under a lease.
+type readCounter interface{ HasSentOnlyReads(lease string) bool }
 
 // recentLister is an Effects that remembers the last settled effects of a lease. The authority stores them
 // in the transaction of the release, and shows them to users.

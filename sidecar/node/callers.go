@@ -116,10 +116,12 @@ type Ending struct {
 	// NoWait says that the caller does not wait for the authority's response. The release may then wait
 	// a moment for another message, so that one transaction decides both.
 	NoWait bool
-	// Result is how the work has ended. It is only shown to users.
+	// Result is how the work has ended.
 	Result lease.JobResult
 	// Crashed says that the command has exited by itself as if killed, and that its caller has recorded that.
 	Crashed bool `json:",omitempty"`
+	// Bypassed says that a confined job has used a socket that the sidecar does not see.
+	Bypassed bool `json:",omitempty"`
 }
 
 // Held is one hold with what belongs to its caller.
@@ -209,6 +211,7 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 	n.clients.trackRequest(r)
 	n.jobs.onBindingChanged(r)
 	for _, h := range r.holds {
+		h.hasSeenWorkEnd = h.hasSeenWorkEnd && !h.stage.isHeld() // a new caller may follow one that has died
 		if wasPausable != r.Binding.Pausable || wasGated != r.isGated() {
 			n.suspension.onWorkChanged(h)
 		}
@@ -257,6 +260,7 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 	e.Result = lease.JobResult{} // a retry that adds only a result is still bare
 	for _, h := range named.holdsForKey() {
 		h.recordJobResult(result)
+		n.interruptions.onRelease(h, result, e.Crashed)
 		if h.stage.isHeld() {
 			h.statesSuccess = result.Status == lease.JobSucceeded
 		}

@@ -26,6 +26,7 @@
 //	delegations.go, uses.go     a scope stays on this node, which grants it and reports that
 //	releases.go, quiescence.go  a lease is released when nothing acts under it
 //	survivors.go                and when a search has found none of its processes
+//	interruptions.go            its release says whether its job has ended by itself
 //	ports.go                    and when none of them has a port of its device open
 //	resethooks.go, results.go   a reset hook runs before the release, and a success is kept until it is recorded
 //	accounts.go                 the node reports the effects of a lease that ended without a release

@@ -132,6 +132,9 @@ type endState struct {
 	// activity is what is known of the caller's work. It begins as working, also for a caller without work, and
 	// only rises.
 	activity activity
+	// hasSeenWorkEnd says that the caller's work has ended for certain: its caller has left or died, or the machine
+	// has rebooted. A timeout raises only activity. It is stored.
+	hasSeenWorkEnd bool
 	// graceUntil is set when a hold whose work may still run is lost at its deadline. This process may have been
 	// paused, and a release may be unread. So a caller that leaves does not count as stopped before this time.
 	// It has nothing to do with the grace of the session. Zero means no such wait.

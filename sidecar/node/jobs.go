@@ -55,6 +55,7 @@ type jobState struct {
 	wasRun      bool        // it has supervised a command
 	hasTimedOut bool        // its caller has not come back after a restart
 	hasLeftJob  bool        // its command has ended, and it stays held only for debugging
+	isCancelled bool        // its caller has reported a cancel before its release
 	// omitsUnfenced says that its holds do not report a missing fence: it shares a lease, or a member was confined,
 	// had a request fenced, or has made that report. It is not stored, because a restored hold reports nothing.
 	omitsUnfenced bool

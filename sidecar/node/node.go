@@ -34,6 +34,7 @@ type Config struct {
 	Resets        func(scope.Scope) bool // whether a scope has a reset hook; nil: none has
 	Grace         time.Duration          // how long a hold with paused work outlasts its hard deadline
 	CacheLostAt   time.Time              // when a damaged cache was last replaced; zero: never
+	OneJob        bool                   // the sidecar ends with its job
 	// SearchesProcesses says that Work.Search is answered. Without it, the work of a caller counts as
 	// stopped when the authority would grant its scope to others.
 	SearchesProcesses bool
@@ -50,39 +51,40 @@ type Node struct {
 	timers timers
 
 	// Each part has one job, and a file of that name.
-	holds       holds
-	records     records
-	session     session
-	heartbeat   heartbeat
-	trust       trust
-	versions    versions
-	sets        sets
-	requests    requests
-	queue       queue
-	former      formerRequests
-	sharing     sharing
-	turns       turns
-	claims      claims
-	limits      limits
-	callers     callers
-	clients     clients
-	losses      losses
-	reclaims    reclaims
-	suspension  suspension
-	ties        ties
-	jobs        jobs
-	quiescence  quiescence
-	survivors   survivors
-	releases    releases
-	resetHooks  resetHooks
-	strays      strays
-	accounts    accounts
-	results     results
-	plannedEnds plannedEnds
-	endedLeases endedLeases
-	delegations delegations
-	uses        uses
-	useReports  useReports
+	holds         holds
+	records       records
+	session       session
+	heartbeat     heartbeat
+	trust         trust
+	versions      versions
+	sets          sets
+	requests      requests
+	queue         queue
+	former        formerRequests
+	sharing       sharing
+	turns         turns
+	claims        claims
+	limits        limits
+	callers       callers
+	clients       clients
+	losses        losses
+	reclaims      reclaims
+	suspension    suspension
+	ties          ties
+	jobs          jobs
+	quiescence    quiescence
+	survivors     survivors
+	interruptions interruptions
+	releases      releases
+	resetHooks    resetHooks
+	strays        strays
+	accounts      accounts
+	results       results
+	plannedEnds   plannedEnds
+	endedLeases   endedLeases
+	delegations   delegations
+	uses          uses
+	useReports    useReports
 }
 
 // New starts a process on what the former one has left.
@@ -116,6 +118,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.ties = ties{Node: n, byProcess: map[string]holdSet{}, byJob: map[ownership.Job]holdSet{}}
 	n.jobs = jobs{Node: n, runs: map[Binding]holdSet{}, all: map[jobKey]holdSet{}, detached: map[jobKey]holdSet{}}
 	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
+	n.interruptions = interruptions{n}
 	n.survivors = survivors{Node: n, byHold: map[*hold]*holdProcesses{}, reporting: map[string]bool{}}
 	n.releases = releases{Node: n}
 	n.resetHooks = resetHooks{Node: n, due: holdSet{}}
@@ -207,11 +210,13 @@ func (n *Node) dispatchReply(r *Reply) {
 func (n *Node) dispatchEffectCount(c Counted) {
 	id := c.Of.Lease
 	q := lease.Quiescence{Unknown: c.Unknown, Left: c.Left, Partial: !n.accounts.isCovered(id)}
+	q.Interrupted = n.accounts.covers[id].Interrupted
 	switch c.Of.purpose {
 	case toRelease:
 		n.withHold(c.Of.hold, func(h *hold) {
 			h.unfenced = c.Unfenced
 			h.sentWrites = c.SentWrites
+			q.SentNoWrite = c.SentNoWrite && h.isFenced() && !h.shared // a step does not know the rest of its job
 			n.releases.onEffectsCounted(h, q)
 		})
 	case toGiveBack:

@@ -112,11 +112,23 @@ func (n *quiescence) requestKill(h *hold) {
 
 func (n *quiescence) markWorkStopped(h *hold) {
 	n.survivors.onConnectionClosed(h)
+	n.noteWorkEnd(h)
 	if n.timers.dueAt(h, workTimeout) != 0 && !n.hasPassed(h.graceUntil) {
 		n.timers.set(h, workTimeout, h.graceUntil)
 		return
 	}
 	h.activity = max(h.activity, stopped)
+}
+
+// noteWorkEnd stores that the work of h has ended, if a restart could otherwise doubt that.
+func (n *quiescence) noteWorkEnd(h *hold) {
+	if h.request.Binding.Work == "" || h.hasSeenWorkEnd {
+		return
+	}
+	h.hasSeenWorkEnd = true
+	if h.stage == draining || h.stage == silencing {
+		n.records.putHold(h)
+	}
 }
 
 // onCallerConfirmedStop handles the caller's report that its work has stopped completely.
@@ -162,7 +174,7 @@ func (n *quiescence) recordKilledWork(h *hold) {
 		return
 	}
 	t := &h.term
-	n.work.Leave = append(n.work.Leave, effect.Effect{
+	e := effect.Effect{
 		ID:        t.Lease,
 		Lease:     t.Lease,
 		Scope:     t.Scope,
@@ -173,7 +185,13 @@ func (n *quiescence) recordKilledWork(h *hold) {
 		Declared:  true,
 		StartedAt: n.now.Wall,
 		Reason:    "it was killed before it had ended",
-	})
+	}
+	wasSearchedFor := n.cfg.SearchesProcesses && h.request.Binding.Supervised && h.request.Binding.PID != 0
+	if !h.hasSeenWorkEnd && !wasSearchedFor {
+		e.UnknownCause = effect.CauseEndNotSeen
+		e.Reason = "its hold has ended, and its process may still run"
+	}
+	n.work.Leave = append(n.work.Leave, e)
 }
 
 // onSessionEnded forgets versions, which mean nothing in the next session.

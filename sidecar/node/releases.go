@@ -5,7 +5,6 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -16,6 +15,9 @@ type releases struct{ *Node }
 // startRelease closes the gate of a hold, which is shown as Releasing or Lost from now on. What still runs
 // after settle_timeout is cut, so that no hanging call keeps a scope.
 func (n *releases) startRelease(h *hold, shown ownership.State, why ownership.Reason, detail string) {
+	if why != ownership.ReleasedByCaller {
+		n.interruptions.onEndWithoutRelease(h)
+	}
 	n.holds.setState(h, shown, why, detail)
 	switch {
 	case h.stage == asked:
@@ -100,10 +102,9 @@ func (n *releases) settleConnectionsIfSucceeded(h *hold) {
 	n.work.Succeeded = append(n.work.Succeeded, success)
 }
 
-// settleCommandIfCrashed needs a job that could only act through the sidecar. A device has ports that bypass it.
+// settleCommandIfCrashed needs a job that could only act through the sidecar.
 func (n *releases) settleCommandIfCrashed(h *hold) {
-	isFenced := h.request.Confined && h.term.Scope.Kind() != scope.Device
-	if h.ending.Crashed && isFenced && h.term.State != ownership.Lost {
+	if h.ending.Crashed && h.isFenced() && h.term.State != ownership.Lost {
 		n.work.Crashed = append(n.work.Crashed, h.term.Lease)
 	}
 }

@@ -256,6 +256,7 @@ func (n *requests) sendAttempt(r *request) {
 		Holder:  r.Holder,
 		Purpose: r.Purpose,
 		Manner:  r.Manner,
+		OneJob:  n.cfg.OneJob,
 		Live:    true,
 		Covered: r.covers == coversStored,
 		Wait:    max(r.startedAt.Add(r.Wait).Sub(n.now.Boot), 0),

@@ -109,6 +109,9 @@ func (n restart) chooseNonce() {
 
 func (n restart) isSameBoot() bool { return n.stored.Session.BootID == n.cfg.BootID }
 
+// hasRebooted is false if the last session has ended, because its record has the only boot id.
+func (n restart) hasRebooted() bool { return n.stored.Session.BootID != "" && !n.isSameBoot() }
+
 // previousDeadline returns the hard deadline of the previous process. That can have had other settings: the
 // authority counts the ttl of its session, and only its margin was checked against the lock delay.
 func (n restart) previousDeadline() boottime.Instant {
@@ -134,6 +137,9 @@ func (n restart) restoreCovers() {
 		}
 		n.accounts.covers[c.Lease] = c
 		n.work.Retell = append(n.work.Retell, c.Lease)
+		if c.Epoch == 0 && !n.isSameBoot() { // a power cut may have lost the record of its hold
+			n.interruptions.setInterrupted(c.Lease, true)
+		}
 	}
 }
 
@@ -215,6 +221,8 @@ func (n restart) resumeHold(h *hold, c HoldRecord) {
 	case dead || !n.isSameBoot():
 		h.activity = stopped
 	}
+	hasCallerDied := c.Binding.PID != 0 && !runs
+	h.hasSeenWorkEnd = c.WorkEnded || hasCallerDied || n.hasRebooted()
 	first := h.request.holds[0]
 	switch {
 	case end != ownership.NoReason:

@@ -41,6 +41,7 @@ type testBed struct {
 	leftEffects   []effect.Effect
 	supersedable  bool // what the authority says of its grants
 	unknown       int  // effects of each lease without an outcome
+	sentNoWrite   bool // under any lease
 	kills         int
 	survivors     []node.Survivor // what each search finds
 	lastSearch    node.Search
@@ -132,7 +133,7 @@ func (b *testBed) performWork(w *node.Work) {
 		b.applyEvent(node.Searched{Hold: s.Hold, Survivors: b.survivors})
 	}
 	for _, c := range w.Count {
-		b.applyEvent(node.Counted{Of: c, Unknown: b.unknown})
+		b.applyEvent(node.Counted{Of: c, Unknown: b.unknown, SentNoWrite: b.sentNoWrite})
 	}
 }
 

@@ -144,6 +144,8 @@ type HoldRecord struct {
 	StoredJob *StoredJob `json:"job_leases,omitempty"` // nil: it is alone in its job. Data 0.4: it is always nil
 
 	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none. Data 0.3: it is always nil
+
+	WorkEnded bool `json:"work_ended,omitempty"` // the node has seen the end of its caller's work
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.
@@ -174,6 +176,8 @@ type Cover struct {
 	//
 	// Data 0.2: only builds between it and 0.3 have set it. LeaseResult has replaced it.
 	Succeeded bool `json:"succeeded,omitempty"`
+	// Interrupted says that the job did not end by itself.
+	Interrupted bool `json:"interrupted,omitempty"`
 }
 
 // LeaseResult is the successful ordinal and the failed reset of a lease. It outlives the hold and the
@@ -400,6 +404,7 @@ func (h *hold) toRecord() HoldRecord {
 		c.Succeeded = h.ending.Succeeded
 		c.HandOnTo = h.ending.HandOnTo
 		c.Keeps = h.keeps
+		c.WorkEnded = h.hasSeenWorkEnd
 	}
 	return c
 }

@@ -229,6 +229,7 @@ func TestInit_WritesReopenAfterForEnvironments(t *testing.T) {
 		s, err := scope.Parse(name)
 		require.NoError(t, err)
 		require.Equal(t, want, cfg.Policy.Find(s).Policy.ReopenAfter, name)
+		require.Equal(t, want > 0, cfg.Policy.Find(s).Policy.CoversInterruptions, name)
 	}
 
 	again := []string{"init", "--dir", dir, "--user", currentUser(t), "--reopen-after"}

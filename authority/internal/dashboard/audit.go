@@ -261,6 +261,7 @@ func allAuditTopics() []auditTopic {
 			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
 			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},
 			{lease.ActionReopenScheduled, "began the time until the reopening of"}, {lease.ActionReopenCancelled, "reported that only a check can reopen"},
+			{lease.ActionReportedLate, "reported an unknown outcome after the reopening of"},
 		}},
 		{"resets", [][2]string{
 			{lease.ActionResetDue, "closed, until its reset,"}, {lease.ActionResetFailed, "failed to reset, and will retry,"},

@@ -82,6 +82,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("older replicas", 15, a.useOlderReplicas)
 	a.drawFeature("reset hooks", 50, a.varyHooks)
 	a.drawFeature("timed blocks", 50, a.useTimedBlocks)
+	a.drawFeature("interruptions", 50, a.coverInterruptions)
 	a.completeInventory()
 }
 

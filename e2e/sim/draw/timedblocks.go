@@ -68,3 +68,50 @@ func (a *generator) disturbTime(t target, at time.Duration) {
 		story.Partition{Node: t.job.On, For: a.drawDuration()},
 	))
 }
+
+// coverInterruptions lets most times cover interruptions, and gives most nodes jobs that need no report. It also
+// draws a scope of its own, whose holder is cancelled, hangs or loses its machine.
+func (a *generator) coverInterruptions() {
+	for i, line := range a.lines {
+		switch v := line.Do.(type) {
+		case story.Scope:
+			v.Interruptions = v.ReopenAfter > 0 && !a.OneIn(4)
+			a.lines[i].Do = v
+		case story.Node:
+			v.Confines = a.OneIn(2)
+			v.OneJob = a.OneIn(2)
+			a.lines[i].Do = v
+		}
+	}
+	s := story.Scope{Name: "environment:covered", ReopenAfter: time.Second + a.UpTo(8*time.Second), Interruptions: true}
+	a.addLine(0, s)
+	start := a.begin + a.UpTo(a.busy-a.begin)
+	holder := a.extraJob(start, s.Name)
+	holder.Raw = !a.OneIn(4)
+	holder.Command = a.OneIn(2)
+	holder.Unkillable = a.OneIn(3)
+	holder.Calls = 4
+	holder.Each = a.UpTo(5 * time.Second)
+	holder.Rest = a.UpTo(5 * time.Second)
+	a.addJob(holder)
+	next := a.extraJob(start+time.Second, s.Name)
+	next.Job += "c"
+	next.Patient = a.OneIn(2)
+	a.addJob(next)
+	a.interruptJob(holder, start+2*time.Second+a.UpTo(5*time.Second))
+}
+
+func (a *generator) interruptJob(j job, at time.Duration) {
+	away := a.UpTo(3 * time.Minute)
+	if a.OneIn(6) {
+		a.addLine(at, story.Pause{Job: j.Job, For: away})
+		a.addLine(at, story.ForceRelease{Scope: j.Scopes[0]})
+		return
+	}
+	a.addLine(at, oneOf[story.Verb](a,
+		story.Kill{Job: j.Job, Term: !a.OneIn(3)},
+		story.Crash{Node: j.On, For: away},
+		story.Partition{Node: j.On, For: away},
+		story.PowerCut{Node: j.On, For: away},
+	))
+}

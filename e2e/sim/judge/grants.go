@@ -48,6 +48,7 @@ func containsLease(leases []lease.Lease, id string) bool {
 type request struct {
 	leases                  []string
 	heir, ifKept, overrides bool
+	needsNoReport           bool
 	checksFor               []scope.Scope // of the job whose check it is
 }
 

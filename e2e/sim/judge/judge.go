@@ -39,7 +39,8 @@ type Judge struct {
 	hooks        hooks
 	inventories  []inventory // oldest first
 	clonedNodes  map[string]bool
-	lostCovers   map[string]bool // by lease id
+	lostCovers   map[string]bool          // by lease id
+	storedAt     map[string]time.Duration // by effect; see NoteStored
 
 	sessions           []keptSession // written since the last data loss
 	sessionsBeforeLoss []keptSession
@@ -137,6 +138,7 @@ func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.P
 		grants:    map[grantKey]*Grant{},
 		uses:      map[grantKey]*Grant{},
 		scopes:    map[scope.Scope]*ledger{},
+		storedAt:  map[string]time.Duration{},
 		requests:  map[string]request{},
 		refusedBy: map[string]reservation.Reservation{},
 	}
@@ -258,6 +260,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 	j.checkNotFrozen(g, j.TransactionBegan)
 	j.checkJobNotFrozen(g, j.TransactionBegan)
 	j.checkTraces(g, by.Ended)
+	j.checkTimeAfterInterruption(g)
 	j.checkInService(g)
 	of.setLastGrant(g)
 	of.held = append(of.held, g)

@@ -16,9 +16,19 @@ type remoteWork struct {
 	effects    []string
 	stoppedAt  time.Duration // when the report of its node was committed; zero: not yet
 	needsCheck bool          // a data loss, a quarantine or a claim has come since the work began
+
+	commands      []func() bool // each reports whether a command still runs
+	hasSent       bool
+	isInterrupted bool // and may have started remote work
 }
 
-// BeganRemoteWork is Began for a raw connection or a command.
+// BeganCommand is Began for a command.
+func (g *Grant) BeganCommand(effect string, isRunning func() bool) {
+	g.BeganRemoteWork(effect)
+	g.remote.commands = append(g.remote.commands, isRunning)
+}
+
+// BeganRemoteWork is Began for a raw connection.
 func (g *Grant) BeganRemoteWork(effect string) {
 	g.Began(effect)
 	g.remote.effects = append(g.remote.effects, effect)
@@ -66,7 +76,14 @@ func (j *Judge) applyReopenAfter(r lease.Record) {
 func (j *Judge) isTimeOver(t trace) bool {
 	work := t.under.remote
 	policy := t.under.ledger.policy
-	isRemote := policy.OnUncleanEnd == lease.ReconcileAfter && slices.Contains(work.effects, t.effect)
-	hasWaited := work.stoppedAt != 0 && j.now()-work.stoppedAt >= policy.ReopenAfter
-	return isRemote && hasWaited && !work.needsCheck
+	if policy.OnUncleanEnd != lease.ReconcileAfter || work.needsCheck {
+		return false
+	}
+	if work.stoppedAt == 0 {
+		return j.isLostRunnersTimeOver(t)
+	}
+	isRemote := slices.Contains(work.effects, t.effect)
+	hasWaited := j.now()-work.stoppedAt >= policy.ReopenAfter
+	isRunning := slices.ContainsFunc(work.commands, func(isRunning func() bool) bool { return isRunning() })
+	return isRemote && hasWaited && !isRunning
 }

@@ -97,6 +97,8 @@ func (c *call) send(err error) {
 	c.Calls++
 	c.notes.Say("%s sends a call under %s", c.job, c.grant)
 	c.watch.checkConfirmed(c)
+	c.permit.AddSentWrites(1)
+	c.grant.NoteSent()
 	if c.job.plan.Raw {
 		c.grant.BeganRemoteWork(c.id)
 	} else {

@@ -47,7 +47,7 @@ func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
 	j.command.stream, j.command.startedAt = s, j.host.agenda.Now()
 	for _, t := range under {
 		g := j.host.judge.Grant(t.Lease, t.Epoch)
-		g.BeganRemoteWork(t.Lease)
+		g.BeganCommand(t.Lease, func() bool { return j.host.commandRuns(node.Binding{PID: -j.pid}) })
 		j.command.under, j.command.names = append(j.command.under, g), append(j.command.names, t.Lease)
 	}
 	j.doNextStep()

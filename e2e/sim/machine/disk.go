@@ -185,12 +185,19 @@ func (j *journal) open(p *process, retell []string) {
 		e.needsReport = true
 		if e.Open() {
 			e.State = effect.Unknown
-			e.UnknownCause = effect.CauseSidecarStop
+			e.UnknownCause = findCauseAfterRestart(e.Effect)
 		}
 		if !e.isSettled() || slices.Contains(retell, e.Lease) {
 			j.entries = append(j.entries, e)
 		}
 	}
+}
+
+func findCauseAfterRestart(e effect.Effect) effect.UnknownCause {
+	if e.UnknownCause == effect.CauseConnection {
+		return effect.CauseConnectionCut
+	}
+	return effect.CauseSidecarStop
 }
 
 func (j *journal) flush(done func(error)) { j.file.write(write{apply: j.store, done: done}) }
@@ -221,11 +228,17 @@ func (j *journal) recordIntent(e effect.Effect, durable func(error)) {
 }
 
 func (j *journal) recordKilledWork(e effect.Effect) {
-	if j.findEntry(e.ID) == nil {
-		e.State, j.hasUnsavedKilledWork = effect.Unknown, true
+	e.State = effect.Unknown
+	switch earlier := j.findEntry(e.ID); {
+	case earlier == nil:
 		j.entries = append(j.entries, entry{Effect: e, needsReport: true})
-		j.flushSoon()
+	case earlier.State == effect.Unknown && e.UnknownCause == effect.CauseEndNotSeen:
+		earlier.Effect = e
+	default:
+		return
 	}
+	j.hasUnsavedKilledWork = true
+	j.flushSoon()
 }
 
 func (j *journal) findEntry(id string) *entry {

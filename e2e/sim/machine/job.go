@@ -48,12 +48,13 @@ type Job struct {
 	attempt *attempt // nil: it has no key
 	family
 
-	startedAt  time.Duration
-	grants     []*judge.Grant // that it works under
-	isSettling bool           // it has done its work, and releases later
-	refusedFor *lease.Summary // the holder in the last response to its request; may be nil
-	queuedAs   string         // the last name that its request had in the queue
-	succeeded  bool           // its sidecar has taken that with its release, and not acknowledged it yet
+	startedAt   time.Duration
+	grants      []*judge.Grant // that it works under
+	isSettling  bool           // it has done its work, and releases later
+	isCancelled bool
+	refusedFor  *lease.Summary // the holder in the last response to its request; may be nil
+	queuedAs    string         // the last name that its request had in the queue
+	succeeded   bool           // its sidecar has taken that with its release, and not acknowledged it yet
 
 	stream     *stream
 	holdStatus // the last
@@ -131,9 +132,24 @@ func (j *Job) String() string { return j.plan.Job }
 func (j *Job) Ended() bool { return j.State != Waiting && j.State != Working }
 
 func (j *Job) setFinalState(s State) {
+	if j.State == Working && (s != Done || j.isCancelled) {
+		j.noteInterruption()
+	}
 	if !j.Ended() {
 		j.State, j.EndedAt = s, j.host.agenda.Now()
 		j.host.notes.Say("%s is %s", j, s)
+	}
+}
+
+// noteInterruption leaves out a step, because the job around it may still succeed. It also leaves out a killed
+// `forgeyard acquire`, whose hold lasts.
+func (j *Job) noteInterruption() {
+	isStillHeld := j.isAcquire() && !j.isCancelled
+	if j.parent != nil || isStillHeld || j.purpose != lease.Work {
+		return
+	}
+	for _, g := range j.grants {
+		g.NoteInterruption(j.host.settings.Confines)
 	}
 }
 
@@ -277,6 +293,7 @@ func (j *Job) buildRequest() node.Start {
 	j.resumeWait(&r)
 	r.KeepFor = plan.KeepFor
 	r.IfKept = plan.IfKept
+	r.Confined = j.host.settings.Confines
 	r.Ordinal = uint64(plan.Ordinal)
 	r.CheckFor = j.checkedRequest()
 	r.Grace = j.isGated() || plan.Command && !plan.Bound
@@ -409,6 +426,7 @@ func (j *Job) Term() {
 		if j.pause.active {
 			j.pause.termPending = true
 		} else if !j.Ended() && len(j.keys) > 0 {
+			j.isCancelled = true
 			j.finishWork()
 		}
 	})
@@ -437,6 +455,12 @@ func (j *Job) release() {
 		j.callSidecar(j.releaseOtherHolds)
 	}
 	ending := node.Ending{Succeeded: !j.plan.Fails}
+	switch {
+	case j.isCancelled:
+		ending.Result.Interruption = lease.JobCancelled
+	case ending.Succeeded:
+		ending.Result.Status = lease.JobSucceeded
+	}
 	if j.heir != nil {
 		ending.HandOnTo = j.heir.holdStatus.request
 	}

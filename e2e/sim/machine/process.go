@@ -75,6 +75,7 @@ func (p *process) config() node.Config {
 		Resets:            p.hasHook,
 		Grace:             p.settings.Grace,
 		CacheLostAt:       p.disk.cacheLostAt,
+		OneJob:            p.settings.OneJob,
 		SearchesProcesses: true,
 	}
 	copy(cfg.Seed[:], p.name+p.agenda.Now().String())
@@ -304,6 +305,7 @@ func (p *process) countEffects(c node.Count) {
 		p.After(100*time.Millisecond, func() { p.countEffects(c) })
 		return
 	}
+	answer.SentNoWrite = p.gate.HasSentOnlyReads(c.Lease)
 	p.postEvent(answer)
 }
 

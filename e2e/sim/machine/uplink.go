@@ -362,6 +362,9 @@ func (u *uplink) send(q *pendingMessage) {
 			return u.serveResult(ctx, q, c.conn)
 		}
 		reply, taken := q.callReplica(ctx, c.conn)
+		if taken {
+			u.judge.NoteStored(q.effects)
+		}
 		u.logReply("is served", reply)
 		if u.network.shouldDelayResponse(q.Message) {
 			u.agenda.Sleep(u.network.delayBy)

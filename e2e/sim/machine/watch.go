@@ -162,6 +162,9 @@ func (w *watch) onMessage(m node.Message) {
 	if job := m.Command.Acquire.CheckFor; job != nil {
 		w.noteCheck(leases, job)
 	}
+	if w.settings.Confines || w.settings.OneJob {
+		w.judge.NeedsNoReport(leases)
+	}
 	if m.Command.Acquire.IfKept {
 		w.judge.DemandsKeep(leases)
 	}

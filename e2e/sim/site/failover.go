@@ -68,6 +68,7 @@ func (s *Site) restoreSnapshot(copied memory.Snapshot, how memory.Method, copied
 	if undecided := db.promotion; undecided != nil {
 		copiedAt, db.promotion = min(copiedAt, undecided.copiedAt), nil
 	}
+	s.Judge.ForgetStoredSince(copiedAt)
 	records := must(db.reader.ReadSites(ctx))
 	if how == memory.Failover && s.old < len(s.replicas) {
 		db.promotion = &promotion{copiedAt: copiedAt, lostAt: records.CutAt}

@@ -114,7 +114,11 @@ func policyOf(scopes []story.Scope) policy.Config {
 		}
 		c.Rules = append(c.Rules, r)
 		if s.ReopenAfter > 0 { // in a rule of its own, because the first may have a key that wins over it
-			c.Rules = append(c.Rules, policy.Rule{Match: r.Match, ReopenAfter: &s.ReopenAfter})
+			timed := policy.Rule{Match: r.Match, ReopenAfter: &s.ReopenAfter}
+			if s.Interruptions {
+				timed.ReopenCovers = policy.CoversInterruptions
+			}
+			c.Rules = append(c.Rules, timed)
 		}
 	}
 	return c

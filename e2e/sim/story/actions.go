@@ -64,7 +64,9 @@ const (
 	ResetWasDue      = "reset was due"
 	ResetRetried     = "reset retried"
 
-	TimeReopened = "time reopened"
+	TimeReopened      = "time reopened"
+	InterruptionTimed = "interruption timed"
+	LostRunnerTimed   = "lost runner timed"
 
 	SilenceEndedHold = "silence ended hold"
 
@@ -90,6 +92,7 @@ func Actions() []string {
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold,
-		ResetWasDue, ResetRetried, TimeReopened, CheckStarted, CheckPassed, CheckFoundOrdinal,
+		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, LostRunnerTimed,
+		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

@@ -33,6 +33,7 @@ type (
 		Reconcile        bool // after an unclean end, whatever its kind
 		Check            bool // the check of a job may reopen it
 		ReopenAfter      time.Duration
+		Interruptions    bool   // ReopenAfter covers them
 		Operators        bool   // only they may reopen it
 		Model            string // puts a device into the inventory, with this value of the label model
 	}
@@ -46,6 +47,8 @@ type (
 		NoResults bool          // as with an authority of an earlier release: the results of its leases are refused
 		Jitter    time.Duration // each message and each write takes up to this much longer
 		Grace     time.Duration // session.grace; its jobs with a command pause that
+		OneJob    bool          // its sidecar says that it ends with its job
+		Confines  bool          // all its jobs are confined
 		NoHook    bool          // it has no reset hook for devices, as a laptop
 		Heals     bool          // its reset hook is retried, and may check an idle device
 		HidesHook bool          // as with a sidecar or an authority of 0.3: its reset hook is not declared

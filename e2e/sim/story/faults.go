@@ -108,7 +108,7 @@ type (
 	// Kill kills a job.
 	Kill struct {
 		Job  string
-		Term bool // it releases first, also if it still waits
+		Term bool // it is cancelled, and releases first, also if it still waits
 	}
 	// Pause stops a job. Its command continues.
 	Pause struct {

@@ -240,6 +240,8 @@ def _describe_result(error: BaseException | None) -> _Message:
         return {"succeeded": True}
     if isinstance(error, SystemExit) and isinstance(error.code, int):
         return {"result": "failed", "exit_code": error.code % 256}
+    if isinstance(error, KeyboardInterrupt):  # SIGINT, by which GitHub cancels a job too
+        return {"result": "failed", "ended_for": "cancelled"}
     return {"result": "failed"}
 
 

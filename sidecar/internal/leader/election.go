@@ -213,7 +213,7 @@ func (e *election) checkLeader() time.Duration {
 
 func (e *election) endIfExitedLocked() {
 	if e.current != nil && !e.current.process.isAlive() {
-		e.endLocked("its process has exited")
+		e.interruptLocked("its process has exited")
 	}
 }
 
@@ -243,6 +243,14 @@ func (e *election) endIfLostLocked() {
 		endedAt := moment.Format(e.clock.Now().UTC())
 		detail := fmt.Sprintf("ownership of %s was lost by %q at %s: %s; nothing was sent", e.scope, l.identity, endedAt, why)
 		e.addFormerLocked(l, gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail})
+	}
+	e.interruptLocked(why)
+}
+
+// interruptLocked is endLocked for a controller that has not stepped down.
+func (e *election) interruptLocked(why string) {
+	if l := e.current; l.elected || l.resumed {
+		e.keeper.ReportCancel(l.key)
 	}
 	e.endLocked(why)
 }

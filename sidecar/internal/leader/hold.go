@@ -23,6 +23,7 @@ type Keeper interface {
 	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error
 	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
 	Settle(ctx context.Context, key ownership.Key) (node.Notice, error)
+	ReportCancel(key ownership.Key)
 }
 
 func (l *leadership) holder() lease.Holder {

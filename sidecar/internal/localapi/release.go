@@ -102,7 +102,14 @@ func parseEnding(r *pb.LocalReleaseRequest) (node.Ending, error) {
 		}
 	}
 	result, err := parseJobResult(r)
-	return node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait(), Result: result, Crashed: r.GetCrashed()}, err
+	return node.Ending{
+		Succeeded: r.GetSucceeded(),
+		HandOnTo:  r.GetHandOnTo(),
+		NoWait:    r.GetNoWait(),
+		Result:    result,
+		Crashed:   r.GetCrashed(),
+		Bypassed:  r.GetBypassed(),
+	}, err
 }
 
 const (
@@ -121,6 +128,9 @@ func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (
 	}
 	if err != nil {
 		return nil, toStatus(err)
+	}
+	if len(r.GetCancelledAt()) > 0 && r.GetEndedFor() == "" {
+		v.s.cfg.Keeper.ReportCancel(key)
 	}
 	return &pb.ReportCancelResponse{}, nil
 }

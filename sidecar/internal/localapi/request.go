@@ -344,7 +344,7 @@ func parseJobResult(r *pb.LocalReleaseRequest) (lease.JobResult, error) {
 	switch {
 	case r.GetEndedFor() == string(lease.JobLostLease):
 		result.Interruption = lease.JobLostLease
-	case wasCancelled && r.GetEndedFor() == "":
+	case wasCancelled && r.GetEndedFor() == "", r.GetEndedFor() == string(lease.JobCancelled):
 		result.Interruption = lease.JobCancelled
 	}
 	return result, nil

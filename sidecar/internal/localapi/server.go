@@ -53,6 +53,7 @@ type Keeper interface {
 	Claim(ctx context.Context, key ownership.Key) error
 	KeepAlive(ctx context.Context, uid uint32, client string) error
 	Silence(key ownership.Key)
+	ReportCancel(key ownership.Key)
 	ReportPaused(key ownership.Key, period boottime.Instant)
 	Abandon(key ownership.Key)
 	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error

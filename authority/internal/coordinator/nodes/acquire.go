@@ -45,6 +45,7 @@ type Acquisition struct {
 	KeepFor   time.Duration // that its release will ask for; checked here, and not stored
 	IfKept    bool          // refused unless each scope is kept for Lineage
 	Confined  bool          // its job has no network but the sidecar; not part of the digest
+	OneJob    bool          // its sidecar ends with its job; not part of the digest
 	Enclosed  bool          // its job runs inside the hold of a device; not part of the digest
 	Live      bool          // a grant may be live without a claim; not part of the digest
 	Covered   bool          // the node has stored the ids of the leases; not part of the digest
@@ -143,6 +144,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Origin: r.Origin, Purpose: r.Purpose,
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
 		Live: r.Live, Covered: r.Covered, Options: r.Options,
+		Confined: r.Confined,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	if len(r.Any) > 0 {
@@ -172,6 +174,10 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 			Scope: d.Scope, Units: d.Units, Lease: wantedScope.Lease, Expected: wantedScope.Expected, Reservation: wantedScope.Reservation, Override: r.Override,
 			PassFor: d.PassFor,
 		})
+		// Peer 0.6: it rejects a check-in with this field. It rejects that key of a policy too.
+		if r.OneJob && c.cfg.Policies.Find(d.Scope).Policy.CoversInterruptions {
+			w.OneJob = true
+		}
 	}
 	if len(r.Any) > 0 {
 		w, err = c.addDeviceAsks(w, r)

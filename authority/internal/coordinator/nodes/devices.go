@@ -66,7 +66,6 @@ func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueu
 		return w, &input.Error{Field: "scope", Value: queue.String(), Problem: "must be the queue of the tenant's devices, because any is given"}
 	}
 	w.Asks = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}
-	w.Confined = r.Confined
 	w.Enclosed = r.Enclosed
 	inv := c.core.Inventory()
 	for i, text := range r.Any {

@@ -29,6 +29,9 @@ func (c *Coordinator) Report(ctx context.Context, caller Caller, effects []effec
 	asked := slices.DeleteFunc(slices.Clone(effects), func(e effect.Effect) bool {
 		return !access.NodeOf(caller.Tenants, e.Scope.Tenant()) || c.cfg.Policies.Find(e.Scope).Policy.OnUncleanEnd == lease.FreeAfter
 	})
+	if err := c.auditLateReports(ctx, caller, asked); err != nil {
+		return err
+	}
 	return c.cfg.Store.Report(ctx, caller.Node, asked)
 }
 

@@ -188,7 +188,7 @@ func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person,
 	if a.Code == lease.IsDraining {
 		unclean := f.cloneForecaster()
 		out.Within = c.ForecastEnd(f.policy(f.Scopes[s]), *a.Lease, f.Session(a.Lease.Session)).Sub(c.StoreNow())
-		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
+		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{Interrupted: true}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
 		out.Unclean = new(unclean.buildForecast())
 	}
 	out.Forecast = f.buildForecast()

@@ -92,7 +92,7 @@ func (c Check) findObstacle(f lease.Facts, checked jobScope, all []jobScope) *le
 	}
 	isResetInstead := checked.policy.OnUncleanEnd == lease.CleanAfter // checkMayLiftBlock gives a better reason for it
 	if !checked.policy.PermitsCheck() && !isResetInstead {
-		return c.refuseForbiddenCheck(f, checked, lease.NotAllowed)
+		return c.refuseCheck(f, checked, lease.NotAllowed, policyForbidsCheck)
 	}
 	for _, j := range all {
 		if j.ask.Scope != checked.ask.Scope && c.isHeldAroundJob(j) {
@@ -134,13 +134,13 @@ func (c Check) findScopeObstacle(f lease.Facts, j jobScope) *lease.Answer {
 
 const policyForbidsCheck = "a check needs `check: allowed` and `on_unclean_end: reconcile` in the policy of the scope, and no `reopen: operators`"
 
-// refuseForbiddenCheck lets a job that waits do so for a timed block, as it would without its check.
-func (c Check) refuseForbiddenCheck(f lease.Facts, j jobScope, why lease.Reason) *lease.Answer {
-	block, isTimed := f.FindTimedBlock(j.policy, j.records.Scope, j.records.Unsettled)
-	if isTimed && c.Waits {
-		return newCheckRefusal(lease.ScopeReopening, policyForbidsCheck+". "+block.Describe(f.Now))
+// refuseCheck lets a job that waits do so for a scope that may reopen by itself, as it would without its check.
+func (c Check) refuseCheck(f lease.Facts, j jobScope, why lease.Reason, detail string) *lease.Answer {
+	prospect := describeProspect(f, j.policy, j.records)
+	if prospect != "" && c.Waits {
+		return newCheckRefusal(lease.ScopeReopening, detail+". "+prospect)
 	}
-	return newCheckRefusal(why, policyForbidsCheck)
+	return newCheckRefusal(why, detail)
 }
 
 // checkMayLiftBlock returns why no check may reopen a blocked scope for the job, or nil.
@@ -153,9 +153,9 @@ func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {
 	case j.policy.OnUncleanEnd == lease.CleanAfter:
 		return newCheckRefusal(lease.ScopeCleaning, "it is reset first")
 	case !j.policy.PermitsCheck():
-		return c.refuseForbiddenCheck(f, j, lease.ScopeBlocked)
+		return c.refuseCheck(f, j, lease.ScopeBlocked, policyForbidsCheck)
 	case !f.MayCheck(j.policy, rec, unsettled, !hasAllReports):
-		return newCheckRefusal(lease.ScopeBlocked, describeMissingReport(unsettled, reports))
+		return c.refuseCheck(f, j, lease.ScopeBlocked, describeMissingReport(unsettled, reports))
 	case j.ask.Expected != nil:
 		detail := fmt.Sprintf("expected_version %d: a check would raise the epoch of the scope", *j.ask.Expected)
 		return newCheckRefusal(lease.VersionConflict, detail)

@@ -75,7 +75,7 @@ func (s *txState) scheduleTimedRechecks(f lease.Facts, queue scope.Scope, d *inv
 		s.scheduleRecheck(f, queue)
 	}
 	rec, p := s.scopeRecord(d.Scope), s.policyOf(d.Scope)
-	if by, expectsReports := f.ReopensBy(p, rec); expectsReports { // after that it needs an operator
+	if by, expectsReports := s.findReportDeadline(f, d.Scope); expectsReports { // after that it needs an operator
 		s.scheduleQueueCheck(queue, by)
 	}
 	reservations := s.reservationsOf(Action{Scope: d.Scope})

@@ -40,7 +40,7 @@ func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, closed scope.Sco
 		return refusal.Reason
 	}
 	for _, a := range w.Asks { // the reason changes when the reports are overdue
-		if by, expected := f.ReopensBy(s.policyOf(a.Scope), s.scopeRecord(a.Scope)); expected {
+		if by, expected := s.findReportDeadline(f, a.Scope); expected {
 			s.scheduleQueueCheck(a.Scope, by)
 		}
 	}

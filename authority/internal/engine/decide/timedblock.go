@@ -21,7 +21,8 @@ func ReopenAfterTime(s scope.Scope, watched string, waited time.Duration) Action
 // the unsettled leases say whether a request may wait for a blocked scope, and whether a blocked device is in service.
 func (d Decider) NeedsEvidence(loaded store.Loaded) bool {
 	for _, rec := range loaded.Scopes {
-		if rec.State == lease.Blocked && d.Policies(rec.Scope).MayHaveTimedBlock(rec) {
+		isBlockedByLease := rec.State == lease.Blocked && !rec.Forgotten
+		if isBlockedByLease && d.Policies(rec.Scope).OnUncleanEnd != lease.CleanAfter {
 			return true
 		}
 	}
@@ -32,9 +33,25 @@ func (s *txState) findTimedBlock(f lease.Facts, sc scope.Scope) (lease.TimedBloc
 	return f.FindTimedBlock(s.policyOf(sc), s.scopeRecord(sc), s.remnantsOf(s.scopeID(sc)).unsettled)
 }
 
-// isReopening reports whether a request that is not patient waits for a blocked scope. It also waits for the
-// check that has cancelled the time, or it would fail just when somebody reopens the scope for it.
+func (s *txState) findDueReport(f lease.Facts, sc scope.Scope) (node string, by time.Time) {
+	return f.FindDueReport(s.scopeRecord(sc), s.remnantsOf(s.scopeID(sc)).unsettled)
+}
+
+// findReportDeadline returns until when the reports of nodes are expected that may reopen a scope.
+func (s *txState) findReportDeadline(f lease.Facts, sc scope.Scope) (time.Time, bool) {
+	if node, by := s.findDueReport(f, sc); node != "" {
+		return by, true
+	}
+	return f.ReopensBy(s.policyOf(sc), s.scopeRecord(sc))
+}
+
+// isReopening reports whether a request that is not patient waits for a blocked scope. It waits for the time, and
+// for a report that is due. It also waits for the check that has cancelled the time, or it would fail just when
+// somebody reopens the scope for it.
 func (s *txState) isReopening(f lease.Facts, sc scope.Scope) bool {
+	if node, _ := s.findDueReport(f, sc); node != "" {
+		return true
+	}
 	if !s.policyOf(sc).MayHaveTimedBlock(s.scopeRecord(sc)) {
 		return false
 	}
@@ -46,7 +63,11 @@ func (s *txState) isReopening(f lease.Facts, sc scope.Scope) bool {
 func (s *txState) describeReopening(f lease.Facts, sc scope.Scope) string {
 	rec := s.scopeRecord(sc)
 	block, isTimed := s.findTimedBlock(f, sc)
-	if !isTimed {
+	node, _ := s.findDueReport(f, sc)
+	switch {
+	case !isTimed && node != "":
+		return rec.Reason + ". " + describeDueReport(node)
+	case !isTimed:
 		return rec.Reason + ". Somebody is checking it"
 	}
 	if f.Now.Before(block.LateAt()) { // the text changes then
@@ -67,9 +88,24 @@ func (s *txState) adviseReopen(rec lease.Record) string {
 
 // appendReopenTime adds to the refusal of a blocked scope when that reopens.
 func (s *txState) appendReopenTime(f lease.Facts, sc scope.Scope, detail string) string {
-	block, isTimed := s.findTimedBlock(f, sc)
-	if !isTimed {
+	prospect := describeProspect(f, s.policyOf(sc), s.buildCase(Action{Scope: sc}))
+	if prospect == "" {
 		return detail
 	}
-	return detail + ". " + block.Describe(f.Now)
+	return detail + ". " + prospect
+}
+
+// describeProspect says what may reopen a blocked scope without an operator. It is empty if nothing does.
+func describeProspect(f lease.Facts, p lease.Policy, c lease.Case) string {
+	if block, isTimed := f.FindTimedBlock(p, c.Scope, c.Unsettled); isTimed {
+		return block.Describe(f.Now)
+	}
+	if node, _ := f.FindDueReport(c.Scope, c.Unsettled); node != "" {
+		return describeDueReport(node)
+	}
+	return ""
+}
+
+func describeDueReport(node string) string {
+	return "A report of node " + node + " may reopen it in a moment"
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// blockWatch is a timed block, with the time at which this replica first read it. Its node had reported by
-// then. The time is by boottime, so no step of a clock shortens it, and a restart begins it again.
+// blockWatch is a timed block, with the time at which this replica first read it. Its job could no longer
+// send by then. The time is by boottime, so no step of a clock shortens it, and a restart begins it again.
 type blockWatch struct {
 	block string // lease.TimedBlock.ID
 	since boottime.Instant
@@ -75,7 +75,9 @@ func (c *Maintenance) reopenTimedBlocks(ctx context.Context, closed []lease.Reco
 			continue
 		}
 		waited := now.Sub(c.timedBlocks.watchBlock(r.Scope, block.ID, now).since)
-		if waited >= block.After {
+		isNew := c.timedBlocks.last[r.Scope].block != block.ID
+		needsReview := isNew && slices.ContainsFunc(unsettled[r.Scope], lease.Lease.IsOfLostRunner)
+		if waited >= block.After || needsReview {
 			due = append(due, decide.Command{Action: decide.ReopenAfterTime(r.Scope, block.ID, waited)})
 		}
 	}

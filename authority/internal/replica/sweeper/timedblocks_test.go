@@ -33,7 +33,8 @@ type timedBlock struct {
 	waiter string
 }
 
-func newTimedBlock(t *testing.T, rule policy.Rule) *timedBlock {
+// startTimedReplica returns a timedBlock whose scope is still free.
+func startTimedReplica(t *testing.T, rule policy.Rule) *timedBlock {
 	b := &timedBlock{t: t, clock: clocktest.New(time.Now().UTC())} // command ids have the real time
 	db := memory.New(memory.Config{Now: b.clock.Now})
 	b.store = &watchedStore{Store: fullstore.Complete(db.Open(memory.Options{}))}
@@ -41,6 +42,11 @@ func newTimedBlock(t *testing.T, rule policy.Rule) *timedBlock {
 	b.Replica = replicatest.Start(t, replicatest.Config{Store: b.store, Clock: b.clock, Rules: []policy.Rule{rule}})
 	b.sweeps = sweeper.NewMaintenance(b.Core)
 	b.node = b.Register("runner", "")
+	return b
+}
+
+func newTimedBlock(t *testing.T, rule policy.Rule) *timedBlock {
+	b := startTimedReplica(t, rule)
 	held := b.node.Hold(timedScope, "cancelled")
 	request := b.node.Acquisition(timedScope, "next", time.Hour)
 	b.node.Acquire(request, lease.Queued)

@@ -266,6 +266,7 @@ func fromCommand(c *pb.Command) (action, error) {
 		return cleaned{ref(a.Cleaned.GetRelease().GetLease()), ending, a.Cleaned.GetFailed()}, err
 	case *pb.Command_Account:
 		quiescence, err := fromQuiescence(a.Account.GetUnknownEffects(), a.Account.GetLeft())
+		quiescence.Interrupted = a.Account.GetInterrupted()
 		return account{ref(a.Account.GetLease()), quiescence}, err
 	case *pb.Command_Result:
 		return fromLeaseResult(ref(a.Result.GetLease()), a.Result), nil
@@ -333,6 +334,7 @@ func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(),
 		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), Enclosed: m.GetEnclosed(),
 		Live: m.GetLive(), Covered: m.GetCovered(), Override: strings.TrimSpace(m.GetOverrideFreeze()),
+		OneJob:  m.GetOneJob(),
 		Options: wire.FromRequestOptions(m.GetOptions()),
 		Asks: []nodes.Ask{{
 			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
@@ -349,6 +351,9 @@ func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	q, err := fromQuiescence(m.GetUnknownEffects(), m.GetLeft())
 	q.Partial = m.GetPartial()
+	wasCancelled := m.GetInterruption() == string(lease.JobCancelled) // Caller 0.6: it reports only this
+	q.Interrupted = m.GetInterrupted() || wasCancelled
+	q.SentNoWrite = m.GetSentNoWrite()
 	return nodes.Ending{
 		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
 		Unfenced: m.GetUnfenced(), Delegation: lease.DelegationRequest{LeaseID: m.GetDelegation(), Uses: int(m.GetDelegatedUses())},

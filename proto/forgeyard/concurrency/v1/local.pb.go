@@ -109,6 +109,7 @@ type ReportCancelRequest struct {
 	// When processes were told to end; at most 100 times. Raw connections and tunnels that were open
 	// then get an unknown outcome, under every lease of the job.
 	CancelledAt   []*timestamppb.Timestamp `protobuf:"bytes,2,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
+	EndedFor      string                   `protobuf:"bytes,1000,opt,name=ended_for,json=endedFor,proto3" json:"ended_for,omitempty"` // as in LocalReleaseRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,6 +156,13 @@ func (x *ReportCancelRequest) GetCancelledAt() []*timestamppb.Timestamp {
 		return x.CancelledAt
 	}
 	return nil
+}
+
+func (x *ReportCancelRequest) GetEndedFor() string {
+	if x != nil {
+		return x.EndedFor
+	}
+	return ""
 }
 
 type ReportCancelResponse struct {
@@ -1232,11 +1240,14 @@ type LocalReleaseRequest struct {
 	Result   string `protobuf:"bytes,1002,opt,name=result,proto3" json:"result,omitempty"`
 	ExitCode int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
 	// With cancelled_at: why the caller has ended processes, if nobody has cancelled the job. lease-lost: the
-	// lease was about to end. left-behind: the command had left them. It changes only the message of a block.
+	// lease was about to end. left-behind: the command had left them. Without cancelled_at, the value cancelled
+	// reports a cancel that makes no connection unknown.
 	EndedFor string `protobuf:"bytes,1004,opt,name=ended_for,json=endedFor,proto3" json:"ended_for,omitempty"`
 	// The command of a confined run has exited by itself as if killed, and the run has recorded that as an unknown
 	// effect. The sidecar settles that effect if it could read all that the job has sent, and no other is unknown.
-	Crashed       bool `protobuf:"varint,1005,opt,name=crashed,proto3" json:"crashed,omitempty"`
+	Crashed bool `protobuf:"varint,1005,opt,name=crashed,proto3" json:"crashed,omitempty"`
+	// The job of a confined run has used a socket that the sidecar does not see, such as that of Docker.
+	Bypassed      bool `protobuf:"varint,1010,opt,name=bypassed,proto3" json:"bypassed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1330,6 +1341,13 @@ func (x *LocalReleaseRequest) GetEndedFor() string {
 func (x *LocalReleaseRequest) GetCrashed() bool {
 	if x != nil {
 		return x.Crashed
+	}
+	return false
+}
+
+func (x *LocalReleaseRequest) GetBypassed() bool {
+	if x != nil {
+		return x.Bypassed
 	}
 	return false
 }
@@ -3126,10 +3144,11 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"*\n" +
 	"\x10KeepAliveRequest\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\"\x13\n" +
-	"\x11KeepAliveResponse\"o\n" +
+	"\x11KeepAliveResponse\"\x8d\x01\n" +
 	"\x13ReportCancelRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12=\n" +
-	"\fcancelled_at\x18\x02 \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\"\x16\n" +
+	"\fcancelled_at\x18\x02 \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\x12\x1c\n" +
+	"\tended_for\x18\xe8\a \x01(\tR\bendedFor\"\x16\n" +
 	"\x14ReportCancelResponse\"G\n" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
@@ -3254,7 +3273,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
 	"\x10_fenced_requestsB\v\n" +
 	"\t_block_idB\x05\n" +
-	"\x03_by\"\xb6\x02\n" +
+	"\x03_by\"\xd3\x02\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -3265,7 +3284,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06result\x18\xea\a \x01(\tR\x06result\x12\x1c\n" +
 	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\x12\x1c\n" +
 	"\tended_for\x18\xec\a \x01(\tR\bendedFor\x12\x19\n" +
-	"\acrashed\x18\xed\a \x01(\bR\acrashed\".\n" +
+	"\acrashed\x18\xed\a \x01(\bR\acrashed\x12\x1b\n" +
+	"\bbypassed\x18\xf2\a \x01(\bR\bbypassed\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +

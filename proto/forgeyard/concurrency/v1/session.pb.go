@@ -2297,6 +2297,7 @@ type Acquire struct {
 	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest
 	Enclosed      bool                 `protobuf:"varint,1045,opt,name=enclosed,proto3" json:"enclosed,omitempty"`                               // with any: its job runs inside the hold of a device, which may have the same lineage
 	Covered       bool                 `protobuf:"varint,1050,opt,name=covered,proto3" json:"covered,omitempty"`                                 // with live: the node has stored the ids of these leases, and can account for them after a crash
+	OneJob        bool                 `protobuf:"varint,1051,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"`                     // as in Register
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2559,6 +2560,13 @@ func (x *Acquire) GetEnclosed() bool {
 func (x *Acquire) GetCovered() bool {
 	if x != nil {
 		return x.Covered
+	}
+	return false
+}
+
+func (x *Acquire) GetOneJob() bool {
+	if x != nil {
+		return x.OneJob
 	}
 	return false
 }
@@ -2886,10 +2894,13 @@ type Release struct {
 	Delegation    string `protobuf:"bytes,1002,opt,name=delegation,proto3" json:"delegation,omitempty"`
 	DelegatedUses uint32 `protobuf:"varint,1003,opt,name=delegated_uses,json=delegatedUses,proto3" json:"delegated_uses,omitempty"`
 	// The next four fields are only shown to users.
-	Result        string  `protobuf:"bytes,1004,opt,name=result,proto3" json:"result,omitempty"`                                  // succeeded or failed; empty: the holder did not say
-	ExitCode      int32   `protobuf:"varint,1005,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`             // of a command that failed; 0: there is none
-	SentWrites    *uint64 `protobuf:"varint,1006,opt,name=sent_writes,json=sentWrites,proto3,oneof" json:"sent_writes,omitempty"` // absent if the sidecar does not know the number
-	Interruption  string  `protobuf:"bytes,1007,opt,name=interruption,proto3" json:"interruption,omitempty"`                      // cancelled, lease-lost or time-over; empty: the sidecar knows of none
+	Result       string  `protobuf:"bytes,1004,opt,name=result,proto3" json:"result,omitempty"`                                  // succeeded or failed; empty: the holder did not say
+	ExitCode     int32   `protobuf:"varint,1005,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`             // of a command that failed; 0: there is none
+	SentWrites   *uint64 `protobuf:"varint,1006,opt,name=sent_writes,json=sentWrites,proto3,oneof" json:"sent_writes,omitempty"` // absent if the sidecar does not know the number
+	Interruption string  `protobuf:"bytes,1007,opt,name=interruption,proto3" json:"interruption,omitempty"`                      // cancelled, lease-lost or time-over; empty: the sidecar knows of none
+	// The next two fields count only under the policy reopen_covers, which an older authority cannot have.
+	Interrupted   bool `protobuf:"varint,1008,opt,name=interrupted,proto3" json:"interrupted,omitempty"`                      // the job did not end by itself
+	SentNoWrite   bool `protobuf:"varint,1009,opt,name=sent_no_write,json=sentNoWrite,proto3" json:"sent_no_write,omitempty"` // the job could act only through the sidecar, and has sent nothing that may be a write
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3027,6 +3038,20 @@ func (x *Release) GetInterruption() string {
 		return x.Interruption
 	}
 	return ""
+}
+
+func (x *Release) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
+}
+
+func (x *Release) GetSentNoWrite() bool {
+	if x != nil {
+		return x.SentNoWrite
+	}
+	return false
 }
 
 // Use is one grant that a node has made under a delegation.
@@ -3507,7 +3532,8 @@ type Account struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Lease          *LeaseRef              `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	UnknownEffects int32                  `protobuf:"varint,2,opt,name=unknown_effects,json=unknownEffects,proto3" json:"unknown_effects,omitempty"`
-	Left           []*Effect              `protobuf:"bytes,3,rep,name=left,proto3" json:"left,omitempty"` // unknown ones first, then ones that the authority may believe open
+	Left           []*Effect              `protobuf:"bytes,3,rep,name=left,proto3" json:"left,omitempty"`                   // unknown ones first, then ones that the authority may believe open
+	Interrupted    bool                   `protobuf:"varint,1000,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // as in Release
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3561,6 +3587,13 @@ func (x *Account) GetLeft() []*Effect {
 		return x.Left
 	}
 	return nil
+}
+
+func (x *Account) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
 }
 
 // Resolve is what a controller found; lease is the one to reconcile under.
@@ -4549,7 +4582,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\fR\areceipt\x12\x18\n" +
 	"\aordinal\x18\x03 \x01(\x04R\aordinal\x12 \n" +
-	"\vreservation\x18\x04 \x01(\tR\vreservation\"\x95\t\n" +
+	"\vreservation\x18\x04 \x01(\tR\vreservation\"\xaf\t\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -4585,7 +4618,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"missedTurn\x12\x1b\n" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfined\x12\x1b\n" +
 	"\benclosed\x18\x95\b \x01(\bR\benclosed\x12\x19\n" +
-	"\acovered\x18\x9a\b \x01(\bR\acoveredB\x13\n" +
+	"\acovered\x18\x9a\b \x01(\bR\acovered\x12\x18\n" +
+	"\aone_job\x18\x9b\b \x01(\bR\x06oneJobB\x13\n" +
 	"\x11_expected_version\"\x9a\x01\n" +
 	"\x04News\x12>\n" +
 	"\aversion\x18\x01 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x128\n" +
@@ -4608,7 +4642,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"RenewLease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x121\n" +
-	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\xba\x04\n" +
+	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\x82\x05\n" +
 	"\aRelease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12'\n" +
@@ -4628,7 +4662,9 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\texit_code\x18\xed\a \x01(\x05R\bexitCode\x12%\n" +
 	"\vsent_writes\x18\xee\a \x01(\x04H\x00R\n" +
 	"sentWrites\x88\x01\x01\x12#\n" +
-	"\finterruption\x18\xef\a \x01(\tR\finterruptionB\x0e\n" +
+	"\finterruption\x18\xef\a \x01(\tR\finterruption\x12!\n" +
+	"\vinterrupted\x18\xf0\a \x01(\bR\vinterrupted\x12#\n" +
+	"\rsent_no_write\x18\xf1\a \x01(\bR\vsentNoWriteB\x0e\n" +
 	"\f_sent_writes\"\xe6\x01\n" +
 	"\x03Use\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x128\n" +
@@ -4662,11 +4698,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tsurvivors\x18\xe8\a \x01(\tR\tsurvivors\x12@\n" +
 	"\x0eplanned_end_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\fplannedEndIn\"7\n" +
 	"\fCloseSession\x12'\n" +
-	"\x0fnothing_left_in\x18\xe8\a \x01(\x04R\rnothingLeftIn\"\xa2\x01\n" +
+	"\x0fnothing_left_in\x18\xe8\a \x01(\x04R\rnothingLeftIn\"\xc5\x01\n" +
 	"\aAccount\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12'\n" +
 	"\x0funknown_effects\x18\x02 \x01(\x05R\x0eunknownEffects\x124\n" +
-	"\x04left\x18\x03 \x03(\v2 .forgeyard.concurrency.v1.EffectR\x04left\"\xcc\x01\n" +
+	"\x04left\x18\x03 \x03(\v2 .forgeyard.concurrency.v1.EffectR\x04left\x12!\n" +
+	"\vinterrupted\x18\xe8\a \x01(\bR\vinterrupted\"\xcc\x01\n" +
 	"\aResolve\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12F\n" +
 	"\vresolutions\x18\x02 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\x12\x16\n" +

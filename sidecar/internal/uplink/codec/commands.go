@@ -54,6 +54,7 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 	case c.Account != nil:
 		out.Action = &pb.Command_Account{Account: &pb.Account{
 			Lease: ToRef(c.Account.LeaseRef), UnknownEffects: int32(c.Account.Unknown), Left: wire.ToEffects(c.Account.Left, nodeName),
+			Interrupted: c.Account.Interrupted,
 		}}
 	case c.Result != nil:
 		out.Action = &pb.Command_Result{Result: toLeaseResult(*c.Result)}
@@ -84,6 +85,8 @@ func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 		Left: wire.ToEffects(r.Left, nodeName), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
 		KeepFor: optionalDuration(r.KeepFor), Unfenced: r.Unfenced, Delegation: r.Delegation.LeaseID, DelegatedUses: uint32(r.Delegation.Uses),
 		Result: string(r.Result.Status), ExitCode: int32(r.Result.ExitCode), Interruption: string(r.Result.Interruption),
+		Interrupted: r.Interrupted,
+		SentNoWrite: r.SentNoWrite,
 	}
 	if r.SentWrites.Known {
 		out.SentWrites = new(r.SentWrites.N)
@@ -116,6 +119,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live, Covered: c.Covered,
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
 		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept, Confined: c.Confined,
+		OneJob:        c.OneJob,
 		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(), Enclosed: c.Enclosed,
 		CheckFor: toCheckedJob(c.CheckFor), Options: wire.ToRequestOptions(c.Options),
 	}

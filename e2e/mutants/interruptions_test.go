@@ -1,0 +1,110 @@
+package mutants_test
+
+import (
+	"slices"
+	"testing"
+)
+
+const (
+	interruptionRule = "shared/lease/interruption.go"
+	timedBlockRule   = "shared/lease/timedblock.go"
+	nodeTest         = "./sidecar/node -run="
+)
+
+// interruptionGuards are the conditions for a job that did not end by itself (DESIGN 5.9).
+func interruptionGuards() []mutant {
+	return slices.Concat(cancelGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
+}
+
+func cancelGuards() []mutant {
+	const (
+		rule  = interruptionRule
+		facts = "sidecar/node/interruptions.go"
+		unit  = rules + " -run=TestInterruption_"
+		node  = nodeTest + "TestInterruption_"
+	)
+	return []mutant{
+		{"a cancel gets the time", "shared/lease/release.go", "if f.needsTime(p, c.Scope, l) {", "if false {", storyBreaks("cancel-between-calls-gets-the-time", "I6")},
+		{"an account of an interrupted job gets the time", "shared/lease/evidence.go", " || needsTime\n", " || needsTime && false\n", storyBreaks("reboot-between-calls-gets-the-time", "expect")},
+		{"a cancel gets the time only with the second key", rule, "return p.CoversInterruptions && ", "return ", storyBreaks("cancel-between-calls-with-one-key", "expect")},
+		{"a cancel blocks nothing without a time", rule, " && p.AllowsTimedBlocks() }", " }", unit + "LeavesTheScopeFree"},
+		{"a job that ends by itself gets no time", rule, ":= q.Interrupted && ", ":= ", unit + "LeavesTheScopeFree"},
+		{"a confined job without a write gets no time", rule, " && !q.SentNoWrite", "", unit + "LeavesTheScopeFree"},
+		{"a cancel blocks no scope with a capacity", rule, " && l.Exclusive", "", unit + "LeavesTheScopeFree"},
+		{"a cancelled check gets no time", rule, "l.Purpose == Work && ", "", unit + "AddsNoBlock"},
+		{"a cancel adds no block under per-effect", rule, " || l.Confirm {", " {", unit + "AddsNoBlock"},
+		{"a cancel adds nothing to a quarantine", rule, "r.State == Quarantined || ", "", unit + "AddsNoBlock"},
+		{"a cancel adds nothing to a data loss", rule, " || r.Forgotten", "", unit + "AddsNoBlock"},
+		{"a cancel of a reclaimed lease adds no block", rule, " && !f.mayLackFormerHolder(p, r, []Lease{l})", "", unit + "AddsNoBlock"},
+		{"a cancel keeps no block after a claim", "shared/lease/evidence.go", " && l.isBlockUnclaimed(c.Scope)", "", unit + "GetsTheTimeWhen"},
+		{"a cut connection gets the time", timedBlockRule, "return p.CoversInterruptions\n", "return false\n", storyBreaks("cut-connection-gets-the-time", "expect")},
+		{"a cut connection needs the second key", timedBlockRule, "return p.CoversInterruptions\n", "return true\n", storyBreaks("cut-connection-with-one-key", "expect")},
+		{"the node stores an interruption", facts, "n.records.addChanges(c)\n", "", storyBreaks("cancel-outlasts-a-crash-of-the-sidecar", "I6")},
+		{"a cover without its hold counts as interrupted", "sidecar/node/restart.go", "if c.Epoch == 0 && !n.isSameBoot() {", "if false {", storyBreaks("reboot-after-a-grant-gets-the-time", "I6")},
+		{"a crash is an interruption", facts, " || hasCrashed {", " {", node + "IsReported"},
+		{"an end without a release is an interruption", facts, "if h.stage.isHeld() && !h.request", "if false && !h.request", node + "IsReported"},
+		{"a hold that is kept for debugging is not interrupted", facts, " && !h.request.hasLeftJob", "", node + "SparesAHold"},
+		{"the success of a step takes no interruption back", facts, " && !h.shared", "", node + "IsReported"},
+		{"the success of a trap takes no cancel back", facts, "h.request.isCancelled = true\n", "", node + "CountsForALease"},
+		{"only a fenced job has sent no write", "sidecar/node/node.go", " && h.isFenced()", "", node + "HasNoWrite"},
+		{"a job that has used Docker is not fenced", facts, " && !h.ending.Bypassed", "", node + "HasNoWrite"},
+	}
+}
+
+func lostRunnerGuards() []mutant {
+	const (
+		rule  = interruptionRule
+		sweep = "authority/internal/replica/sweeper/timedblocks.go"
+		unit  = rules + " -run=TestLostRunner_"
+	)
+	return []mutant{
+		{"a lost confined run gets the time", rule, "if r.Confined {", "if false {", storyBreaks("lost-runner-gets-the-time", "expect")},
+		{"a lost sidecar of one job gets the time", rule, "if r.OneJob {", "if false {", storyBreaks("lost-runner-of-one-job-gets-the-time", "expect")},
+		{"any other lost runner needs a check", rule, "if !needsNoReport || ", "if !needsNoReport && false || ", storyBreaks("lost-runner-without-a-fence-needs-a-check", "I6")},
+		{"a node that renews is not lost", rule, " || !isLost {", " || !isLost && false {", unit + "IsNoNodeThatStillRenews"},
+		{"a node that releases is not lost", "shared/lease/settle.go", " && !how.receipt.Partial", "", unit + "IsNoNodeThatReleases"},
+		{"a lost runner needs the second key", rule, " || !f.mayTimeEndBlock(p, r, *l)", "", unit + "GetsNoTimeOnce"},
+		{"a lost runner with a survivor gets no time", rule, "if l.hasSurvivors() || ", "if ", unit + "GetsNoTimeWithASurvivor"},
+		{"a survivor cancels the time", "shared/lease/evidence.go", "f.cancelTime(&l, l.describeSurvivors())", "[]Audit{}", unit + "GetsNoTimeWithASurvivor"},
+		{"the time follows the grace", timedBlockRule, "+l.graceLeftAtEnd()", "", storyBreaks("lost-runner-keeps-its-grace", "expect")},
+		{"a known write of a lost runner needs a check", rule, "if at < 0 {", "if true {", storyBreaks("lost-runner-with-a-write-needs-a-check", "expect")},
+		{"the evidence of a lost runner is read at once", sweep, " || needsReview {", " || needsReview && false {", storyBreaks("lost-runner-with-a-write-needs-a-check", "expect")},
+		{"only a raw connection is cut with its runner", rule, " && e.UnknownCause == effect.CauseConnection", "", unit + "GetsTheTimeOnly"},
+		{"a report during the time decides", timedBlockRule, "without(markReopensAt, markLostRunner)", "without(markReopensAt)", storyBreaks("lost-runner-reports-a-write-in-time", "expect")},
+		{"a report begins the time again", timedBlockRule, "fmt.Sprint(l.ID, l.Accounted)", "l.ID", storyBreaks("lost-runner-reports-and-the-time-begins-again", "I6")},
+		{"a late report is audited", "authority/internal/coordinator/nodes/latereports.go", " && !l.Unsettled", " && false",
+			"./authority/internal/replica/sweeper -run=TestReport_OfALostRunner"},
+	}
+}
+
+func unseenWorkGuards() []mutant {
+	const (
+		restart = "sidecar/node/restart.go"
+		unit    = nodeTest + "TestWork_CountsAsKilled"
+	)
+	return []mutant{
+		{"work that nobody has seen end gets no time", "sidecar/node/quiescence.go", "e.UnknownCause = effect.CauseEndNotSeen\n", "", storyBreaks("unseen-work-gets-no-time", "I6")},
+		{"a reboot proves the end of work", restart, " || n.hasRebooted()", "", unit},
+		{"the end of a session proves no reboot", restart, `n.stored.Session.BootID != "" && `, "", unit},
+		{"a restart keeps a seen end", restart, "c.WorkEnded || ", "", unit},
+		{"a caller that runs has not died", restart, "c.Binding.PID != 0 && !runs", "c.Binding.PID != 0", unit},
+	}
+}
+
+func dueReportGuards() []mutant {
+	const (
+		rule = "shared/lease/duereport.go"
+		unit = rules + " -run=TestFindDueReport_"
+	)
+	return []mutant{
+		{"a waiter outlasts the return of a node", rule, "s.End == SessionReplaced || ", "", storyBreaks("waiter-outlasts-a-reboot", "expect")},
+		{"a waiter outlasts a reboot without a grace", rule, " && r.Queued > 0:", " && false:", storyBreaks("waiter-outlasts-a-quick-reboot", "expect")},
+		{"a node that renews is expected to report", rule, " || f.Alive(s)", "", unit},
+		{"the wait for a report ends", "authority/internal/engine/decide/timedblock.go", "return by, true", "return by, false", storyBreaks("waiter-fails-without-a-report", "expect")},
+		{"nobody waits for a report that cannot help", rule, "case !isDue && !l.IsReopenScheduled():", "case false:", unit},
+	}
+}
+
+func TestEveryMutantOfInterruptionsIsKilled(t *testing.T) {
+	build(t, interruptionGuards()).killAll(t, interruptionGuards())
+}

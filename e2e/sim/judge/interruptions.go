@@ -1,0 +1,82 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// With reopen_covers: interruptions, each job that did not end by itself is followed by the time, and an operator
+// answers for what a lost runner has not reported.
+
+// NeedsNoReport notes that these leases are for a confined job, or for the sidecar of one job.
+func (j *Judge) NeedsNoReport(leases []string) {
+	j.changeRequests(leases, func(r *request) { r.needsNoReport = true })
+}
+
+// NoteSent notes that a call has left under g.
+func (g *Grant) NoteSent() { g.remote.hasSent = true }
+
+// NoteInterruption notes that the job of g was cancelled or killed, or has lost its hold.
+func (g *Grant) NoteInterruption(isConfined bool) {
+	g.remote.isInterrupted = !isConfined || g.remote.hasSent
+}
+
+// NoteStored notes that the database has these effects from a heartbeat.
+func (j *Judge) NoteStored(effects []effect.Effect) {
+	for _, e := range effects {
+		if _, isKnown := j.storedAt[e.ID]; !isKnown {
+			j.storedAt[e.ID] = j.now()
+		}
+	}
+}
+
+// ForgetStoredSince follows a failover. No recovery writes the effects of heartbeats again.
+func (j *Judge) ForgetStoredSince(copiedAt time.Duration) {
+	for id, at := range j.storedAt {
+		if at >= copiedAt {
+			delete(j.storedAt, id)
+		}
+	}
+}
+
+// isLostRunnersTimeOver is isTimeOver for a grant whose node has not reported.
+func (j *Judge) isLostRunnersTimeOver(t trace) bool {
+	g := t.under
+	policy := g.ledger.policy
+	if !policy.CoversInterruptions || !j.requests[g.lease.ID].needsNoReport {
+		return false
+	}
+	storedAt, isStored := j.storedAt[t.effect]
+	isKnownWrite := isStored && storedAt < j.TransactionBegan && !slices.Contains(g.remote.effects, t.effect)
+	hasWaited := g.ended && j.now()-g.endedAt >= policy.ReopenAfter
+	if isKnownWrite || !hasWaited {
+		return false
+	}
+	j.notes.Count(story.LostRunnerTimed)
+	return true
+}
+
+// checkTimeAfterInterruption judges I6 for remote work that no open effect stands for: the next job starts only
+// after the time. Left out is a job after a check, after an operator's word, and after a data loss.
+func (j *Judge) checkTimeAfterInterruption(next *Grant) {
+	policy := next.ledger.policy
+	isTimed := policy.CoversInterruptions && policy.OnUncleanEnd == lease.ReconcileAfter && !policy.OnlyOperatorsReopen
+	former := next.ledger.last[0]
+	if !isTimed || former == nil || next.lease.Purpose != lease.Work {
+		return
+	}
+	if !former.remote.isInterrupted || !former.lease.Exclusive || former.isExcused() {
+		return
+	}
+	if former.lease.Epoch.Generation() != next.lease.Epoch.Generation() {
+		return
+	}
+	j.notes.Count(story.InterruptionTimed)
+	if j.now()-former.endedAt < policy.ReopenAfter {
+		j.Break("I6", "%s is granted before the time, and the job under %s did not end by itself", next, former)
+	}
+}

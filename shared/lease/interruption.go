@@ -1,0 +1,119 @@
+package lease
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+)
+
+// With Policy.CoversInterruptions, a job that did not end by itself leaves a timed block (DESIGN 5.9). This file
+// has the two cases in which no unknown effect says so: the job was interrupted between its calls, or its runner
+// is lost.
+
+// A lease gets these marks only under that policy.
+const (
+	// markConfined says that the lease was granted to a job that has no network but its sidecar.
+	markConfined Mark = "confined"
+	// markOneJob says that the lease was granted to a sidecar that ends with its job.
+	markOneJob Mark = "one-job"
+	// markInterrupted says that the job did not end by itself, and may have started remote work.
+	markInterrupted Mark = "interrupted"
+	// markLostRunner says that the time has begun without a report of the node. The value is the grace that the
+	// session had left then, as time.Duration prints it.
+	markLostRunner Mark = "lost-runner"
+)
+
+// timesInterruptions reports whether both keys are in force.
+func (p Policy) timesInterruptions() bool { return p.CoversInterruptions && p.AllowsTimedBlocks() }
+
+// mayTimeEndBlock reports whether the time could end a block of the scope r by an interruption of l.
+func (f Facts) mayTimeEndBlock(p Policy, r Record, l Lease) bool {
+	if !p.timesInterruptions() || l.Confirm {
+		return false
+	}
+	needsOperator := r.State == Quarantined || r.Forgotten
+	return !needsOperator && !f.mayLackFormerHolder(p, r, []Lease{l})
+}
+
+// noteInterruption applies q, a report of its node, to l. No later report takes the mark back.
+func (l *Lease) noteInterruption(p Policy, q Quiescence) {
+	isSoleJob := l.Purpose == Work && l.Exclusive
+	mayHaveRemoteWork := q.Interrupted && !q.SentNoWrite
+	if p.timesInterruptions() && isSoleJob && mayHaveRemoteWork {
+		l.setMark(markInterrupted, "")
+	}
+}
+
+// needsTime reports whether l blocks the scope r even if each of its effects has an outcome.
+func (f Facts) needsTime(p Policy, r Record, l Lease) bool {
+	return l.hasMark(markInterrupted) && f.mayTimeEndBlock(p, r, l)
+}
+
+// noteRunner records with a grant whether the time may begin without a report of the node.
+func (l *Lease) noteRunner(p Policy, r AcquireRequest) {
+	if !p.timesInterruptions() {
+		return
+	}
+	if r.Confined {
+		l.setMark(markConfined, "")
+	}
+	if r.OneJob {
+		l.setMark(markOneJob, "")
+	}
+}
+
+// scheduleReopenWithoutReport begins the time for l, which has just ended, if its runner is lost. It returns the
+// audit line. A transaction has no evidence of a lease that it ends, so reviewLostRunners has to follow.
+func (f Facts) scheduleReopenWithoutReport(p Policy, r Record, l *Lease, s Session) []Audit {
+	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob)
+	isLost := f.isSessionSilent(s, f.scopeLockDelay(p))
+	if !needsNoReport || !isLost {
+		return nil
+	}
+	if l.hasSurvivors() || !f.mayTimeEndBlock(p, r, *l) {
+		return nil
+	}
+	// An early end, such as a force release, has not waited for the grace.
+	graceLeft := min(max(f.graceEnd(s).Sub(f.Now), 0), s.Grace)
+	graceLeft = (graceLeft + time.Second - 1).Truncate(time.Second)
+	l.setMark(markLostRunner, graceLeft.String())
+	return f.beginTime(l, graceLeft+p.ReopenAfter, "its runner is lost")
+}
+
+// IsOfLostRunner reports whether the time of Policy.ReopenAfter has begun for l without a report of its node. It
+// stays true when the scope reopens.
+func (l Lease) IsOfLostRunner() bool { return l.hasMark(markLostRunner) }
+
+// graceLeftAtEnd is zero unless l is of a lost runner.
+func (l Lease) graceLeftAtEnd() time.Duration {
+	left, _ := time.ParseDuration(l.Marks[markLostRunner]) // 0 without the mark
+	return left
+}
+
+// reviewLostRunners cancels the time of each lost runner whose heartbeats have reported an effect that needs a check.
+func (f Facts) reviewLostRunners(p Policy, c Case) Change {
+	var ch Change
+	rec := c.Scope
+	for _, l := range filter(c.Unsettled, Lease.IsOfLostRunner) {
+		at := slices.IndexFunc(c.Evidence, func(e Evidence) bool {
+			return e.Effect.Lease == l.ID && !p.isRemoteWork(cutIfOpen(e.Effect))
+		})
+		if at < 0 {
+			continue
+		}
+		rec.Reason = joinDetail(rec.Reason, c.Evidence[at].Effect.DescribeUnknown())
+		ch.Scope = &rec
+		ch.Audit = append(ch.Audit, f.cancelTime(&l, rec.Reason)...)
+		ch.Leases = append(ch.Leases, l)
+	}
+	return ch
+}
+
+// cutIfOpen returns e as unknown if it is an open raw connection, because the loss of its runner has cut that.
+func cutIfOpen(e effect.Effect) effect.Effect {
+	if e.Open() && e.UnknownCause == effect.CauseConnection {
+		e.State = effect.Unknown
+	}
+	return e
+}

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Cancelled says that the work under a hold was told to end. Its release may come after those of other holds of
+// its job.
+type Cancelled struct{ Hold ownership.Key }
+
+func (e Cancelled) apply(n *Node) {
+	n.withHold(e.Hold, func(h *hold) {
+		h.request.isCancelled = true
+		n.interruptions.markJob(h.request)
+	})
+}
+
+// interruptions notes in the cover of a lease that its job did not end by itself. The cover outlives the hold and
+// the process, so each release and each account can report that. The authority decides what follows (DESIGN 5.9).
+type interruptions struct{ *Node }
+
+// onRelease handles the release of a hold by its caller. A job that succeeds has dealt with the interruptions of
+// its steps. But a trap can report a success while a run around it is being cancelled.
+func (n *interruptions) onRelease(h *hold, result lease.JobResult, hasCrashed bool) {
+	if !h.stage.isHeld() {
+		return
+	}
+	if result.Interruption != "" || hasCrashed {
+		n.markJob(h.request)
+		return
+	}
+	hasSucceeded := result.Status == lease.JobSucceeded && !h.shared
+	if !hasSucceeded || !n.accounts.covers[h.lease].Interrupted {
+		return
+	}
+	others := h.request.listJob()[1:]
+	isBeingCancelled := func(r *request) bool { return r.isCancelled && r.holds[0].stage.isHeld() }
+	if !slices.ContainsFunc(others, isBeingCancelled) {
+		n.setInterrupted(h.lease, false)
+	}
+}
+
+// onEndWithoutRelease handles a hold that is lost, or whose caller is gone. A hold that is kept for debugging has
+// seen its command end.
+func (n *interruptions) onEndWithoutRelease(h *hold) {
+	if h.stage.isHeld() && !h.request.hasLeftJob {
+		n.markJob(h.request)
+	}
+}
+
+// markJob marks each lease that the job of r still has, because its writes count for all of them (DESIGN 4.10).
+func (n *interruptions) markJob(r *request) {
+	for _, member := range r.listJob() {
+		for _, h := range member.holds {
+			if h.stage.isHeld() {
+				n.setInterrupted(h.lease, true)
+			}
+		}
+	}
+}
+
+func (n *interruptions) setInterrupted(id string, isInterrupted bool) {
+	c, isKnown := n.accounts.covers[id]
+	if !isKnown || c.Interrupted == isInterrupted {
+		return
+	}
+	c.Interrupted = isInterrupted
+	n.accounts.covers[id] = c
+	n.records.addChanges(c)
+}
+
+// isFenced reports whether the job of h could act only through the sidecar. A device has ports that bypass it.
+func (h *hold) isFenced() bool {
+	return h.request.Confined && h.term.Scope.Kind() != scope.Device && !h.ending.Bypassed
+}

@@ -1,0 +1,138 @@
+package node_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+var cancelledEnding = node.Ending{Result: lease.JobResult{Interruption: lease.JobCancelled}}
+
+func (b *testBed) takeReceipt() lease.Quiescence {
+	return b.takeMessage(isRelease).Command.Release.Quiescence
+}
+
+func TestInterruption_IsReportedWithTheRelease(t *testing.T) {
+	t.Parallel()
+	type ending func(b *testBed, key ownership.Key, l lease.Lease)
+	release := func(e node.Ending) ending {
+		return func(b *testBed, key ownership.Key, _ lease.Lease) { b.applyEvent(node.Release{Hold: key, Ending: e}) }
+	}
+	cancelStepThen := func(status lease.JobStatus) ending {
+		return func(b *testBed, key ownership.Key, _ lease.Lease) {
+			b.applyEvent(node.Release{Hold: b.startWith(withParent(key)), Ending: cancelledEnding})
+			b.releaseWithResult(b.startWith(withParent(key)), lease.JobSucceeded)
+			b.releaseWithResult(key, status)
+		}
+	}
+	for _, tt := range []struct {
+		name string
+		end  ending
+		want bool
+	}{
+		{"no result", release(node.Ending{}), false},
+		{"a failure", release(node.Ending{Result: lease.JobResult{Status: lease.JobFailed}}), false},
+		{"a cancel", release(cancelledEnding), true},
+		{"a crash", release(node.Ending{Crashed: true}), true},
+		{"a caller that is gone", func(b *testBed, key ownership.Key, _ lease.Lease) { b.applyEvent(node.Abandon{Hold: key}) }, true},
+		{"a lost lease", func(b *testBed, _ ownership.Key, l lease.Lease) { b.forceRelease(l) }, true},
+		{"a failure after a cancelled step", cancelStepThen(lease.JobFailed), true},
+		{"a success after a cancelled step", cancelStepThen(lease.JobSucceeded), false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := setup(t)
+			key, l := b.acquireWith()
+			tt.end(b, key, l)
+			require.Equal(t, tt.want, b.takeReceipt().Interrupted)
+		})
+	}
+}
+
+func TestInterruption_CountsForALeaseThatATrapReleases(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, _ := b.acquireForCommand()
+	inner, _ := b.acquireWith(withParent(run), withScope("db"))
+	b.applyEvent(node.Cancelled{Hold: run})
+	b.releaseWithResult(inner, lease.JobSucceeded)
+	require.True(t, b.takeReceipt().Interrupted)
+}
+
+func TestInterruption_SparesAHoldThatIsKeptAfterAFailure(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, _ := b.acquireForCommand()
+	b.applyEvent(node.Attach{Hold: run, Binding: node.Binding{Detach: time.Second}})
+	b.advanceClock(time.Second)
+	require.False(t, b.takeReceipt().Interrupted)
+}
+
+func TestInterruption_HasNoWriteOnlyIfTheJobWasFenced(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name                                    string
+		isConfined, isBypassed, hasWrites, want bool
+	}{
+		{name: "confined", isConfined: true, want: true},
+		{name: "confined, with a write", isConfined: true, hasWrites: true},
+		{name: "confined, with Docker", isConfined: true, isBypassed: true},
+		{name: "not confined"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := setup(t)
+			b.sentNoWrite = !tt.hasWrites
+			key, _ := b.acquireWith(func(r *node.Request) { r.Confined = tt.isConfined })
+			b.applyEvent(node.Release{Hold: key, Ending: node.Ending{Bypassed: tt.isBypassed}})
+			require.Equal(t, tt.want, b.takeReceipt().SentNoWrite)
+		})
+	}
+}
+
+func TestWork_CountsAsKilledOnlyIfItsEndWasSeen(t *testing.T) {
+	t.Parallel()
+	restartBesideCaller := func(b *testBed) {
+		for _, record := range b.records {
+			b.stored.Running = map[node.Binding][]node.Binding{record.Binding: nil}
+		}
+		b.restartNode()
+	}
+	for _, tt := range []struct {
+		name string
+		then func(*testBed, ownership.Key)
+		want effect.UnknownCause
+	}{
+		{"its process hangs", func(*testBed, ownership.Key) {}, effect.CauseEndNotSeen},
+		{"it hangs through a restart", func(b *testBed, _ ownership.Key) { restartBesideCaller(b) }, effect.CauseEndNotSeen},
+		{"it hangs through a restart without a session", func(b *testBed, _ ownership.Key) {
+			b.stored.Session = node.SessionRecord{}
+			restartBesideCaller(b)
+		}, effect.CauseEndNotSeen},
+		{"its caller has left", func(b *testBed, key ownership.Key) { b.applyEvent(node.Silent{Hold: key}) }, ""},
+		{"its caller has left before a restart", func(b *testBed, key ownership.Key) {
+			b.applyEvent(node.Silent{Hold: key})
+			restartBesideCaller(b)
+		}, ""},
+		{"its process has died during a restart", func(b *testBed, _ ownership.Key) { b.restartNode() }, ""},
+		{"a reboot", func(b *testBed, _ ownership.Key) {
+			b.cfg.BootID += "2"
+			restartBesideCaller(b)
+		}, ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b, key, l := startWork(t, false)
+			b.forceRelease(l)
+			tt.then(b, key)
+			b.advanceClock(time.Minute)
+			require.NotEmpty(t, b.leftEffects)
+			for _, e := range b.leftEffects {
+				require.Equal(t, tt.want, e.UnknownCause)
+			}
+		})
+	}
+}
