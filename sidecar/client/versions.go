@@ -14,7 +14,7 @@ import (
 // requireSupportedSidecar makes a sidecar that is more than one release behind refuse r, with the reason
 // upgrade-needed. A sidecar refuses a field that it does not know, so the check costs no call.
 //
-// Peer 0.5: RequestOptions came with it.
+// Peer 0.6: RequestOptions came with it.
 func requireSupportedSidecar(r *pb.HoldRequest) {
 	r.Options = &pb.RequestOptions{}
 }

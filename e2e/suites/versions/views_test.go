@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// Peer 0.5: it passes no question on.
+// Peer 0.6: it passes no question on.
 func TestEffects_NamesAnOldReplicaThatHasTheNode(t *testing.T) {
 	t.Parallel()
 	m := installRelease(t, previousRelease(t), pgtest.Database(t))

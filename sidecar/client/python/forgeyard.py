@@ -431,7 +431,7 @@ class _Sidecar:
 
 def _check_sidecar_release(status: _Message) -> None:
     """Refuse a sidecar that is more than one release behind. It rejects each request, for a field that it lacks."""
-    if status and "job-fence" not in status.get("abilities", []):  # Peer 0.5: the ability came with it.
+    if status and "job-fence" not in status.get("abilities", []):  # Peer 0.6: the ability came with it.
         text = "this sidecar is older than 0.5, so this client does not use it; upgrade the sidecar"
         raise RefusedError(text, "upgrade-needed") from None
 
@@ -638,7 +638,7 @@ class _Acquisition:
             _check_sidecar_release(status)
             if "/v0.5." not in status.get("software", ""):
                 raise
-            # Peer 0.5: it rejects the field client.
+            # Peer 0.6: it rejects the field client.
             yield from self._sidecar.stream("/v1/hold", request)
         finally:
             self._keep_alive.remove(self)

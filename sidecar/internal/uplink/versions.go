@@ -16,7 +16,7 @@ import (
 // checkAuthorityRelease refuses an authority that is more than one release behind, whose responses this
 // sidecar would misread.
 //
-// Peer 0.5: JobFence is an ability that came with it.
+// Peer 0.6: JobFence is an ability that came with it.
 func checkAuthorityRelease(addr string, abilities []string) error {
 	if slices.Contains(abilities, string(ability.JobFence)) {
 		return nil

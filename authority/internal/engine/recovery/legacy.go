@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// restoreLegacyMarks adds the marks that EndedBy stands for. Peer 0.5: its check-ins leave them out.
+// restoreLegacyMarks adds the marks that EndedBy stands for. Peer 0.6: its check-ins leave them out.
 func restoreLegacyMarks(l *lease.Lease) { l.Marks = l.CurrentMarks() }
 
 // mapLeases returns l with a changed copy of each lease. The log shares the originals.
@@ -24,7 +24,7 @@ func (l Lost) mapLeases(change func(*lease.Lease)) Lost {
 }
 
 // keepLowerings returns the records of a commit, each with the lowering that it had before if it has none.
-// Peer 0.5: its check-ins have a lowering only in the commit that has made it.
+// Peer 0.6: its check-ins have a lowering only in the commit that has made it.
 func (s *replayState) keepLowerings(records []lease.Record) []lease.Record {
 	records = slices.Clone(records)
 	for i, rec := range records {
@@ -37,7 +37,7 @@ func (s *replayState) keepLowerings(records []lease.Record) []lease.Record {
 
 // detachListings returns l without the listings of devices, and a trailer with them. Without any listing the trailer
 // is empty.
-// Peer 0.5: it replaces every listing by that of the trailer.
+// Peer 0.6: it replaces every listing by that of the trailer.
 func (l Lost) detachListings() (_ Lost, trailer []byte) {
 	var listings []string
 	l = l.mapListings(func(listing string) string {

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Peer 0.5: it rejects a check-in with a field that it does not know. So a trailer follows the check-in, with up to
+// Peer 0.6: it rejects a check-in with a field that it does not know. So a trailer follows the check-in, with up to
 // three JSON values: the listings of devices, the history marks of each lease, and laterFields.
 
 // detachTrailer returns l without the fields of the trailer, and the trailer. History marks stay in their leases.
@@ -41,7 +41,7 @@ func (l Lost) attachTrailer(trailer *json.Decoder) (Lost, error) {
 	return l.attachLaterFields(trailer)
 }
 
-// attachHistories reads the second value of a trailer. Peer 0.5: it sends the history marks there.
+// attachHistories reads the second value of a trailer. Peer 0.6: it sends the history marks there.
 func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
 	if !trailer.More() {
 		return l, nil
@@ -63,7 +63,7 @@ func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
 	}), nil
 }
 
-// laterFields are the third value of a trailer. Peer 0.5: it ignores the fields that it does not know here.
+// laterFields are the third value of a trailer. Peer 0.6: it ignores the fields that it does not know here.
 type laterFields struct {
 	Options map[string]lease.RequestOptions `json:"options,omitempty"` // by the id of the waiter; they never change
 	Causes  map[string]effect.UnknownCause  `json:"causes,omitempty"`  // by the id of the effect, for its state Unknown

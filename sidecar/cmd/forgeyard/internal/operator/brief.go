@@ -15,7 +15,7 @@ const maxBriefRows = 3
 
 // printExplanation prints all of r, or on a terminal what an operator needs first.
 func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
-	// Peer 0.5: it sends no brief.
+	// Peer 0.6: it sends no brief.
 	brief := cmp.Or(r.GetBrief(), &pb.Brief{Advice: r.GetAdvice()})
 	r.Brief = nil // JSON and YAML have the advice once
 	return a.Print(r, func(g *show.Grid) {

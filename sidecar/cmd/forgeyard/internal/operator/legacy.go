@@ -14,7 +14,7 @@ func readChecklist(s *pb.ClosedState, calls []*pb.Effect, silent []string) lease
 	if list := wire.FromChecklist(s.GetChecklist()); list != nil {
 		return *list
 	}
-	// Peer 0.5: it sends no checklist, and needs an outcome for each effect.
+	// Peer 0.6: it sends no checklist, and needs an outcome for each effect.
 	list := lease.Checklist{Unreported: silent}
 	for _, e := range calls {
 		list.NeedOutcome = append(list.NeedOutcome, e.GetId())
