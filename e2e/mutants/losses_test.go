@@ -38,7 +38,7 @@ func restoreRules() []mutant {
 
 // loweringRules keep a lowered ordinal from coming back.
 func loweringRules() []mutant {
-	const state, recovery = "shared/lease/ordinal.go", "authority/internal/engine/recovery/"
+	const state = "shared/lease/ordinal.go"
 	return []mutant{
 		{"FC-38: a lowered ordinal does not come back", "shared/lease/release.go", " && !rec.Lowering.TakesBack(r.Epoch)", "", storyBreaks("restore-keeps-a-lowered-ordinal", "acknowledged")},
 		{"FC-38: a lowering moves with its domain", "shared/lease/domain.go", "rec := c.Scope.WithOrdinalState(after)", "rec := c.Scope.WithOrdinalState(OrdinalState{Ordinal: after.Ordinal, Lowering: Lowering{Count: 1}})", storyBreaks("sites-lowered-ordinal-returns", "acknowledged")},
@@ -46,7 +46,8 @@ func loweringRules() []mutant {
 		{"FC-38: the success of a holder outlives a lowering", state, "lowering = lowering.withHolder(l)", "_ = l", rules + " -run=TestLowerOrdinal"},
 		{"FC-38: a lowering takes back no later success", state, "lacksLowering && s.Lowering.TakesBack(other.Epoch)", "lacksLowering", rules + " -run=TestOrdinalState"},
 		{"FC-38: the lowering of an older release counts", "authority/internal/coordinator/nodes/legacy.go", "if len(held) == 0 {", "if len(held) < 0 {", inMemoryTest("TestFC38_ALoweringThatOnly")},
-		{"FC-38: a replay keeps a lowering", recovery + "replay.go", "s.keepLowerings(ch.Scopes)", "ch.Scopes", engine + "/recovery -run=TestReplay_KeepsALowering"},
+		{"FC-38: a replay keeps a lowering", "authority/internal/engine/recovery/replay.go", "s.scopes.putAll(ch.Scopes, ",
+			"s.scopes.putAll(mapCopies(ch.Scopes, func(r *lease.Record) { r.Lowering = lease.Lowering{} }), ", engine + "/recovery -run=TestReplay_KeepsALowering"},
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 const noticeChannel = "forgeyard_moved"
 
 // messageChannel carries the questions to the nodes of other replicas, and their responses.
-// Peer 0.6: it does not listen there. On noticeChannel it would log a warning for each text.
 const messageChannel = "forgeyard_relay"
 
 // probeEvery is how long the listening connection may be idle before a ping. probeTimeout is for

@@ -212,6 +212,6 @@ func decodeCheckIn(text string) (in checkIn, err error) {
 	if err := decoder.Decode(&in); err != nil {
 		return checkIn{}, err
 	}
-	in.Lost, err = in.Lost.mapLeases(restoreLegacyMarks).attachTrailer(decoder)
+	in.Lost, err = in.Lost.attachTrailer(decoder)
 	return in, err
 }

@@ -9,9 +9,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// restoreLegacyMarks adds the marks that EndedBy stands for. Peer 0.6: its check-ins leave them out.
-func restoreLegacyMarks(l *lease.Lease) { l.Marks = l.CurrentMarks() }
-
 // mapLeases returns l with a changed copy of each lease. The log shares the originals.
 func (l Lost) mapLeases(change func(*lease.Lease)) Lost {
 	l.Claims = mapCopies(l.Claims, change)
@@ -21,18 +18,6 @@ func (l Lost) mapLeases(change func(*lease.Lease)) Lost {
 		changes.Leases = mapCopies(changes.Leases, change)
 	}
 	return l
-}
-
-// keepLowerings returns the records of a commit, each with the lowering that it had before if it has none.
-// Peer 0.6: its check-ins have a lowering only in the commit that has made it.
-func (s *replayState) keepLowerings(records []lease.Record) []lease.Record {
-	records = slices.Clone(records)
-	for i, rec := range records {
-		if rec.Lowering == (lease.Lowering{}) {
-			records[i].Lowering = s.scopes.getOr(rec.Scope, s.loaded.Scopes[rec.Scope.ID()]).Lowering
-		}
-	}
-	return records
 }
 
 // detachListings returns l without the listings of devices, and a trailer with them. Without any listing the trailer

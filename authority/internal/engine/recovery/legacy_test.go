@@ -57,14 +57,6 @@ func requireLeaseInCheckIn(t *testing.T, text string, want lease.Lease) {
 	require.Equal(t, []lease.Lease{want}, in.Commits[0].Changes.Leases)
 }
 
-func TestDecodeCheckIn_RestoresTheMarksThatRelease05LeavesOut(t *testing.T) {
-	t.Parallel()
-	const trailer = `["of the lease","of the lease"][{"waited":"2s"},{"waited":"2s"}]`
-	text := checkInWith(t, givenBackLease(t, nil)) + trailer
-	want := lease.Marks{"given-back": "node a", "listing": "of the lease", "waited": "2s"}
-	requireLeaseInCheckIn(t, text, givenBackLease(t, want))
-}
-
 func TestCheckIn_KeepsTheMarksOfALaterRelease(t *testing.T) {
 	t.Parallel()
 	l := givenBackLease(t, lease.Marks{"given-back": "node a", "waited": "2s", "later": "x"})
@@ -89,11 +81,11 @@ func TestCheckIn_HasListingsInItsTrailer(t *testing.T) {
 	require.Equal(t, lost, attached)
 }
 
-// A replica of 0.5 rejects a check-in with any other field, and the failover becomes a data loss. So a new
+// A replica of 0.6 rejects a check-in with any other field, and the failover becomes a data loss. So a new
 // field of a record must go into laterFields. Do not change the file.
-func TestCheckIn_HasOnlyTheFieldsOfRelease05(t *testing.T) {
+func TestCheckIn_HasOnlyTheFieldsOfRelease06(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("testdata/checkin-0.5.txt")
+	text, err := os.ReadFile("testdata/checkin-0.6.txt")
 	require.NoError(t, err)
 	want := strings.Fields(string(text))
 	// Only the journal of a sidecar sets these fields, and JSON omits them otherwise.

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"encoding/json"
-	"maps"
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/device"
@@ -12,9 +11,9 @@ import (
 )
 
 // Peer 0.6: it rejects a check-in with a field that it does not know. So a trailer follows the check-in, with up to
-// three JSON values: the listings of devices, the history marks of each lease, and laterFields.
+// three JSON values: the listings of devices, an empty list, and laterFields. It writes the same trailer.
 
-// detachTrailer returns l without the fields of the trailer, and the trailer. History marks stay in their leases.
+// detachTrailer returns l without the fields of the trailer, and the trailer.
 func (l Lost) detachTrailer() (_ Lost, trailer []byte) {
 	const emptyList = "[]" // it keeps the later values in their places
 	l, listings := l.detachListings()
@@ -34,33 +33,19 @@ func (l Lost) attachTrailer(trailer *json.Decoder) (Lost, error) {
 	if err != nil {
 		return Lost{}, err
 	}
-	l, err = l.attachHistories(trailer)
-	if err != nil {
+	if err := skipEmptyList(trailer); err != nil {
 		return Lost{}, err
 	}
 	return l.attachLaterFields(trailer)
 }
 
-// attachHistories reads the second value of a trailer. Peer 0.6: it sends the history marks there.
-func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
+// skipEmptyList reads the second value of a trailer.
+func skipEmptyList(trailer *json.Decoder) error {
 	if !trailer.More() {
-		return l, nil
+		return nil
 	}
-	var histories []lease.Marks
-	if err := trailer.Decode(&histories); err != nil {
-		return Lost{}, err
-	}
-	return l.mapLeases(func(held *lease.Lease) {
-		if len(histories) == 0 {
-			return
-		}
-		marks := histories[0]
-		histories = histories[1:]
-		if len(marks) > 0 {
-			maps.Copy(marks, held.Marks)
-			held.Marks = marks
-		}
-	}), nil
+	var list json.RawMessage
+	return trailer.Decode(&list)
 }
 
 // laterFields are the third value of a trailer. Peer 0.6: it ignores the fields that it does not know here.

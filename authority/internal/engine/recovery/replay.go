@@ -202,7 +202,7 @@ func (s *replayState) heldLeases(sc scope.Scope) []lease.Lease {
 
 func (s *replayState) applyCommit(c *Commit) {
 	ch := &c.Changes
-	s.scopes.putAll(s.keepLowerings(ch.Scopes), func(r lease.Record) scope.Scope { return r.Scope })
+	s.scopes.putAll(ch.Scopes, func(r lease.Record) scope.Scope { return r.Scope })
 	s.sessions.putAll(ch.Sessions, func(v lease.Session) string { return v.ID })
 	s.reservations.putAll(ch.Promises, func(r reservation.Reservation) string { return r.ID })
 	s.waiters.putAll(ch.Waiters, func(w waitqueue.Waiter) string { return w.ID })

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,18 +30,16 @@ func TestReplay_WritesKeysAndEvidenceAgain(t *testing.T) {
 	require.Equal(t, lost.Evidence, written.Evidence)
 }
 
-func TestReplay_KeepsALoweringThatTheCheckInOmits(t *testing.T) {
+func TestReplay_KeepsALoweringOfACheckIn(t *testing.T) {
 	t.Parallel()
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	rec := lease.Record{Scope: prod, Lowering: lease.Lowering{Epoch: 7, Count: 1}}
 	lowering := Commit{Changes: store.Changes{Scopes: []lease.Record{rec}}}
-	grant := Commit{Changes: store.Changes{Scopes: []lease.Record{{Scope: prod}}}} // as a replica of 0.5 sends it
+	text, err := json.Marshal(checkIn{Lost: Lost{Commits: []Commit{lowering}}})
+	require.NoError(t, err)
 
-	later := Lost{Commits: []Commit{grant}}
-	stored := store.Loaded{Scopes: map[scope.ID]lease.Record{prod.ID(): rec}}
-	require.Equal(t, []lease.Record{rec}, replayCommits(t, stored, later).Scopes)
-
-	both := Lost{Commits: []Commit{lowering, grant}}
-	require.Equal(t, []lease.Record{rec}, replayCommits(t, store.Loaded{}, both).Scopes)
+	in, err := decodeCheckIn(string(text))
+	require.NoError(t, err)
+	require.Equal(t, []lease.Record{rec}, replayCommits(t, store.Loaded{}, in.Lost).Scopes)
 }

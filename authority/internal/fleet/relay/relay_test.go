@@ -153,7 +153,7 @@ func TestInspect_AFrozenNodeHidesNoOther(t *testing.T) {
 
 func TestInspect_OutlastsASilentReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db := &database{live: []store.Replica{{ID: "of release 0.5"}}}
+		db := &database{live: []store.Replica{{ID: "silent"}}}
 		a, b := db.addReplica("a"), db.addReplica("b")
 		far, behindOld := connect(b, "far", sidecar{}), connections.Node{Name: "behind-old"}
 		_, took := inspect(a, 0, far)
