@@ -63,9 +63,8 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	c = c.Apply(ch)
 	isSameLoss := c.Scope.State == Blocked && c.Scope.Forgotten && c.Scope.ForgottenAt.Equal(rec.ForgottenAt)
 	hasNewReceipt := c.Scope.Epoch != rec.Epoch // its node may not have reported
-	needsReset := p.OnUncleanEnd == CleanAfter && c.Scope.wasGranted()
 	reportsAreCurrent := isSameLoss && !hasNewReceipt
-	if !reportsAreCurrent || f.hasFormerHolders(c) || needsReset {
+	if !reportsAreCurrent || f.hasFormerHolders(c) || p.needsResetAfterDataLoss(c.Scope) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
 	if f.AwaitsOperator(c.Scope) {
@@ -79,8 +78,13 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	return ch.merge(opened), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
 
-// wasGranted reports whether the scope has had an epoch. If not, it opens after a data loss without a reset:
-// the receipt of a lost grant would have given it one.
+// needsResetAfterDataLoss reports whether only a reset opens the scope after a data loss. A scope without an
+// epoch needs none: the receipt of a lost grant would have given it one.
+func (p Policy) needsResetAfterDataLoss(r Record) bool {
+	return p.OnUncleanEnd == CleanAfter && r.wasGranted()
+}
+
+// wasGranted reports whether the scope has had an epoch.
 func (r Record) wasGranted() bool { return r.Epoch != 0 }
 
 // hasFormerHolders reports whether a closed scope has a lease or evidence besides those of reclaimed leases.
@@ -132,7 +136,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 	for _, l := range c.Leases {
 		ch = ch.merge(f.forgetLease(p, c.Apply(ch), l, why))
 	}
-	isUnseen := c.Scope.Epoch == 0 && !c.Scope.Forgotten
+	isUnseen := !c.Scope.wasGranted() && !c.Scope.Forgotten
 	if p.OnUncleanEnd == FreeAfter || isUnseen {
 		return ch
 	}

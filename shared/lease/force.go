@@ -156,7 +156,7 @@ func (f Facts) forceReleaseWithoutHolder(c Case, r ForceReleaseRequest) (Change,
 			r.Epoch, describeWrongEpoch(rec, r.Epoch), rec.Epoch),
 	}
 	reopening := rec.State != Open && r.AcceptUnreconciled
-	allowsEpochZero := reopening && rec.Epoch == 0 // a scope can be closed before its first grant
+	allowsEpochZero := reopening && !rec.wasGranted() // a scope can be closed before its first grant
 	switch {
 	case r.Epoch == 0 && !allowsEpochZero, r.Epoch > rec.Epoch:
 		return Change{}, wrong

@@ -66,8 +66,7 @@ func (f Facts) CloseUnseen(p Policy, r Record) Change {
 	if r.Forgotten || p.OnUncleanEnd == FreeAfter || !f.predatesDataLoss(r) {
 		return Change{}
 	}
-	needsReset := r.wasGranted() && p.OnUncleanEnd == CleanAfter
-	mustClose := needsReset || f.DataLoss.Awaits(r.Scope.Tenant())
+	mustClose := p.needsResetAfterDataLoss(r) || f.DataLoss.Awaits(r.Scope.Tenant())
 	if !mustClose || f.Elsewhere(r.Scope) != nil {
 		return Change{}
 	}
