@@ -111,10 +111,19 @@ func (v *service) startOrReattach(
 	return v.startTracedRequest(ctx, req)
 }
 
+// checkServing sends the caller to the next process after a stop. Its connection is about to close, so it must
+// not read that it owns or waits again.
+func (s *Server) checkServing() error {
+	if s.root.Err() != nil {
+		return keeper.ErrStopped
+	}
+	return nil
+}
+
 // reattach binds a hold to the stream of r, and to the client that r names.
 func (v *service) reattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, error) {
-	if v.s.root.Err() != nil { // the connection is about to close, so the caller must not read that it owns again
-		return ownership.Key{}, nil, keeper.ErrStopped
+	if err := v.s.checkServing(); err != nil {
+		return ownership.Key{}, nil, err
 	}
 	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {

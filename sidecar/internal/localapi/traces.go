@@ -24,6 +24,9 @@ type acquireSpans struct {
 // startTracedRequest hands a request to the keeper, in a span if tracing is on. The caller passes
 // each notice to the returned spans, and ends them.
 func (v *service) startTracedRequest(ctx context.Context, r node.Request) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
+	if err := v.s.checkServing(); err != nil {
+		return ownership.Key{}, nil, nil, err
+	}
 	var a *acquireSpans
 	if t := v.s.cfg.Tracer; t != nil {
 		a = &acquireSpans{tracer: t, last: ownership.Term{Scope: r.Scope, Holder: r.Holder}}
