@@ -21,6 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -78,11 +79,7 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 // site that needs more than 3 s for the commits of a response counts as down.
 func newDirInMemory(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "forgeyard-")
-	if err != nil { // the machine has no file system in memory
-		return t.TempDir()
-	}
-	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(dir)) })
+	dir, _ := disktest.DirInMemory(t)
 	return dir
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/sidecar"
 )
@@ -80,14 +81,8 @@ func newDatabase(t *testing.T) *site {
 	dir := shortdir.NewForLogs(t)
 	// Each sidecar has a disk of its own in the field: hundreds of them that sync
 	// one shared disk would measure nothing but that.
-	ramDisk := "/dev/shm"
-	if _, err := os.Stat(ramDisk); err != nil {
-		ramDisk = dir
-	}
-	disks, err := os.MkdirTemp(ramDisk, "fy-")
-	require.NoError(t, err)
+	disks, _ := disktest.DirInMemory(t)
 	s := &site{t: t, dir: dir, disks: disks, opts: cluster.Options{Bin: bin, Dir: dir}}
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(disks)) })
 	s.postgres, err = pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(s.postgres.Stop)

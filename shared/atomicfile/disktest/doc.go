@@ -1,3 +1,3 @@
 // Package disktest provides a file system that loses its power when a test says so. It needs root
-// and Linux.
+// and Linux. It also has directories in memory.
 package disktest

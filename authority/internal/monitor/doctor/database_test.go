@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
+	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -140,11 +141,10 @@ func (b *bench) listen(url string) {
 
 func TestUnsuitableFilesOfSQLiteAreFound(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("/dev/shm", "forgeyard-")
-	if err != nil {
-		t.Skipf("there is no file system in memory: %v", err)
+	dir, isInMemory := disktest.DirInMemory(t)
+	if !isInMemory {
+		t.Skip("there is no file system in memory")
 	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
 	db := replicatest.Database{Kind: "sqlite", Address: dir + "/store/authority.db"}
 	b := newBench(t, db)
 	require.NoError(t, os.Truncate(db.Address+"-wal", 300<<20)) // sparse
