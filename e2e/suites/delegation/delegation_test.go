@@ -13,11 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/e2e/web"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
 
@@ -54,21 +54,35 @@ func (s *stack) checkOutageAndAudit(t *testing.T) {
 	require.Greater(t, s.a.useScope(t, sc), second)
 }
 
+// maxUseTime is when a sidecar converts a use into a lease of its own. A run on a busy machine can take that long.
+const maxUseTime = time.Second
+
 func (s *stack) checkRuns(t *testing.T) {
 	sc := s.delegateScope(t, "runs")
-	runOn := func(n node) {
-		out, err := exec.CommandContext(t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), "--socket", n.Socket, "run", "--wait", "1m", "--scope", sc.String(),
-			"--", "sh", "-c", `curl -fsS -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/runs"`).CombinedOutput()
-		require.NoError(t, err, "%s", out)
+	start := time.Now()
+	leaseID := s.runWrite(t, s.a, sc)
+	mayBeConverted := time.Since(start) >= maxUseTime
+	s.runWrite(t, s.b, sc) // This recalls the delegation, so its end is stored.
+	s.runWrite(t, s.a, sc)
+
+	ended := s.runCommand(t, "leases", "--ended", "--scope", sc.String(), "-o", "json")
+	if strings.Contains(ended, "to lease "+leaseID) {
+		require.True(t, mayBeConverted, "a short run has become a lease of its own")
+		return
 	}
-	// On a busy machine a run can take more than a second. It then becomes a lease of its own, and is no use.
-	require.True(t, poll.Until(waitTimeout, 100*time.Millisecond, func() bool {
-		runOn(s.a)
-		return strings.Contains(s.runCommand(t, "audit", sc.String(), "--action", "delegation-used"), "by run:")
-	}), "no run is audited as a use of the delegation")
-	for _, n := range []node{s.a, s.b, s.a} {
-		runOn(n)
-	}
+	s.awaitOutput(t, leaseID, "audit", sc.String(), "--action", "delegation-used", "-o", "json")
+}
+
+// runWrite runs a job with one fenced write, and returns the id of its lease.
+func (s *stack) runWrite(t *testing.T, n node, sc scope.Scope) string {
+	t.Helper()
+	const script = `curl -fsS -o /dev/null -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/runs" && printenv FORGEYARD_LEASE`
+	run := exec.CommandContext(t.Context(), filepath.Join(s.opts.Bin, "forgeyard"),
+		"--socket", n.Socket, "run", "--wait", "1m", "--scope", sc.String(), "--", "sh", "-c", script)
+	run.Stderr = t.Output()
+	out, err := run.Output()
+	require.NoError(t, err)
+	return strings.TrimSpace(string(out))
 }
 
 func (s *stack) checkIdleRecall(t *testing.T) {
