@@ -154,3 +154,21 @@ lock('real') { sh 'x' }
 	require.Equal(t, 12, r.Steps[0].Line)
 	require.Empty(t, r.Notes)
 }
+
+func TestOrdinal_IsThatOfTheTriggeringRun(t *testing.T) {
+	t.Parallel()
+	want := []plan.Setting{{Name: "LOCK_1", Value: "${{ github.event.workflow_run.id || github.run_id }}"}}
+	for _, on := range []string{"{workflow_run: {workflows: [tests]}}", "[push, workflow_run]", "workflow_call", "\n  workflow_call:"} {
+		for _, jobs := range []string{
+			"jobs: {a: {concurrency: g, steps: [{run: x}]}}",
+			"jobs: {a: {concurrency: g, uses: x}}",
+			"concurrency: {group: g, cancel-in-progress: true}\njobs: {a: {steps: [{run: x}]}, b: {steps: [{run: x}]}}",
+		} {
+			text := "on: " + on + "\n" + jobs
+			r := convertExample(t, plan.GitHub, text)
+			require.Equal(t, want, r.Steps[0].Env, text)
+			require.Contains(t, r.Steps[0].Command, `--ordinal "$LOCK_1"`, text)
+			require.NotContains(t, r.Jobs(""), `--ordinal "$GITHUB_RUN_ID"`, text)
+		}
+	}
+}

@@ -13,6 +13,10 @@ import (
 // maxQueue is the number of runs that wait with `queue: max`.
 const maxQueue = 100
 
+// triggeringRunID is the ordinal of a run that the end of another run may have started. Its own id would let the
+// commit with the slowest tests win. Both are ids of runs, so workflows with other triggers can share the group.
+const triggeringRunID = "${{ github.event.workflow_run.id || github.run_id }}"
+
 // failureStatusFunction matches what makes an `if` drop its default, that all needed jobs have succeeded.
 var failureStatusFunction = regexp.MustCompile(`(?i)\b(always|failure|cancelled)\s*\(|!\s*success\s*\(`)
 
@@ -36,7 +40,7 @@ func Read(p *plan.Plan, files []plan.File) error {
 
 func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 	setting := workflow.Get("concurrency")
-	whole, err := readConcurrencyLock(p, setting)
+	whole, err := readConcurrencyLock(p, workflow, setting)
 	if err != nil {
 		return err
 	}
@@ -57,11 +61,17 @@ func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 		}
 		return nil
 	}
-	if on := workflow.Get("on"); (len(members) > 1 || members[0].Repeats || members[0].Opaque) && (on.Get("workflow_call") != nil || slices.Contains(on.Texts(), "workflow_call")) {
+	needsLineage := len(members) > 1 || members[0].Repeats || members[0].Opaque
+	if needsLineage && hasTrigger(workflow, "workflow_call") {
 		p.Notef(setting.At, "if one run calls this workflow twice with the same group, add an input to --lineage; calls with one lineage count as one pipeline")
 	}
 	p.AddSpan(newRunSpan(setting.At, "the workflow", whole, "a new job that all other jobs need", "a new job that needs all other jobs, with `if: always()`"), members)
 	return nil
+}
+
+func hasTrigger(workflow *yamltree.Node, event string) bool {
+	on := workflow.Get("on")
+	return on.Get(event) != nil || slices.Contains(on.Texts(), event)
 }
 
 func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
@@ -76,7 +86,7 @@ func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
 		p.Notef(limit.At, "not converted: max-parallel limits the jobs of one run; leave it in the file")
 	}
 	setting := job.Get("concurrency")
-	own, err := readConcurrencyLock(p, setting)
+	own, err := readConcurrencyLock(p, workflow, setting)
 	switch {
 	case own == nil:
 	case !m.Opaque:
@@ -120,7 +130,7 @@ func newJobCancelLock(group plan.Lock, job string, matrix bool) *plan.Lock {
 }
 
 // readConcurrencyLock returns the lock of a `concurrency`, or nil if there is none.
-func readConcurrencyLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, error) {
+func readConcurrencyLock(p *plan.Plan, workflow, setting *yamltree.Node) ([]plan.Lock, error) {
 	if !setting.Exists() {
 		return nil, nil
 	}
@@ -144,6 +154,10 @@ func readConcurrencyLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, err
 	l := plan.Lock{Wants: []plan.Want{{
 		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), parseValue(name)}}, At: setting.At, Setting: "concurrency",
 	}}}
+	// A called workflow has the event of its caller, which can be workflow_run.
+	if hasTrigger(workflow, "workflow_run") || hasTrigger(workflow, "workflow_call") {
+		l.Ordinal = parseValue(triggeringRunID)
+	}
 	if err := setLockMode(&l, setting.Get("queue"), setting.Get("cancel-in-progress")); err != nil {
 		return nil, err
 	}

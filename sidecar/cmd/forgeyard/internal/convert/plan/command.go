@@ -72,7 +72,7 @@ func (b *commandBuilder) appendRunFlags(l Lock) {
 		b.appendFlagIfSet("--priority", strconv.Itoa(l.Priority))
 	}
 	if l.canSupersede() {
-		b.appendFlagIfSet("--ordinal", b.valueShellWord(b.plan.System.runOrdinal()))
+		b.appendFlagIfSet("--ordinal", b.valueShellWord(l.chooseOrdinal(b.plan.System)))
 	}
 	b.appendFlagIfSet("--lineage", b.valueShellWord(l.Lineage))
 	if l.Keep {

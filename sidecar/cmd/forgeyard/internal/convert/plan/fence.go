@@ -11,7 +11,9 @@ import (
 const fenceAdvice = `# --confine fences each connection of the command. The sidecar of each runner needs a provider for
 # them: {name: all, url: "connect://*"}. Other steps of the job are not fenced.
 # A scope has the policy free unless its rule says otherwise: after a crash, the next job starts at once.
-# With on_unclean_end: reconcile in its rule, it is blocked until somebody has checked and reopened it.
+# The rule of a deployment needs on_unclean_end: reconcile. Its scope then waits for the time of
+# init --reopen-after, so keep the rules that init has written. If none of them matches the scope, add
+# reopen_after and reopen_covers: interruptions to its rule, or somebody has to check and reopen it.
 `
 
 // isConfined reports whether the line of the job has --confine. That would fail in most containers.
@@ -35,7 +37,7 @@ func (p *Plan) chooseBlockingPatterns(uses []*patternUsage) {
 		})
 		if !u.blocks {
 			p.Notef(u.deployment.At, "%s deploys, but a newer run can cancel a job on its scope, so the scope is free after a crash; "+
-				"to block it then, and also after a cancel with an open connection, add on_unclean_end: reconcile to the rule for %s",
+				"to block it then, and also after a cancel, add on_unclean_end: reconcile to the rule for %s",
 				u.deployment.Title, u.pattern)
 		}
 	}

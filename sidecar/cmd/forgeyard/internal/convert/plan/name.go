@@ -32,7 +32,7 @@ func (s System) scopeKind() scope.Kind {
 	return scope.Custom
 }
 
-// scopePrefix begins every scope of the system.
+// scopePrefix begins every scope of the system. `forgeyard-authority init --reopen-after` writes a rule for it.
 func (s System) scopePrefix(tenant string) string {
 	return fmt.Sprintf("%s/%s:%s:", tenant, s.scopeKind(), s)
 }

@@ -27,6 +27,13 @@ func (s System) runOrdinal() Value {
 	return Value{Source: JenkinsStartTime}
 }
 
+func (l Lock) chooseOrdinal(s System) Value {
+	if l.Ordinal.Source != "" {
+		return l.Ordinal
+	}
+	return s.runOrdinal()
+}
+
 // canSupersede reports whether the lock can replace other requests. Such a lock always gets an ordinal,
 // because an older run can reach its line after a newer one.
 func (l Lock) canSupersede() bool { return l.ModeFrom != "" || l.Mode != lease.ModeQueue }
@@ -50,6 +57,7 @@ func (l Lock) SplitByPipeline(pipeline ...Value) []Lock {
 // noteOrdinal says what the ordinal of a lock rejects, if it has one.
 func (p *Plan) noteOrdinal(l Lock) {
 	if l.canSupersede() {
-		p.Notef(l.Wants[0].At, "--ordinal keeps an older run from replacing a newer one: once a line has succeeded on the scope, older runs exit with 117, also when they are run again; start a new run to roll back")
+		p.Notef(l.Wants[0].At, "--ordinal keeps an older run from replacing a newer one: once a line has succeeded on the scope, older runs exit with 117, also when they are run again; start a new run to roll back. "+
+			"It orders runs and not commits, so an older commit can win if another pipeline starts its run late")
 	}
 }

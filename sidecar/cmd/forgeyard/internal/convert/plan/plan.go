@@ -54,6 +54,7 @@ type Lock struct {
 	Wait       time.Duration // 0: that of the options
 	SkipIfBusy bool
 	Priority   int
+	Ordinal    Value // If it is zero, the lock has the ordinal of its system.
 	Lineage    Value
 	Keep       bool // keeps the scopes for the next job of the lineage
 }
