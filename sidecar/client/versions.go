@@ -11,10 +11,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/ability"
 )
 
-// requireSupportedSidecar makes a sidecar that is more than one release behind refuse r, with the reason
-// upgrade-needed. A sidecar refuses a field that it does not know, so the check costs no call.
+// requireSupportedSidecar makes a sidecar before 0.5 refuse r, with the reason upgrade-needed. A sidecar
+// refuses a field that it does not know, so the check costs no call.
 //
-// Peer 0.6: RequestOptions came with it.
+// Peer 0.6: it has added no field that a sidecar of 0.5 refuses, so that one passes too.
 func requireSupportedSidecar(r *pb.HoldRequest) {
 	r.Options = &pb.RequestOptions{}
 }

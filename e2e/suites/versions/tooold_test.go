@@ -8,12 +8,18 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
+// looksLikePrevious reports whether only its version tells r from the previous release. A sidecar and the Go
+// client do not get that version. Peer 0.6: it has added no ability.
+func (r release) looksLikePrevious() bool { return r.version == "0.5.0" }
+
 func TestTooOld_ClientsRefuseTheSidecar(t *testing.T) {
 	t.Parallel()
 	withEachTooOldRelease(t, func(t *testing.T, from release) {
 		operator, node := startOldNode(t, from)
-		said := operator.startJob(node, prod, "true").requireExit(exitRefused)
-		require.Contains(t, said, "upgrade the sidecar")
+		if !from.looksLikePrevious() {
+			said := operator.startJob(node, prod, "true").requireExit(exitRefused)
+			require.Contains(t, said, "upgrade the sidecar")
+		}
 
 		out, err := pythonCommand(t, node, prod, "pass").CombinedOutput()
 		require.Error(t, err)
@@ -24,6 +30,9 @@ func TestTooOld_ClientsRefuseTheSidecar(t *testing.T) {
 func TestTooOld_ASidecarRefusesTheAuthorityUntilItIsUpgraded(t *testing.T) {
 	t.Parallel()
 	withEachTooOldRelease(t, func(t *testing.T, from release) {
+		if from.looksLikePrevious() {
+			t.Skip("a sidecar cannot tell this release from the previous one")
+		}
 		m := installedWithSession(t, from, "", cluster.LongSession())
 		node, job := m.nodes[0], m.userWith(m.new)
 		require.NoError(t, node.Stop())

@@ -431,8 +431,10 @@ class _Sidecar:
 
 def _check_sidecar_release(status: _Message) -> None:
     """Refuse a sidecar that is more than one release behind. It rejects each request, for a field that it lacks."""
-    if status and "job-fence" not in status.get("abilities", []):  # Peer 0.6: the ability came with it.
-        text = "this sidecar is older than 0.5, so this client does not use it; upgrade the sidecar"
+    # Peer 0.6: it has added no ability, so only the version tells it from the release before.
+    is_too_old = "job-fence" not in status.get("abilities", []) or "/v0.5." in status.get("software", "")
+    if status and is_too_old:
+        text = "this sidecar is older than 0.6, so this client does not use it; upgrade the sidecar"
         raise RefusedError(text, "upgrade-needed") from None
 
 
@@ -634,12 +636,8 @@ class _Acquisition:
         except _UnknownHoldError:
             raise
         except RefusedError:
-            status = self._sidecar.read_status()
-            _check_sidecar_release(status)
-            if "/v0.5." not in status.get("software", ""):
-                raise
-            # Peer 0.6: it rejects the field client.
-            yield from self._sidecar.stream("/v1/hold", request)
+            _check_sidecar_release(self._sidecar.read_status())
+            raise
         finally:
             self._keep_alive.remove(self)
 

@@ -69,7 +69,7 @@ type ListProvidersRequest struct{}
 type ProvidersResponse struct {
 	// SocketPatterns say where the unix:// providers of all scopes are. They are for filepath.Glob.
 	SocketPatterns []string `json:"socket_patterns,omitempty"`
-	// HasConnectProvider says that a lease of the job may use a connect:// provider. Peer 0.6: it never says so.
+	// HasConnectProvider says that a lease of the job may use a connect:// provider.
 	HasConnectProvider bool `json:"has_connect_provider,omitempty"`
 }
 

@@ -13,10 +13,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// checkAuthorityRelease refuses an authority that is more than one release behind, whose responses this
-// sidecar would misread.
+// checkAuthorityRelease refuses an authority before 0.5, whose responses this sidecar would misread.
 //
-// Peer 0.6: JobFence is an ability that came with it.
+// Peer 0.6: it registers a node exactly as an authority of 0.5 does, so that one passes too.
 func checkAuthorityRelease(addr string, abilities []string) error {
 	if slices.Contains(abilities, string(ability.JobFence)) {
 		return nil

@@ -60,9 +60,6 @@ func (s sidecarClient) askForAddresses(ctx context.Context, name string) (found 
 func (s sidecarClient) askForProviders(ctx context.Context) (providers jobnet.ProvidersResponse, _ error) {
 	request := jobnet.ConnectRequest{ListProviders: &jobnet.ListProvidersRequest{}}
 	err := s.retryDuringRestart(ctx, func(ctx context.Context) error { return s.askQuestion(ctx, request, &providers) })
-	if s.hasProviderForHost("*") { // Peer 0.6: it sends no HasConnectProvider, but lists connect://* among the hosts.
-		providers.HasConnectProvider = true
-	}
 	return providers, err
 }
 

@@ -45,14 +45,12 @@ func TestCheckNestedRun_RefusesWhatAnOuterRunWouldRefuse(t *testing.T) {
 	noFolder := errors.New("read-only file system")
 	for name, c := range map[string]struct {
 		response         string
-		host             string
 		hasGateway       bool
 		sshErr           error
 		refusal, warning string
 	}{
 		"no gateway":                       {response: hasConnectProvider, refusal: noHost},
-		"no gateway, and a sidecar of 0.5": {response: "{}", host: "*:22", refusal: noHost},
-		"no gateway, and no need for one":  {response: "{}", host: "web1:22"},
+		"no gateway, and no need for one":  {response: "{}"},
 		"no gateway, and a sidecar of 0.4": {refusal: "Upgrade the sidecar"},
 		"no ssh wrapper":                   {response: hasConnectProvider, hasGateway: true, sshErr: noFolder, refusal: sharedSSH},
 		"no ssh wrapper, and no need":      {response: "{}", hasGateway: true, sshErr: noFolder, warning: sharedSSH},
@@ -62,7 +60,7 @@ func TestCheckNestedRun_RefusesWhatAnOuterRunWouldRefuse(t *testing.T) {
 			said := ""
 			cfg := Config{
 				Socket: serveOneResponse(t, c.response),
-				Holds:  []Hold{{Hosts: []string{c.host}}},
+				Holds:  []Hold{{}},
 				Clock:  clock.System(),
 				Say:    func(format string, args ...any) { said += fmt.Sprintf(format, args...) },
 			}

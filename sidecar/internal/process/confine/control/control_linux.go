@@ -96,7 +96,7 @@ func AskForRunKey(ctx context.Context) (string, error) {
 	return "", err
 }
 
-// IsAllFenced sends a FencedRequest. It is false outside a confined job. Peer 0.6: its run never accepts.
+// IsAllFenced sends a FencedRequest. It is false outside a confined job.
 func IsAllFenced(ctx context.Context) bool {
 	c, err := dialRelay()
 	if err != nil {

@@ -37,7 +37,7 @@ var (
 func (r *scopeRun) requestReleaseFile(h *client.Hold) {
 	socket := r.app.Socket
 	go func() {
-		file, _ := jobnet.RequestReleaseFile(h.Context(), socket, h.Key()) // Peer 0.6: it has none
+		file, _ := jobnet.RequestReleaseFile(h.Context(), socket, h.Key()) // writeRelease reports a missing file.
 		r.releaseFile.Store(file)
 	}()
 }
