@@ -15,6 +15,8 @@ import { fetchIdentityToken } from "./token.mjs";
 const startTimeout = "2m";
 /** Above job.stop_timeout, settle_timeout, session.ttl and a session.grace of 2m together. */
 const stopTimeoutMs = 300_000;
+/** Runs until the process $0 has ended, even if its parent does not collect it. The name of a runner has no space. */
+const watcherScript = 'while read -r _ _ state _ <"/proc/$0/stat" && [ "$state" != Z ]; do sleep 1; done';
 
 /**
  * Starts a sidecar, and returns when the authority has confirmed its session.
@@ -37,8 +39,11 @@ export async function startSidecar({ config, audience, nodePrefix, runner }, can
     env.FORGEYARD_SIDECAR_AUTHORITY_JOIN_TOKEN_FILE = writePrivateFile(dir, "join.token", await fetchIdentityToken(audience, cancel));
   }
   if (runner) {
+    // A runner that shuts down skips the post steps, and kills each process that has this variable of the job
+    // (JobExtension.cs of https://github.com/actions/runner). The sidecar must stay to report the end of its leases.
+    delete env.RUNNER_TRACKING_ID;
     // A sidecar serves as long as the process of job.pid_file runs, and the post step cannot end the runner.
-    const watcher = await startDetached("watcher", "sh", ["-c", 'while [ -e "/proc/$0" ]; do sleep 1; done', String(runner.pid)], {});
+    const watcher = await startDetached("watcher", "sh", ["-c", watcherScript, String(runner.pid)], { env });
     env.FORGEYARD_SIDECAR_JOB_PID_FILE = writePrivateFile(dir, "job.pid", String(watcher.pid));
   }
   const log = openSync(join(dir, "log"), "w", 0o600);
@@ -54,8 +59,8 @@ export async function startSidecar({ config, audience, nodePrefix, runner }, can
 }
 
 /**
- * Stops what startSidecar has started, and removes its files. The runner would kill the sidecar
- * before it has reported its last outcomes.
+ * Stops what startSidecar has started, and removes its files. The machine of the job could otherwise
+ * end before the sidecar has reported its last outcomes.
  */
 export async function stopSidecar() {
   const dir = readState("dir");
