@@ -19,6 +19,12 @@ spec:
     for:
       description: The longest time of the lease, at most 24h. By default it ends with the timeout of the job, after which GitLab runs no after_script
       default: ""
+    mode:
+      description: What to do if the scopes are busy, as --mode of forgeyard run. With latest, this job replaces the waiting ones. By default the policy decides
+      default: ""
+    ordinal:
+      description: The number of this build, such as $CI_PIPELINE_ID. It is recorded if the job succeeds, and jobs with a lower number are refused from then on
+      default: ""
 ---
 "$[[ inputs.name ]]":
   # The inputs are variables, so that the shell never reads a branch name in them as code.
@@ -27,6 +33,8 @@ spec:
     FORGEYARD_JOB_ANY: "$[[ inputs.any ]]"
     FORGEYARD_JOB_WAIT: "$[[ inputs.wait ]]"
     FORGEYARD_JOB_FOR: "$[[ inputs.for ]]"
+    FORGEYARD_JOB_MODE: "$[[ inputs.mode ]]"
+    FORGEYARD_JOB_ORDINAL: "$[[ inputs.ordinal ]]"
   before_script:
     - |
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
@@ -38,6 +46,8 @@ spec:
           # GitLab counts the timeout from the start of the job. An older forgeyard can only count from the grant.
           case $(forgeyard acquire --help) in *--since*) set -- "--since=$CI_JOB_STARTED_AT" ;; esac
         fi
+        if [ -n "$FORGEYARD_JOB_MODE" ]; then set -- "$@" "--mode=$FORGEYARD_JOB_MODE"; fi
+        if [ -n "$FORGEYARD_JOB_ORDINAL" ]; then set -- "$@" "--ordinal=$FORGEYARD_JOB_ORDINAL"; fi
         for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done
         IFS=$(printf '\n\t')
         for labels in $FORGEYARD_JOB_ANY; do set -- "$@" "--any=$labels"; done
@@ -63,18 +73,21 @@ spec:
       (forgeyard_note_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it
   after_script:
     - |
-      forgeyard_release() ( # also tells the sidecar of a cancel
+      forgeyard_release() ( # also tells the sidecar how the job has ended
         cancel=${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID
         trap 'rm -f "$cancel"' EXIT
-        if [ -e "$cancel" ]; then
-          export FORGEYARD_CANCELLED_AT="@$cancel"
-        elif [ "${CI_JOB_STATUS:-}" = canceled ]; then
-          export FORGEYARD_CANCELLED_AT=now
-        fi
         case "${CI_JOB_STATUS:-}" in
           success) export FORGEYARD_JOB_RESULT=succeeded ;;
           failed) export FORGEYARD_JOB_RESULT=failed ;;
+          canceled | timedout | terminated) export FORGEYARD_CANCELLED_AT=now ;;
         esac
-        forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID"
+        # Older runners call a cancelled job failed. A job that has succeeded has sent the signal itself.
+        if [ -e "$cancel" ] && [ "${CI_JOB_STATUS:-}" != success ]; then
+          export FORGEYARD_CANCELLED_AT="@$cancel"
+        fi
+        if [ -n "$FORGEYARD_JOB_ORDINAL" ] && [ "${CI_JOB_STATUS:-}" = success ]; then
+          set -- --succeeded
+        fi
+        forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" "$@"
       )
       forgeyard_release
