@@ -12,6 +12,10 @@ inputs:
   for:
     description: The longest time of the lease, at most 24h
     default: 6h
+  mode:
+    description: What to do if the scopes are busy, as --mode of forgeyard run. With latest, this job replaces the waiting ones. By default the policy decides
+  ordinal:
+    description: The number of this build, such as github.run_id. It is recorded if the job succeeds, and jobs with a lower number are refused from then on
   sidecar-config:
     description: A sidecar.yaml. If no sidecar runs, the action starts one with it for this job. For --confine, give it the provider connect://*
   audience:

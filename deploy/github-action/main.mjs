@@ -3,9 +3,10 @@
 import { randomUUID } from "node:crypto";
 
 import { loadAppArmorProfile } from "./apparmor.mjs";
+import { offerFence } from "./fencevariables.mjs";
 import { findRunner, runForgeyard } from "./processes.mjs";
 import { startSidecar } from "./sidecar.mjs";
-import { printCommand, readInput, runStep, saveState, StepError } from "./step.mjs";
+import { exportVariable, printCommand, readInput, runStep, saveState, StepError } from "./step.mjs";
 
 /**
  * Returns the lineage of the job. The first use of the action makes it, and its post step, which is
@@ -21,14 +22,34 @@ function chooseLineage() {
   return lineage;
 }
 
+/**
+ * @param {string[]} flags the scopes and the options that the inputs ask for
+ * @param {import("./processes.mjs").Process | undefined} runner
+ * @param {AbortSignal} cancel
+ */
+async function acquire(flags, runner, cancel) {
+  const args = ["acquire", "--format=github", "--with-key", `--lineage=${chooseLineage()}`, `--wait=${readInput("wait")}`, `--for=${readInput("for")}`];
+  args.push(...flags);
+  if (runner) {
+    args.push(`--pid=${runner.pid}`);
+  } else {
+    printCommand("warning", `this job cannot see the process of its runner. If the runner is killed, the lease can last for ${readInput("for")}`);
+  }
+  const code = await runForgeyard(args, cancel);
+  if (code !== 0) throw new StepError("", code);
+}
+
 await runStep(async (cancel) => {
+  offerFence(); // first, so that a fenced step with `if: always()` fails if this one has failed
   const scopes = readInput("scope").split(/\s+/).filter(Boolean);
   const devices = readInput("any").split("\n").map((labels) => labels.trim()).filter(Boolean);
   const wanted = [...scopes.map((scope) => `--scope=${scope}`), ...devices.map((labels) => `--any=${labels}`)];
+  const options = ["mode", "ordinal"].filter(readInput).map((name) => `--${name}=${readInput(name)}`);
   const config = readInput("sidecar-config");
   const audience = readInput("audience");
   if (process.platform !== "linux") throw new StepError(`the runner has ${process.platform}: jobs need Linux`, 2);
   if (wanted.length === 0 && !config) throw new StepError("scope or any: must be given, for example acme/environment:prod", 2);
+  if (wanted.length === 0 && options.length > 0) throw new StepError("mode and ordinal: need scope or any. Without these, give them to forgeyard run", 2);
   if (audience && !config) throw new StepError(`audience ${JSON.stringify(audience)}: needs sidecar-config`, 2);
 
   const runner = findRunner();
@@ -40,13 +61,7 @@ await runStep(async (cancel) => {
   }
   if (wanted.length === 0) return;
 
-  const args = ["acquire", "--format=github", "--with-key", `--lineage=${chooseLineage()}`, `--wait=${readInput("wait")}`, `--for=${readInput("for")}`];
-  args.push(...wanted);
-  if (runner) {
-    args.push(`--pid=${runner.pid}`);
-  } else {
-    printCommand("warning", `this job cannot see the process of its runner. If the runner is killed, the lease can last for ${readInput("for")}`);
-  }
-  const code = await runForgeyard(args, cancel);
-  if (code !== 0) throw new StepError("", code);
+  await acquire([...wanted, ...options], runner, cancel);
+  // The post step that releases the scopes can belong to another use of the action, which has other inputs.
+  if (readInput("ordinal")) exportVariable("FORGEYARD_JOB_ORDINAL", readInput("ordinal"));
 });

@@ -1,19 +1,35 @@
 // The post step of the action: releases the scopes, and stops the sidecar that the action has started.
 
+import { withdrawFence } from "./fencevariables.mjs";
 import { runForgeyard } from "./processes.mjs";
 import { stopSidecar } from "./sidecar.mjs";
 import { readInput, readState, runStep, StepError } from "./step.mjs";
 
+/**
+ * Releases the scopes, and tells the sidecar how the job has ended.
+ * @param {string} lineage
+ * @param {AbortSignal} cancel
+ */
+async function release(lineage, cancel) {
+  const { env } = process;
+  // The runner signals only the shell of a step, so the connections of its commands are still open.
+  if (readInput("job-status") === "cancelled") env.FORGEYARD_CANCELLED_AT ||= "now";
+  const result = { success: "succeeded", failure: "failed" }[readInput("job-status")];
+  if (result) env.FORGEYARD_JOB_RESULT ||= result;
+
+  const args = ["release", `--lineage=${lineage}`];
+  const hasSucceeded = ["succeeded", "0"].includes(env.FORGEYARD_JOB_RESULT ?? "") && !env.FORGEYARD_CANCELLED_AT;
+  if (hasSucceeded && env.FORGEYARD_JOB_ORDINAL) args.push("--succeeded");
+  const code = await runForgeyard(args, cancel);
+  if (code !== 0) throw new StepError("", code);
+}
+
 await runStep(async (cancel) => {
   try {
-    // The runner signals only the shell of a step, so the connections of its commands are still open.
-    if (readInput("job-status") === "cancelled") process.env.FORGEYARD_CANCELLED_AT ||= "now";
-    const result = { success: "succeeded", failure: "failed" }[readInput("job-status")];
-    if (result) process.env.FORGEYARD_JOB_RESULT ||= result;
     const lineage = readState("lineage");
-    const code = lineage ? await runForgeyard(["release", `--lineage=${lineage}`], cancel) : 0;
-    if (code !== 0) throw new StepError("", code);
+    if (lineage) await release(lineage, cancel);
   } finally {
     await stopSidecar();
+    withdrawFence();
   }
 });

@@ -73,10 +73,18 @@ export async function runForgeyard(args, cancel, output = "inherit") {
   const child = await startProgram("forgeyard", args, { stdio: ["ignore", output, output] });
   const terminate = () => child.kill("SIGTERM");
   cancel.addEventListener("abort", terminate);
+  const code = await awaitExitCode(child);
+  cancel.removeEventListener("abort", terminate);
+  return code;
+}
+
+/**
+ * Returns the exit code of a running program, as a shell would report it.
+ * @param {import("node:child_process").ChildProcess} child
+ * @returns {Promise<number>}
+ */
+export function awaitExitCode(child) {
   return new Promise((resolve) => {
-    child.on("exit", (code, signal) => {
-      cancel.removeEventListener("abort", terminate);
-      resolve(signal ? 128 + constants.signals[signal] : (code ?? 1));
-    });
+    child.on("exit", (code, signal) => resolve(signal ? 128 + constants.signals[signal] : (code ?? 1)));
   });
 }
