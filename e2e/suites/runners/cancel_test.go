@@ -45,7 +45,7 @@ func TestACancelOnGitLabMakesOpenConnectionsUnknown(t *testing.T) {
 			last.env = append(last.env, variables...) // without CI_JOB_STATUS, so that only the noted time counts
 			end(script.start("bash", "-ec", before+functions+"wait; talk v41; await").awaitLog("v41 is echoed"))
 			script.awaitExit()
-			require.Eventually(t, func() bool { return len(script.listProcesses()) == 0 }, waitTimeout, pollInterval)
+			script.awaitNoProcesses()
 			require.True(t, last.start("sh", "-ec", after).awaitExit())
 			require.Contains(t, last.readLog(), "is released")
 			require.Equal(t, status == "canceled", strings.Contains(last.readLog(), oneUnknown))

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/shared/exectest"
@@ -27,6 +26,7 @@ const (
 func (j *job) writeDeployScript() {
 	address := strings.Replace(startEchoServer(j.t), ":", "/", 1)
 	j.writeFile("repo/deploy.sh", "#!/bin/bash\nexec 3<>/dev/tcp/"+address+"\necho v41 >&3\nhead -n 1 <&3\n")
+	j.writeFile("repo/cleanup.sh", "#!/bin/sh\necho cleaned up\n")
 }
 
 // newSiteForScripts gives the runner the provider that the page asks for.
@@ -49,11 +49,22 @@ func (s *site) requireDeployed(j *job, fenced string) {
 	require.Equal(j.t, fenced == "0", strings.Contains(j.readLog(), line), "the line of a job without a fence")
 }
 
+// startPrintedWorkflow takes the actions of others from testdata.
 func (j *job) startPrintedWorkflow(workflow string) *job {
 	j.writeFile("repo/.github/workflows/deploy.yml", "on: push\n"+workflow)
 	j.createRepository()
 	require.NoError(j.t, os.CopyFS(j.path("forgeyard/deploy/github-action"), os.DirFS(root+"deploy/github-action")))
-	return j.runAct("--local-repository", "forgeyard/concurrency@main="+j.path("forgeyard"))
+	args := []string{"--local-repository", "forgeyard/concurrency@main=" + j.path("forgeyard")}
+	for name, folder := range map[string]string{
+		"acme/deploy@v1":      "deploy",
+		"acme/composite@v1":   "composite",
+		"actions/cache@v4":    "cache",
+		"actions/checkout@v4": "checkout",
+		"actions/setup-go@v5": "setup-go",
+	} {
+		args = append(args, "--local-repository", name+"="+absolutePath(j.t, "e2e/suites/runners/testdata/actions/"+folder))
+	}
+	return j.runAct(args...)
 }
 
 func (j *job) startPrintedPipeline(pipeline string) *job {
@@ -91,8 +102,25 @@ func TestCIPage_RecipesFenceAnUneditedScript(t *testing.T) {
 	}
 }
 
-// The steps that build the programs have a test of their own. A mock issues the join token as the identity token.
-func TestCIPage_HostedRunnerFencesAnUneditedScript(t *testing.T) {
+func TestCIPage_ActionCleansUpOnlyInAJobThatHasItsScope(t *testing.T) {
+	t.Parallel()
+	s := newSiteForScripts(t)
+	runBuild := func(id string) string {
+		j := s.newJob(t)
+		j.writeDeployScript()
+		j.startPrintedWorkflow(strings.Replace(readRecipe(t, ciPage, "github-action@main"), "github.run_id", id, 1)).awaitExit()
+		return j.readLog()
+	}
+	require.Contains(t, runBuild("42"), "cleaned up")
+
+	older := runBuild("41")
+
+	require.Regexp(t, "ordinal 41.* 42", older)
+	require.NotContains(t, older, "cleanup.sh")
+}
+
+// The real compilation has a test of its own. A mock issues the join token as the identity token.
+func TestCIPage_HostedRunnerCompilesOnceAndFencesAnUneditedScript(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
 	s := newSite(t)
@@ -102,24 +130,26 @@ func TestCIPage_HostedRunnerFencesAnUneditedScript(t *testing.T) {
 		assert.NoError(t, json.NewEncoder(w).Encode(map[string]string{"value": strings.TrimSpace(string(token))}))
 	}))
 	t.Cleanup(issuer.Close)
-	var workflow struct {
-		Jobs map[string]struct {
-			Steps []struct {
-				With inputs
-				Run  string
-			}
-		}
+	workflow := strings.ReplaceAll("\n"+readRecipe(t, ciPage, "actions/setup-go"), "\n   ", "\n")
+	workflow = strings.Replace(workflow, "ubuntu-latest", "self-hosted", 1)
+	addresses := strings.NewReplacer(
+		"authority.example.com:7400", s.authority.Nodes,
+		"authority.example.com:7401", s.authority.People,
+		"ca.pem", s.authority.CA,
+	)
+	cache := t.TempDir()
+	compiles := func(commit string) bool {
+		j := s.newJob(t)
+		j.env[0] = strings.Replace(j.env[0], s.bin+":", "", 1)
+		j.env = append(j.env, "FORGEYARD_SOCKET="+j.path("none.sock"), "ACTIONS_ID_TOKEN_REQUEST_URL="+issuer.URL, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job")
+		j.env = append(j.env, "SOURCE="+j.path("forgeyard"), "COMMIT="+commit, "CACHE="+cache, "PROGRAMS="+s.bin)
+		j.writeFile("repo/sidecar.yaml", addresses.Replace(readRecipe(t, ciPage, "# sidecar.yaml")))
+		j.writeDeployScript()
+		s.requireDeployed(j.startPrintedWorkflow(workflow), "1")
+		return strings.Contains(j.readLog(), "go has compiled")
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(readRecipe(t, ciPage, "actions/setup-go")), &workflow))
-	steps := workflow.Jobs["deploy"].Steps
-	action, deploy := steps[len(steps)-2], steps[len(steps)-1]
 
-	j := s.newJob(t)
-	j.env = append(j.env, "FORGEYARD_SOCKET="+j.path("none.sock"), "ACTIONS_ID_TOKEN_REQUEST_URL="+issuer.URL, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job")
-	addresses := strings.NewReplacer("authority.example.com:7400", s.authority.Nodes, "authority.example.com:7401", s.authority.People)
-	j.writeFile("repo/sidecar.yaml", addresses.Replace(readRecipe(t, ciPage, "# sidecar.yaml")))
-	require.NoError(t, os.Symlink(s.authority.CA, j.path("repo/ca.pem")))
-	j.writeDeployScript()
-
-	s.requireDeployed(j.startWorker([]inputs{action.With}, deploy.Run), "1")
+	require.True(t, compiles("a1"))
+	require.False(t, compiles("a1"))
+	require.True(t, compiles("b2"))
 }

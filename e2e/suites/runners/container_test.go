@@ -215,9 +215,11 @@ func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
 	workspace, programs := t.TempDir(), t.TempDir()
 	checkout, err := filepath.Abs(root)
 	require.NoError(t, err)
+	build := strings.Replace(find(`run: (.* go .*)`), " -o bin/ ", " -o "+programs+"/ ", 1) // other tests run the programs in bin
+	require.Contains(t, build, programs)
 	require.NoError(t, os.Symlink(checkout, filepath.Join(workspace, find(`path: ([^}]+)`))))
-	install := exec.CommandContext(t.Context(), "sh", "-ec", find(`run: (go .*)`))
-	install.Dir, install.Env = workspace, append(os.Environ(), "GOBIN="+programs)
+	install := exec.CommandContext(t.Context(), "sh", "-ec", build)
+	install.Dir = workspace
 
 	out, err := install.CombinedOutput()
 

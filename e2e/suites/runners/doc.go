@@ -3,5 +3,5 @@
 // runs the steps that `forgeyard convert` prints under the first two, and jobs and the guides' recipes in
 // containers, which are namespaces of `unshare`.
 //
-// `deploy/clients ready` installs act and gitlab-ci-local into bin/runners.
+// `deploy/clients ready` installs act, gitlab-ci-local and Node.js 20 and 24 into bin/runners.
 package runners

@@ -3,7 +3,6 @@ package runners_test
 import (
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,32 +36,5 @@ func TestJob_RecordsItsStatusAsTheResult(t *testing.T) {
 				s.requireResult(t, scope, result)
 			})
 		}
-	}
-}
-
-func TestAction_RecordsNoResultAfterACancel(t *testing.T) {
-	t.Parallel()
-	const scope = "acme/environment:prod"
-	s := newSite(t)
-	j := s.newJob(t).startWorker([]inputs{{"scope": scope}}, work).awaitLog(holding)
-	j.signal(syscall.SIGINT)
-	j.awaitExit()
-	s.requireResult(t, scope, "unknown")
-}
-
-func TestGitLabComponent_RecordsTheResultForEachJobStatus(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	before, after := readComponent(t)
-	for status, result := range map[string]string{"success": "succeeded", "failed": "failed", "canceled": "unknown"} {
-		scope := "acme/environment:" + status
-		variables := []string{"CI_PROJECT_ID=8", "CI_JOB_ID=" + status, "FORGEYARD_JOB_SCOPE=" + scope, "FORGEYARD_JOB_WAIT=1h"}
-		first, last := s.newJob(t), s.newJob(t)
-		first.env = append(first.env, variables...)
-		last.env = append(last.env, variables...)
-		last.env = append(last.env, "CI_JOB_STATUS="+status)
-		require.True(t, first.start("sh", "-ec", before).awaitExit())
-		require.True(t, last.start("sh", "-ec", after).awaitExit())
-		s.requireResult(t, scope, result)
 	}
 }

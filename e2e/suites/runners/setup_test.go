@@ -191,9 +191,19 @@ func (j *job) start(program string, args ...string) *job {
 		if j.t.Failed() {
 			j.t.Log(j.readLog())
 		}
-		require.EventuallyWithT(j.t, func(t *assert.CollectT) { assert.Empty(t, j.listProcesses()) }, waitTimeout, pollInterval)
+		j.awaitNoProcesses()
 	})
 	return j
+}
+
+func (j *job) awaitNoProcesses() {
+	j.t.Helper()
+	require.EventuallyWithT(j.t, func(t *assert.CollectT) { assert.Empty(t, j.listProcesses()) }, waitTimeout, pollInterval)
+}
+
+// prependPath makes the job prefer the programs in one of its folders.
+func (j *job) prependPath(folder string) {
+	j.env[0] = strings.Replace(j.env[0], "PATH=", "PATH="+j.path(folder)+":", 1)
 }
 
 // listProcesses returns the command lines of all that the job has started. Steps and sidecars outlive a

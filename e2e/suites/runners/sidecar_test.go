@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // newHostedJob returns a job on a machine without a sidecar, and the inputs that start one.
@@ -61,6 +63,14 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 			}
 			return err != nil
 		}, waitTimeout, pollInterval, "the sidecar ends")
+	})
+	t.Run("shutdown", func(t *testing.T) {
+		t.Parallel()
+		j, with := s.newHostedJob(t, "acme/environment:shutdown", s.authority.JoinTokenFile)
+		j.startWorker([]inputs{with}, interruptibleWork).awaitLog(holding)
+		j.signal(syscall.SIGTERM)
+		j.awaitNoProcesses()
+		require.Equal(t, ending{reason: lease.CallerGone}, s.awaitEnding(t, with["scope"]))
 	})
 	t.Run("without a scope", func(t *testing.T) {
 		t.Parallel()

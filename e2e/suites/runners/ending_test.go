@@ -1,0 +1,156 @@
+package runners_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+const (
+	// interruptibleWork ends at once when only its shell gets SIGINT.
+	interruptibleWork = "trap 'exit 130' INT; " + work
+	// workUnderRun shares the lease of its job.
+	workUnderRun = `exec forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c '` + work + `'`
+)
+
+// ending is what the authority knows of the end of a job.
+type ending struct {
+	reason       lease.EndReason
+	status       lease.JobStatus
+	interruption lease.Interruption
+}
+
+var (
+	success   = ending{reason: lease.Released, status: lease.JobSucceeded}
+	failure   = ending{reason: lease.Released, status: lease.JobFailed}
+	cancelled = ending{reason: lease.Released, interruption: lease.JobCancelled}
+	// failedByCancel is a cancel that the CI system calls a failure.
+	failedByCancel = ending{reason: lease.Released, status: lease.JobFailed, interruption: lease.JobCancelled}
+)
+
+// awaitEnding waits until the only lease of a scope has ended.
+func (s *site) awaitEnding(t *testing.T, scope string) ending {
+	t.Helper()
+	var list pb.ListLeasesResponse
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		cmd := exec.Command(filepath.Join(s.bin, "forgeyard"), "leases", "--ended", "--scope", scope, "-o", "json", "--config", s.authority.OperatorConfig)
+		out, err := cmd.Output()
+		require.NoError(t, err)
+		require.NoError(t, protojson.Unmarshal(out, &list))
+		require.Len(t, list.GetLeases(), 1)
+		require.NotEmpty(t, list.GetLeases()[0].GetLease().GetEndReason())
+	}, waitTimeout, pollInterval)
+	ended := list.GetLeases()[0].GetLease()
+	return ending{
+		reason:       lease.EndReason(ended.GetEndReason()),
+		status:       lease.JobStatus(ended.GetMarks()["result"]),
+		interruption: lease.Interruption(ended.GetMarks()["interruption"]),
+	}
+}
+
+func finishWith(code int) func(*job) { return func(j *job) { j.finishWork(code) } }
+
+func signalRunner(s syscall.Signal) func(*job) { return func(j *job) { j.signal(s) } }
+
+func terminateGroup(j *job) { require.NoError(j.t, syscall.Kill(-j.cmd.Process.Pid, syscall.SIGTERM)) }
+
+func TestAction_ReportsHowItsJobHasEnded(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for name, c := range map[string]struct {
+		step string
+		end  func(*job)
+		want ending
+	}{
+		"success":       {workUnderRun, finishWith(0), success},
+		"failure":       {workUnderRun, finishWith(3), failure},
+		"leftover":      {`forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c 'sleep 600 &'; ` + work, finishWith(3), failure},
+		"cancel":        {interruptibleWork, signalRunner(syscall.SIGINT), cancelled},
+		"hidden-cancel": {"trap 'exit 0' INT; " + work, signalRunner(syscall.SIGINT), cancelled},
+		"cancel-of-run": {workUnderRun, signalRunner(syscall.SIGINT), cancelled},
+		"shutdown":      {interruptibleWork, signalRunner(syscall.SIGTERM), ending{reason: lease.CallerGone}},
+		"kill":          {work, signalRunner(syscall.SIGKILL), ending{reason: lease.CallerGone}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			scope := "acme/environment:" + name
+			c.end(s.newJob(t).startWorker([]inputs{{"scope": scope}}, c.step).awaitLog(holding))
+			require.Equal(t, c.want, s.awaitEnding(t, scope))
+		})
+	}
+}
+
+func TestAction_LetsACleanupStepWriteBeforeTheNextJob(t *testing.T) {
+	t.Parallel()
+	s := newSiteForScripts(t)
+	const run = functions + "exec forgeyard run --confine --scope " + prod + " -- bash -ec "
+	j := s.newJob(t).startWorker([]inputs{{"scope": prod}}, run+"'talk v41; await'", "# always"+run+"'talk rollback'").awaitLog("v41 is echoed")
+	s.newJob(t).startWorker([]inputs{{"scope": prod}}, work).awaitLog("waiting up to 1h")
+
+	j.signal(syscall.SIGINT)
+
+	j.awaitExit()
+	require.Regexp(t, "(?s)rollback is echoed.*is released", j.readLog())
+	require.Equal(t, cancelled, s.awaitEnding(t, prod))
+}
+
+// newGitLabShell returns one shell of the job with this id. Its scope has the same name.
+func (s *site) newGitLabShell(t *testing.T, id string, variables ...string) *job {
+	t.Helper()
+	j := s.newJob(t)
+	j.env = append(j.env, "GITLAB_CI=true", "CI_PROJECT_ID=8", "CI_JOB_ID="+id, "CI_JOB_URL=https://ci.example.com/"+id)
+	j.env = append(j.env, "FORGEYARD_JOB_SCOPE=acme/environment:"+id, "FORGEYARD_JOB_WAIT=1h")
+	j.env = append(j.env, variables...)
+	return j
+}
+
+func TestGitLabComponent_ReportsHowItsJobHasEnded(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	before, after := readComponent(t)
+	const cleanup = `forgeyard run --scope "$FORGEYARD_JOB_SCOPE" --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" -- true; `
+	for name, c := range map[string]struct {
+		status string
+		end    func(*job)
+		want   ending
+	}{
+		"success":         {"success", finishWith(0), success},
+		"own-signal":      {"success", terminateGroup, success},
+		"failure":         {"failed", finishWith(3), failure},
+		"cancel":          {"canceled", terminateGroup, cancelled},
+		"hidden-cancel":   {"canceled", finishWith(0), cancelled},
+		"older-runner":    {"failed", terminateGroup, failedByCancel},
+		"script-timeout":  {"timedout", finishWith(1), cancelled},
+		"runner-shutdown": {"terminated", finishWith(1), cancelled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			project := "CI_PROJECT_DIR=" + t.TempDir()
+			script := s.newGitLabShell(t, name, project)
+			c.end(script.start("bash", "-ec", before+workUnderRun).awaitLog(holding))
+			script.awaitNoProcesses()
+
+			last := s.newGitLabShell(t, name, project, "CI_JOB_STATUS="+c.status)
+			require.True(t, last.start("sh", "-ec", cleanup+after).awaitExit())
+
+			require.Equal(t, c.want, s.awaitEnding(t, "acme/environment:"+name))
+		})
+	}
+}
+
+// GitLab runs no after_script then.
+func TestGitLabComponent_ReportsTheTimeoutOfItsJob(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	before, _ := readComponent(t)
+	require.True(t, s.newGitLabShell(t, "prod", "CI_JOB_TIMEOUT=1").start("sh", "-ec", before).awaitExit())
+	require.Equal(t, ending{reason: lease.CallerGone, interruption: lease.JobTimeOver}, s.awaitEnding(t, prod))
+}
