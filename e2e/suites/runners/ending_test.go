@@ -19,6 +19,8 @@ const (
 	interruptibleWork = "trap 'exit 130' INT; " + work
 	// workUnderRun shares the lease of its job.
 	workUnderRun = `exec forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c '` + work + `'`
+	// workAfterLeftover has a run that must end a background process.
+	workAfterLeftover = `forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c 'sleep 600 &'; ` + work
 )
 
 // ending is what the authority knows of the end of a job.
@@ -36,8 +38,8 @@ var (
 	failedByCancel = ending{reason: lease.Released, status: lease.JobFailed, interruption: lease.JobCancelled}
 )
 
-// awaitEnding waits until the only lease of a scope has ended.
-func (s *site) awaitEnding(t *testing.T, scope string) ending {
+// awaitEndedLease waits until the only lease of a scope has ended.
+func (s *site) awaitEndedLease(t *testing.T, scope string) *pb.Lease {
 	t.Helper()
 	var list pb.ListLeasesResponse
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
@@ -48,7 +50,12 @@ func (s *site) awaitEnding(t *testing.T, scope string) ending {
 		require.Len(t, list.GetLeases(), 1)
 		require.NotEmpty(t, list.GetLeases()[0].GetLease().GetEndReason())
 	}, waitTimeout, pollInterval)
-	ended := list.GetLeases()[0].GetLease()
+	return list.GetLeases()[0].GetLease()
+}
+
+func (s *site) awaitEnding(t *testing.T, scope string) ending {
+	t.Helper()
+	ended := s.awaitEndedLease(t, scope)
 	return ending{
 		reason:       lease.EndReason(ended.GetEndReason()),
 		status:       lease.JobStatus(ended.GetMarks()["result"]),
@@ -72,7 +79,7 @@ func TestAction_ReportsHowItsJobHasEnded(t *testing.T) {
 	}{
 		"success":       {workUnderRun, finishWith(0), success},
 		"failure":       {workUnderRun, finishWith(3), failure},
-		"leftover":      {`forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c 'sleep 600 &'; ` + work, finishWith(3), failure},
+		"leftover":      {workAfterLeftover, finishWith(3), failure},
 		"cancel":        {interruptibleWork, signalRunner(syscall.SIGINT), cancelled},
 		"hidden-cancel": {"trap 'exit 0' INT; " + work, signalRunner(syscall.SIGINT), cancelled},
 		"cancel-of-run": {workUnderRun, signalRunner(syscall.SIGINT), cancelled},
