@@ -1,9 +1,9 @@
 package versions_test
 
 import (
-	"os/exec"
-	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -11,22 +11,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// Peer 0.6: it passes no question on.
-func TestEffects_NamesAnOldReplicaThatHasTheNode(t *testing.T) {
+func TestEffects_AsksANodeThroughAReplicaOfTheOtherRelease(t *testing.T) {
 	t.Parallel()
 	m := installRelease(t, previousRelease(t), pgtest.Database(t))
 	upgraded, old := m.replicas[0], m.replicas[1]
-	m.addNode("far", old.Nodes)
 	m.installProgram("forgeyard-authority", m.new)
 	require.NoError(t, upgraded.Stop())
 	require.NoError(t, upgraded.Restart(t.Context()))
-	listEffects := func(at *cluster.Authority) string {
-		out, err := exec.CommandContext(t.Context(), filepath.Join(m.new.bin, "forgeyard"), "-c", at.OperatorConfig, "effects", "--node", "far").CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return string(out)
-	}
+	m.addNode("at-old", old.Nodes)
+	m.addNode("at-upgraded", upgraded.Nodes)
 
-	require.Contains(t, listEffects(upgraded), "node far (ask replica "+old.People+", which has not passed the question on: it is older than 0.6")
-	require.NotContains(t, listEffects(old), "no response")
-	require.NotContains(t, old.Tail(), "notice not understood")
+	for node, asked := range map[string]*cluster.Authority{"at-old": upgraded, "at-upgraded": old} {
+		operator := user{t: t, command: m.new, authority: asked}
+		require.Eventually(t, func() bool { // A replica begins to listen for questions in the background.
+			return !strings.Contains(operator.mustRun("effects", "--node", node), "no response")
+		}, waitTimeout, 100*time.Millisecond, node)
+	}
 }
