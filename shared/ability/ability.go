@@ -92,6 +92,9 @@ const (
 	// RecentWrites: a release or an account also lists the last settled writes of the job. Without it the
 	// sidecar leaves them out, because the authority would name them as the unknown writes of a block.
 	RecentWrites Name = "recent-writes"
+	// Interruptions: a sidecar reports that a job did not end by itself, and why a connection was cut. Without it
+	// the policy reopen_covers gives its time to fewer endings.
+	Interruptions Name = "interruptions"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
@@ -100,7 +103,7 @@ func List() []string {
 	all := []Name{
 		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
 		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence,
-		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites,
+		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites, Interruptions,
 	}
 	for _, n := range all {
 		out = append(out, string(n))

@@ -145,6 +145,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
 		Live: r.Live, Covered: r.Covered, Options: r.Options,
 		Confined: r.Confined,
+		OneJob:   r.OneJob,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	if len(r.Any) > 0 {
@@ -174,10 +175,6 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 			Scope: d.Scope, Units: d.Units, Lease: wantedScope.Lease, Expected: wantedScope.Expected, Reservation: wantedScope.Reservation, Override: r.Override,
 			PassFor: d.PassFor,
 		})
-		// Peer 0.6: it rejects a check-in with this field. It rejects that key of a policy too.
-		if r.OneJob && c.cfg.Policies.Find(d.Scope).Policy.CoversInterruptions {
-			w.OneJob = true
-		}
 	}
 	if len(r.Any) > 0 {
 		w, err = c.addDeviceAsks(w, r)

@@ -57,6 +57,8 @@ type laterFields struct {
 	Selectors map[string]device.Selector `json:"selectors,omitempty"` // by the lease of the DeviceAsk; they never change
 
 	UncheckedEnds map[int]string `json:"unchecked_ends,omitempty"` // by the position of the record among those of all commits
+
+	OneJob map[string]bool `json:"one_job,omitempty"` // like Options
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
@@ -65,11 +67,16 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		Options: map[string]lease.RequestOptions{}, Selectors: map[string]device.Selector{},
 		Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{},
 		UncheckedEnds: map[int]string{},
+		OneJob:        map[string]bool{},
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
 			later.Options[w.ID] = w.Options
 			w.Options = lease.RequestOptions{}
+		}
+		if w.OneJob {
+			later.OneJob[w.ID] = true
+			w.OneJob = false
 		}
 		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) {
 			if a.Selector != "" {
@@ -94,8 +101,9 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 			r.UncheckedEnd = ""
 		}
 	})
-	if len(later.Options)+len(later.Selectors)+len(later.Causes)+len(later.Probes)+len(later.UncheckedEnds) > 0 {
-		text, _ = json.Marshal(later) // plain values always encode
+	text, _ = json.Marshal(later) // plain values always encode
+	if string(text) == "{}" {
+		return l, nil
 	}
 	return l, text
 }
@@ -115,6 +123,7 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		w.Options = later.Options[w.ID]
+		w.OneJob = later.OneJob[w.ID]
 		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) { a.Selector = later.Selectors[a.Lease] })
 	})
 	l = l.mapEvidence(func(e *lease.Evidence) {

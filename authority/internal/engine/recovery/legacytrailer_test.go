@@ -17,7 +17,8 @@ import (
 func isLaterField(path string) bool {
 	isOfEffect := strings.HasSuffix(path, ".effect.unknown_cause") || strings.Contains(path, ".effect.probe_plan.")
 	isOfWaiter := strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || path == "Commits.Changes.Waiters.devices.selector"
-	return isOfEffect || isOfWaiter || path == "Commits.Changes.Scopes.unchecked_end"
+	isSingle := path == "Commits.Changes.Scopes.unchecked_end" || path == "Commits.Changes.Waiters.one_job"
+	return isOfEffect || isOfWaiter || isSingle
 }
 
 // splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.
@@ -89,4 +90,11 @@ func TestTrailer_CarriesTheUncheckedEndOfEachRecord(t *testing.T) {
 	checkInText, values := splitCheckIn(t, Lost{Commits: []Commit{blocked, reopened}})
 	require.NotContains(t, checkInText, "unchecked_end")
 	require.Contains(t, values[2], "a job crashed")
+}
+
+func TestCheckIn_HasOneJobInItsTrailer(t *testing.T) {
+	t.Parallel()
+	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", OneJob: true}}
+	text, _ := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
+	require.NotContains(t, text, "one_job")
 }
