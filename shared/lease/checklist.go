@@ -86,8 +86,15 @@ func (k Checklist) ListRequired(given []Resolution) []string {
 //
 // The command needs no quotes: the names of scopes and nodes, and the ids of effects, have no character
 // that a shell interprets. If OUTCOME is not replaced, the command fails and names the allowed values.
-func (k Checklist) Command(r Record) string {
-	line := fmt.Sprintf("forgeyard reopen %s --epoch %d", r.Scope, r.Epoch)
+func (k Checklist) Command(r Record) string { return k.formatCommand(r, r.Epoch.String()) }
+
+// ShortCommand is Command with the short epoch, in the form that every keyboard has.
+func (k Checklist) ShortCommand(r Record) string {
+	return k.formatCommand(r, fmt.Sprintf("%d.%d", r.Epoch.Generation(), r.Epoch.Counter()))
+}
+
+func (k Checklist) formatCommand(r Record, epoch string) string {
+	line := fmt.Sprintf("forgeyard reopen %s --epoch %s", r.Scope, epoch)
 	for _, id := range k.ListRequired(nil) {
 		if !k.hasOneQuestion() {
 			line += " --effect " + id

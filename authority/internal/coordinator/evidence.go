@@ -50,7 +50,7 @@ type Left struct {
 	Silent    []string         // nodes that have not reported what they left since a data loss
 	MayCheck  bool             // the check of a job may reopen the scope
 
-	ReopenDenied bool // the node that has asked may not reopen the scope
+	ReopenDenied bool // the caller may not reopen the scope
 
 	// These fields are set only for a closed scope.
 	Finished  []lease.Evidence // the effects that have succeeded or failed, also those of earlier jobs
@@ -97,6 +97,13 @@ func (c *Core) TimeUntilReopen(r lease.Record, unsettled []lease.Lease) time.Dur
 		return 0
 	}
 	return block.ReopensIn(now).Round(time.Second)
+}
+
+// NeedsOperatorToReopen reports whether no job may reopen r. silent are the nodes that have not reported since a
+// data loss. It only chooses the advice: the rules decide.
+func NeedsOperatorToReopen(f lease.Facts, p lease.Policy, r lease.Record, silent []string) bool {
+	lacksHistory := f.AwaitsOperator(r) || len(silent) > 0
+	return r.State == lease.Quarantined || p.OnlyOperatorsReopen || lacksHistory
 }
 
 // splitFinished keeps the effects that have succeeded or failed apart, because a released reconciler resolves

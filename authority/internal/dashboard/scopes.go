@@ -206,7 +206,7 @@ func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error
 	if r.Person.MayOn(s.Role(), s.Scope.String()) == nil {
 		s.Reopening, err = d.Operator.ForecastReopen(r.Context(), r.Person, []operator.Closure{*c})
 	}
-	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID, c.Checklist().IsFinal, c.ReopensIn > 0)
+	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID, c.Checklist().IsFinal, c.Verdict.Step)
 	nav := "blocked"
 	if c.Cause == operator.CauseResetting {
 		nav = "leases"

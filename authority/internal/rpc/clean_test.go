@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const pixel = "acme/device:pixel-7"
@@ -54,7 +53,7 @@ func TestFC82_ADirtyDeviceIsOfferedToItsCleaners(t *testing.T) {
 	state, advice := explain()
 	require.Equal(t, "blocked-for-reconciliation", state)
 	require.Contains(t, advice, "No node that is connected to this replica has a reset hook for it")
-	require.Contains(t, advice, lease.AskOperator)
+	require.Contains(t, advice, "Ask an operator to reset it by hand")
 
 	require.Empty(t, other.listScopesToReset("acme/device:nexus-*"))
 	require.Equal(t, []string{pixel}, lab.listScopesToReset("acme/*"))

@@ -32,12 +32,13 @@ func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
 	return out
 }
 
-// ToEvidence converts what the former holders of a scope left unsettled.
-func ToEvidence(l coordinator.Left, now time.Time) *pb.Evidence {
+// ToEvidence converts what the former holders of a scope left unsettled. closure is nil for an open scope.
+func ToEvidence(l coordinator.Left, closure *operator.Closure, now time.Time) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(l.Record), Complete: l.Complete(), SilentNodes: l.Silent, MayCheck: l.MayCheck}
 	out.Scope.ReopenDenied = l.ReopenDenied
-	out.Scope.Checklist = wire.ToChecklist(l.Checklist)
-	out.Scope.ReopensIn = wire.ToDuration(l.ReopensIn)
+	if closure != nil {
+		out.Scope = ToClosedState(*closure, !l.ReopenDenied, now)
+	}
 	if l.Holder != nil {
 		out.Holder = wire.ToLease(*l.Holder, now)
 	}
@@ -46,5 +47,48 @@ func ToEvidence(l coordinator.Left, now time.Time) *pb.Evidence {
 	}
 	out.Effects = wire.ToReportedEffects(l.Effects)
 	out.Finished = wire.ToReportedEffects(l.Finished)
+	return out
+}
+
+// ToClosedState converts a closed scope with its verdict. It leaves out the numbers of requests, which a node may not see.
+func ToClosedState(c operator.Closure, mayReopen bool, now time.Time) *pb.ClosedState {
+	out := wire.ToClosed(c.Record)
+	out.Checklist = wire.ToChecklist(new(c.Checklist()))
+	out.ReopensIn = wire.ToDuration(c.ReopensIn)
+	out.ReopenDenied = !mayReopen
+	out.Closure = toClosure(c, now)
+	advice := operator.Advise(c, mayReopen)
+	out.Closure.Verdict = &pb.Verdict{
+		Step:    string(c.Verdict.Step),
+		Actor:   string(c.Verdict.Actor),
+		Status:  advice.Status,
+		Task:    advice.Task,
+		Command: advice.Command,
+		Notes:   advice.Notes,
+	}
+	return out
+}
+
+func toClosure(c operator.Closure, now time.Time) *pb.Closure {
+	out := &pb.Closure{
+		Cause:           string(c.Cause),
+		Since:           wire.ToTime(c.Since),
+		UnreportedNodes: c.Unreported(),
+		SilentNodes:     c.Silent,
+		Clean:           c.Clean(),
+		ResetFailed:     c.HasOnlyFailedResets(),
+	}
+	if c.Cause == operator.CauseResetting { // programs of released versions know only the other cause
+		out.Cause, out.Resetting = string(operator.CauseReset), true
+	}
+	if c.Last.ID != "" {
+		out.Last = wire.ToLease(c.Last, now)
+	}
+	if c.Present.ID != "" {
+		out.Present = wire.ToLease(c.Present, now)
+	}
+	for _, e := range c.Calls {
+		out.Calls = append(out.Calls, wire.ToEffect(e.Effect, e.Node))
+	}
 	return out
 }

@@ -163,20 +163,6 @@ func TestBlockedAdvisesToPassOverANodeOnlyAfterItCouldReport(t *testing.T) {
 	require.Contains(t, said, "--without n1")
 }
 
-func (awaitingReports) GetEvidence(_ context.Context, r *pb.GetEvidenceRequest) (*pb.GetEvidenceResponse, error) {
-	closed := &pb.ClosedState{Scope: r.GetScope(), State: "blocked-for-reconciliation", Epoch: 8}
-	return &pb.GetEvidenceResponse{Evidence: &pb.Evidence{Scope: closed, SilentNodes: []string{"n1"}}}, nil
-}
-
-func TestEvidence_AdvisesToWaitDuringThePause(t *testing.T) {
-	t.Parallel()
-	_, printed, _ := forgeyard(t, "evidence", "acme/custom:early", "--config", serveService(t, awaitingReports{left: 40 * time.Second}))
-	require.Contains(t, printed, "in 40s")
-	require.NotContains(t, printed, "--without")
-	_, printed, _ = forgeyard(t, "evidence", "acme/custom:early", "--config", serveService(t, awaitingReports{}))
-	require.Contains(t, printed, "--without n1")
-}
-
 // restored is an authority whose recovery waits for an operator.
 type restored struct{ closing }
 

@@ -25,7 +25,10 @@ func (unknownEffects) ListBlocked(_ context.Context, r *pb.ListBlockedRequest) (
 	for count, name := range []string{"acme/custom:none", "acme/custom:one", "acme/custom:two"} {
 		if scope.Match(r.GetScope(), name) {
 			closure := &pb.Closure{Calls: effects[:count], Last: &pb.Lease{Id: "L1", EndReason: string(lease.Released), Exclusive: true}}
-			list.Scopes = append(list.Scopes, &pb.ClosedState{Scope: name, Epoch: 8, Closure: closure})
+			closed := &pb.ClosedState{Scope: name, Epoch: 8, Closure: closure}
+			closed.Checklist = &pb.Checklist{NeedOutcome: []string{"E1", "E2"}[:count]}
+			closed.Forgotten = count == 0
+			list.Scopes = append(list.Scopes, closed)
 			list.Total++
 		}
 	}

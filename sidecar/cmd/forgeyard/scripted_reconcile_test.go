@@ -22,8 +22,10 @@ func leftBehind() *pb.Evidence {
 	mine := &pb.Lease{Holder: &pb.Holder{Kind: "person", Id: "person:ann"}, Epoch: 9, Purpose: "reconcile", MaxRemaining: durationpb.New(time.Hour)}
 	e := &pb.Effect{Id: "01JF8Z6M00000000000000EFF1", Lease: unsettled.GetId(), Scope: prod, Epoch: 7, Node: "node-a", Provider: "cloud", Operation: "put-plan", State: "unknown", StartedAt: at(2)}
 	done := &pb.Effect{Id: "01JF8Z6M00000000000000EFF2", Lease: unsettled.GetId(), Scope: prod, Epoch: 7, Node: "node-a", Provider: "cloud", Operation: "delete-plan", State: "reconciled", StartedAt: at(2)}
+	closed := closedScope()
+	closed.Checklist = &pb.Checklist{NeedOutcome: []string{e.GetId()}}
 	return &pb.Evidence{
-		Scope: closedScope(), Holder: mine, Unsettled: []*pb.Lease{unsettled}, SilentNodes: []string{"node-b", "node-c"},
+		Scope: closed, Holder: mine, Unsettled: []*pb.Lease{unsettled}, SilentNodes: []string{"node-b", "node-c"},
 		Effects: []*pb.ReportedEffect{{Effect: e, ReportedAt: at(3)}, {
 			Effect: done, ReportedAt: at(3), ResolvedBy: "person:ann",
 			Resolution: &pb.Resolution{Effect: done.GetId(), Outcome: "failed", Seen: "plan 41 is still there"},

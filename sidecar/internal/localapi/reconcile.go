@@ -35,27 +35,11 @@ func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.Evid
 	}
 	ctx, cancel := context.WithTimeout(ctx, authorityTimeout)
 	defer cancel()
-	e, err := v.s.cfg.Authority.Evidence(ctx, r.GetScope())
+	e, err := v.s.cfg.Authority.EvidenceMessage(ctx, r.GetScope())
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return &pb.EvidenceResponse{Evidence: toEvidence(e)}, nil
-}
-
-func toEvidence(e node.Evidence) *pb.Evidence {
-	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete, MayCheck: e.MayCheck}
-	out.Scope.ReopenDenied = e.ReopenDenied
-	out.Scope.Checklist = wire.ToChecklist(e.Checklist)
-	out.Scope.ReopensIn = wire.ToDuration(e.ReopensIn)
-	if e.Holder != nil {
-		out.Holder = wire.ToLease(*e.Holder, time.Time{})
-	}
-	for _, l := range e.Unsettled {
-		out.Unsettled = append(out.Unsettled, wire.ToLease(l, time.Time{}))
-	}
-	out.Effects = wire.ToReportedEffects(e.Effects)
-	out.Finished = wire.ToReportedEffects(e.Finished)
-	return out
+	return &pb.EvidenceResponse{Evidence: e}, nil
 }
 
 // Resolve implements pb.LocalServiceServer. What was resolved is settled in

@@ -71,7 +71,7 @@ type Keeper interface {
 
 // Authority is what reconcilers ask through the server.
 type Authority interface {
-	Evidence(ctx context.Context, scope string) (node.Evidence, error)
+	EvidenceMessage(ctx context.Context, scope string) (*pb.Evidence, error)
 	Blocked(ctx context.Context, kinds []string) ([]lease.Record, error)
 }
 

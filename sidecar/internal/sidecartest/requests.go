@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
@@ -107,6 +108,11 @@ func (l *Link) Evidence(ctx context.Context, scope string) (node.Evidence, error
 // Waiting implements keeper.Link.
 func (l *Link) Waiting(ctx context.Context, request string) (node.Standing, error) {
 	return retry(ctx, l, (*nodetest.Conn).Waiting, request)
+}
+
+// EvidenceMessage implements localapi.Authority.
+func (l *Link) EvidenceMessage(ctx context.Context, scope string) (*codec.Evidence, error) {
+	return retry(ctx, l, (*nodetest.Conn).EvidenceMessage, scope)
 }
 
 // Blocked implements localapi.Authority.

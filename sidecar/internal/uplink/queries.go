@@ -47,16 +47,25 @@ func (u *Uplink) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer
 	return wire.FromAnswer(down.GetAnswer())
 }
 
-// Evidence asks what the former holders of a scope left behind.
+// Evidence is EvidenceMessage for the keeper.
 func (u *Uplink) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
+	m, err := u.EvidenceMessage(ctx, scope)
+	if err != nil {
+		return node.Evidence{}, err
+	}
+	return codec.FromEvidence(m)
+}
+
+// EvidenceMessage asks what the former holders of a scope left behind, and returns the response unread.
+func (u *Uplink) EvidenceMessage(ctx context.Context, scope string) (*pb.Evidence, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Evidence{Evidence: &pb.EvidenceQuery{Scope: scope}}})
 	if err != nil {
-		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", err)
+		return nil, fmt.Errorf("ask for evidence: %w", err)
 	}
 	if down.GetEvidence() == nil {
-		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", unexpectedResponseError(down))
+		return nil, fmt.Errorf("ask for evidence: %w", unexpectedResponseError(down))
 	}
-	return fromEvidence(down.GetEvidence())
+	return down.GetEvidence(), nil
 }
 
 // CheckOwner asks whether the site of the authority grants some scopes.
@@ -143,39 +152,6 @@ func fromScopeStates(states []*pb.ClosedState) ([]lease.Record, error) {
 			return nil, err
 		}
 		out = append(out, r)
-	}
-	return out, nil
-}
-
-func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
-	record, err := wire.FromClosed(m.GetScope())
-	if err != nil {
-		return node.Evidence{}, fmt.Errorf("read evidence: %w", err)
-	}
-	out := node.Evidence{Record: record, Complete: m.GetComplete(), MayCheck: m.GetMayCheck(), ReopenDenied: m.GetScope().GetReopenDenied()}
-	if m.GetHolder() != nil {
-		l, err := wire.FromLease(m.GetHolder())
-		if err != nil {
-			return out, fmt.Errorf("read evidence: %w", err)
-		}
-		out.Holder = &l
-	}
-	for _, u := range m.GetUnsettled() {
-		l, err := wire.FromLease(u)
-		if err != nil {
-			return out, fmt.Errorf("read evidence: %w", err)
-		}
-		out.Unsettled = append(out.Unsettled, l)
-	}
-	out.Checklist = wire.FromChecklist(m.GetScope().GetChecklist())
-	out.ReopensIn = m.GetScope().GetReopensIn().AsDuration()
-	out.Effects, err = wire.FromReportedEffects(m.GetEffects())
-	if err != nil {
-		return out, fmt.Errorf("read evidence: %w", err)
-	}
-	out.Finished, err = wire.FromReportedEffects(m.GetFinished())
-	if err != nil {
-		return out, fmt.Errorf("read evidence: %w", err)
 	}
 	return out, nil
 }

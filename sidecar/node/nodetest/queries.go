@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -39,24 +40,16 @@ func (c *Conn) Waiting(ctx context.Context, request string) (node.Standing, erro
 
 // Evidence asks what the former holders of a scope left behind.
 func (c *Conn) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
-	left, err := callIfOpen(ctx, c, c.replica.Nodes.Evidence, scope)
+	m, err := c.EvidenceMessage(ctx, scope)
 	if err != nil {
 		return node.Evidence{}, err
 	}
-	out := node.Evidence{
-		Record:    left.Record,
-		Unsettled: mapSlice(left.Unsettled, roundTripLease),
-		Effects:   left.Effects,
-		Complete:  left.Complete(),
-		MayCheck:  left.MayCheck,
-		Finished:  left.Finished,
-		Checklist: left.Checklist,
-	}
-	if left.Holder != nil {
-		holder := roundTripLease(*left.Holder)
-		out.Holder = &holder
-	}
-	return out, nil
+	return codec.FromEvidence(m)
+}
+
+// EvidenceMessage is Evidence as the sidecar passes it on to a job.
+func (c *Conn) EvidenceMessage(ctx context.Context, scope string) (*codec.Evidence, error) {
+	return callIfOpen(ctx, c, c.replica.EvidenceMessage, scope)
 }
 
 // Blocked asks which scopes of these kinds wait for a reconciler.

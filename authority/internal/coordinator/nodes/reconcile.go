@@ -110,17 +110,10 @@ func (c *Coordinator) Evidence(ctx context.Context, caller Caller, text string) 
 		return coordinator.Left{}, err
 	}
 	left, err := c.core.Left(ctx, view)
-	left.ReopenDenied = !c.mayReopen(caller, view.Record)
+	rules := c.core.Facts(c.cfg.Engine.StoreNow())
+	needsOperator := coordinator.NeedsOperatorToReopen(rules, c.cfg.Policies.Find(s).Policy, view.Record, left.Silent)
+	left.ReopenDenied = needsOperator || c.core.CheckMayAcquire(caller.Node, s) != nil
 	return left, err
-}
-
-// mayReopen reports whether the node has the right to reopen r. It only chooses the advice: the rules decide.
-func (c *Coordinator) mayReopen(caller Caller, r lease.Record) bool {
-	needsOperator := r.State == lease.Quarantined || c.cfg.Policies.Find(r.Scope).Policy.OnlyOperatorsReopen
-	if needsOperator || c.core.Facts(c.cfg.Engine.StoreNow()).AwaitsOperator(r) {
-		return false
-	}
-	return c.core.CheckMayAcquire(caller.Node, r.Scope) == nil
 }
 
 // BlockedFor lists the blocked scopes of the caller's tenants that are of one

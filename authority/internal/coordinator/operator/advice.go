@@ -9,7 +9,6 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -22,34 +21,13 @@ func buildAdvice(x Explanation) advice {
 		plainAdvice(adviseSiteState(x)...),
 		plainAdvice(adviseReservations(x)...),
 		adviseHolder(x),
+		adviseClosed(x),
 		plainAdvice(adviseApproval(x)...),
 		plainAdvice(adviseDevice(x)...),
 		repeatedAdvice(adviseQueue(x)...),
 		plainAdvice(adviseLabelQueue(x)...),
 		plainAdvice(adviseOrdinal(x)...),
-		plainAdvice(adviseSilentNodes(x)...),
-		plainAdvice(adviseDataLoss(x)...),
 	)
-}
-
-// adviseDataLoss says what the scope may lack when it reopens.
-func adviseDataLoss(x Explanation) []string {
-	if !x.LostData {
-		return nil
-	}
-	return []string{"The database may have lost recent freezes of this scope, and ordinals that no node reports again. Set a freeze again before the scope reopens."}
-}
-
-// adviseSilentNodes names the nodes that a scope waits for after a data loss. During the pause that is all of them.
-func adviseSilentNodes(x Explanation) []string {
-	if len(x.Silent) == 0 || x.TimePause > 0 || x.Manual {
-		return nil
-	}
-	const listed = 10
-	return []string{
-		"These nodes have not reported since the data loss: " + textlist.JoinFirst(x.Silent, listed, ", ") + ". The scope reopens by itself if they report nothing open.",
-		fmt.Sprintf("If a node is gone for good, check what its jobs did. Then excuse it for all scopes: forgeyard nodes remove %s --reason \"<what you checked>\"", x.Silent[0]),
-	}
 }
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).
@@ -93,16 +71,8 @@ func adviseHolder(x Explanation) advice {
 		return adviseOwned(x)
 	case x.Holder != nil:
 		return plainAdvice(adviseExpired(x)...)
-	case x.Site.Unseen:
-		return adviseAfterTakeover(x)
-	case x.State == string(lease.Blocked) && x.Manual:
-		return adviseAfterRestore(x)
-	case x.Reset != nil:
-		return adviseAwaitingReset(x)
-	case x.State == string(lease.Blocked):
-		return adviseBlocked(x)
-	case x.State == string(lease.Quarantined):
-		return adviseQuarantined(x)
+	case x.closure != nil:
+		return nil
 	}
 	return adviseFree(x)
 }
@@ -112,7 +82,7 @@ func adviseManualReconcile(x Explanation) advice {
 	h := x.Holder
 	claimed := fmt.Sprintf("%s claimed the scope for reconciliation at %s, with epoch %d", h.Holder, formatTime(h.Since), h.Epoch)
 	if !h.Alive {
-		return advice{{text: claimed + ". That claim has expired."}, adviseReopen(x, "Check the provider")}
+		return plainAdvice(claimed + ". That claim has expired.")
 	}
 	return advice{
 		{text: fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn))},
@@ -308,11 +278,17 @@ func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view st
 	if err != nil {
 		return err
 	}
+	x.closure, err = JudgeEvidence(ctx, c, ViewOf(p), left)
+	if err != nil {
+		return err
+	}
+	x.Reset = x.closure.Reset
+	x.Silent = left.Silent
 	x.OpenEffects = lease.UnresolvedEffects(left.Effects)
 	x.Checklist = *left.Checklist
-	x.ReopensIn = left.ReopensIn
+	x.ReopensIn = x.closure.ReopensIn
 	for _, e := range left.Finished {
-		if slices.ContainsFunc(left.Unsettled, func(l lease.Lease) bool { return l.ID == e.Effect.Lease }) {
+		if isUnderAny(e, left.Unsettled) {
 			x.Finished = append(x.Finished, e)
 		}
 	}
@@ -328,76 +304,34 @@ func MayReopen(p access.Person, r lease.Record) bool {
 	return p.MayOn(role, r.Scope.String()) == nil
 }
 
-// AskToReopen is the next step for a reader who may not reopen a scope in this state.
-func AskToReopen(state lease.ScopeState) string {
-	if state == lease.Quarantined {
-		return "Ask an operator with the role " + string(access.Admin) + " to repair the scope and reopen it."
+// adviseClosed returns the verdict on a closed scope, with the details that only an explanation has.
+func adviseClosed(x Explanation) advice {
+	if x.closure == nil {
+		return nil
 	}
-	return lease.AskOperator + "."
-}
-
-func describeBlock(x Explanation) advice {
-	return repeatedAdvice(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason))
-}
-
-func adviseBlocked(x Explanation) advice {
-	out := describeBlock(x)
-	if slices.ContainsFunc(x.Unsettled, func(l lease.Lease) bool { return !l.Accounted }) {
-		out = out.appendPlain("If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. " +
-			"If the runner has died while the command ran, do not wait for that: the killed command keeps the scope blocked.")
+	step := x.closure.Verdict.Step
+	a := Advise(*x.closure, x.MayReopen)
+	var out advice
+	switch {
+	case step == StepEndQuarantine:
+		out = repeatedAdvice(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason))
+	case step == StepResetByHand:
+		out = repeatedAdvice("The scope is blocked until it has been reset: " + x.Reason + ".")
+	case x.Reset == nil:
+		out = repeatedAdvice(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason))
 	}
-	awaitsReports := len(x.Silent) > 0 && x.TimePause > 0 // every node counts as silent during the pause
-	if awaitsReports {
-		left := coordinator.RoundForDisplay(x.TimePause)
-		return out.appendPlain(fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
+	out = out.appendPlain(a.Status...)
+	awaitsHook := step == StepAwaitReset || step == StepResetByHand
+	if awaitsHook && x.Holder == nil && !x.Manual {
+		out = out.appendPlain(describeResetHooks(x))
 	}
-	if wait := lease.AdviseAtTimedBlock(x.ReopensIn); wait != "" {
-		out = out.appendPlain(wait + ".")
-	}
-	if wait := lease.AdviseAtProbe(x.OpenEffects); wait != "" {
-		out = out.appendPlain(wait + ".")
-	}
-	if len(x.OpenEffects) > 1 { // the reason names only the first
+	if x.Reset == nil && len(x.OpenEffects) > 1 { // the reason names only the first
 		out = out.appendPlain("These have an unknown outcome: " + describeDestinations(x.OpenEffects) + ".")
 	}
-	out = append(out, adviseReopen(x, "Check the provider"))
-	if outcome := x.Checklist.DescribeOutcome(x.OpenEffects); outcome != "" && x.MayReopen {
-		out = out.appendPlain(outcome + ".")
+	if a.Task != "" {
+		out = append(out, sentence{text: a.Task, command: a.Command})
 	}
-	if prevention := lease.BlockPrevention(x.OpenEffects); prevention != "" {
-		out = out.appendPlain(prevention + ".")
-	}
-	return out
-}
-
-func adviseQuarantined(x Explanation) advice {
-	out := repeatedAdvice(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason))
-	return append(out, adviseReopen(x, "Repair it"))
-}
-
-// adviseAfterRestore is for a scope that only an operator can open after a data loss.
-func adviseAfterRestore(x Explanation) advice {
-	out := describeBlock(x)
-	out = out.appendPlain("The database was restored, and may have forgotten whole nodes with their jobs. So the scope does not reopen by itself.")
-	out = append(out, adviseReopen(x, "Check the provider"))
-	if !x.MayReopen {
-		return out
-	}
-	return out.appendPlain("An administrator who has checked all scopes can end the recovery: " + lease.EndRecoveryCommand)
-}
-
-// adviseReopen returns the one step that the reader has the right to take. first is what an operator
-// does before the command.
-func adviseReopen(x Explanation, first string) sentence {
-	if !x.MayReopen {
-		return sentence{text: AskToReopen(lease.ScopeState(x.State))}
-	}
-	return sentence{text: first + ", then:", command: reopenCommandLine(x)}
-}
-
-func reopenCommandLine(x Explanation) string {
-	record := lease.Record{Scope: x.Scope, Epoch: x.Epoch}
-	return x.Checklist.Command(record)
+	return out.appendPlain(a.Notes...)
 }
 
 // adviseCleaning is for a scope whose reset hook is running.
@@ -413,40 +347,6 @@ func adviseCleaning(x Explanation) []string {
 		return append(out, "Wait for the reset hook: the scope is free if the hook succeeds. A failure is retried, and only the last one quarantines the scope.")
 	}
 	return append(out, "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")
-}
-
-// adviseAwaitingReset is for a scope that waits for its reset hook.
-func adviseAwaitingReset(x Explanation) advice {
-	r := x.Reset
-	switch {
-	case r.IsStopped:
-		return plainAdvice(
-			"No job gets the scope: "+r.String()+".",
-			fmt.Sprintf("To continue the retries: forgeyard undrain %s --reason \"<why>\"", x.Scope),
-		)
-	case r.IsFailing:
-		return plainAdvice(
-			"No job gets the scope: "+r.String()+".",
-			"Repair it. It returns to service when a retry succeeds, and waiting jobs keep their positions.",
-			fmt.Sprintf("To stop the retries and reject the jobs: forgeyard drain %s --cause unhealthy --reason \"<why>\"", x.Scope),
-		)
-	case r.IsAutomatic:
-		out := plainAdvice(
-			"No job gets the scope yet: "+r.String()+". No operator is needed, and waiting jobs keep their positions.",
-			describeResetHooks(x),
-		)
-		if x.MayReopen {
-			out = append(out, sentence{text: "If you have reset it by hand, reopen it:", command: reopenCommandLine(x)})
-		}
-		return out
-	}
-	out := repeatedAdvice("The scope is blocked until it has been reset: " + x.Reason + ".")
-	out = out.appendPlain(describeResetHooks(x))
-	if r.IsOverdue {
-		out = out.appendPlain("The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
-	}
-	out = append(out, adviseReopen(x, "To open it without a hook, reset it by hand"))
-	return out.appendPlain("If the scope needs no reset, give it the policy on_unclean_end: free.")
 }
 
 func describeResetHooks(x Explanation) string {

@@ -47,17 +47,19 @@ type Closure struct {
 
 	WaitersByLabel []string // ids of the requests for any device that it could serve; see AddWaitersByLabel
 
+	Verdict Verdict
+
 	isQuarantinedByReset bool
 }
 
-// Clean reports whether no call without an outcome is known, so that an operator may reopen the scope
+// Clean reports whether no work is known that may still run, so that an operator may reopen the scope
 // together with others. It is no proof that nothing ran: see IsHolderUnreported.
 func (c Closure) Clean() bool {
 	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
 	needsReset := c.Cause == CauseQuarantine || c.Cause == CauseReset || c.Cause == CauseResetting
-	hasOpenCalls := len(c.Calls) > 0 || unknown
+	mayStillRun := len(c.Calls) > 0 || unknown || c.Verdict.Step == StepAwaitTime
 	isHeld := c.Present.ID != ""
-	return !hasOpenCalls && !isHeld && !needsReset
+	return !mayStillRun && !isHeld && !needsReset
 }
 
 // Unreported names the nodes that may know of calls which Calls lacks.
@@ -96,11 +98,7 @@ func (c Closure) Checklist() lease.Checklist {
 }
 
 // ReopenCommand returns the command with which an operator reopens the scope. It has the short epoch.
-func (c Closure) ReopenCommand() string {
-	e := c.Record.Epoch
-	short := fmt.Sprintf("--epoch %d.%d", e.Generation(), e.Counter())
-	return strings.Replace(c.Checklist().Command(c.Record), "--epoch "+e.String(), short, 1)
-}
+func (c Closure) ReopenCommand() string { return c.Checklist().ShortCommand(c.Record) }
 
 // ProbeAdvice says until when the block needs no operator. It is empty unless each call has a scheduled probe.
 func (c Closure) ProbeAdvice() string { return lease.AdviseAtProbe(lease.UnresolvedEffects(c.Calls)) }
@@ -116,8 +114,8 @@ func (c Closure) LeaseOf(e lease.Evidence) lease.Lease {
 	return c.Last
 }
 
-// deriveFields fills in what follows from the other fields, the policy and the latest leases.
-func (c *Closure) deriveFields(p lease.Policy, latest []lease.Lease) {
+// setHoldersAndSince sets Last, Present and Since.
+func (c *Closure) setHoldersAndSince(latest []lease.Lease) {
 	for _, l := range slices.Backward(latest) {
 		if l.State != lease.Ended {
 			c.Present = l
@@ -140,25 +138,6 @@ func (c *Closure) deriveFields(p lease.Policy, latest []lease.Lease) {
 	if c.Since.IsZero() && len(latest) > 0 {
 		c.Since = latest[0].EndedAt
 	}
-	c.Cause = c.deriveCause(p)
-}
-
-func (c Closure) deriveCause(p lease.Policy) Cause {
-	switch {
-	case c.Record.State == lease.Quarantined:
-		return CauseQuarantine
-	case p.OnUncleanEnd == lease.CleanAfter:
-		return CauseReset
-	case c.Record.Forgotten:
-		return CauseHistoryCut
-	case c.Last.Unsettled && c.Last.Node == "": // it was blocked at another site, so no node can report
-		return CauseOther
-	case slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return !l.Accounted }):
-		return CauseSilentNode
-	case len(c.Unsettled) > 0:
-		return CauseUnknown
-	}
-	return CauseOther
 }
 
 // noLimit is the limit of a read that has none.
@@ -215,7 +194,12 @@ func (c *Coordinator) listClosed(ctx context.Context, p access.Person, on string
 }
 
 func (v View) redactClosure(c Closure) Closure {
-	c.Record.Reason, c.Last, c.Present = v.Text(c.Record.Reason), v.Lease(c.Last), v.Lease(c.Present)
+	c.Record.Reason = v.Text(c.Record.Reason)
+	c.Last = v.Lease(c.Last)
+	c.Present = v.Lease(c.Present)
+	if c.Reset != nil {
+		c.Reset.LastFailure = v.Text(c.Reset.LastFailure)
+	}
 	return c
 }
 
@@ -224,81 +208,124 @@ func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Cl
 	if len(closed) == 0 {
 		return nil, nil
 	}
-	out := make([]Closure, len(closed))
-	of := make(map[scope.Scope]*Closure, len(closed))
-	scopes := make([]scope.Scope, len(closed))
+	all := make([]ClosureFacts, len(closed))
+	silent := silentNodeCache{}
 	for i, rec := range closed {
-		out[i].Record, of[rec.Scope], scopes[i] = rec, &out[i], rec.Scope
+		nodes, err := silent.silentNodes(ctx, c.core, rec)
+		if err != nil {
+			return nil, err
+		}
+		all[i] = ClosureFacts{Record: rec, Silent: nodes}
 	}
-	if err := c.addUnsettledAndEffects(ctx, of); err != nil {
+	if err := c.addUnsettledAndEffects(ctx, all); err != nil {
 		return nil, err
+	}
+	out, err := c.judgeScopes(ctx, all)
+	if err != nil {
+		return nil, err
+	}
+	return out, c.addRefusalCounts(ctx, out)
+}
+
+// JudgeEvidence returns the closure of one scope as v shows it, without TurnedAway. It returns nil for an open
+// scope. Unlike Closures, it does not read the leases of other scopes. It checks no rights.
+func JudgeEvidence(ctx context.Context, c *Coordinator, v View, left coordinator.Left) (*Closure, error) {
+	if left.Record.State != lease.Blocked && left.Record.State != lease.Quarantined {
+		return nil, nil
+	}
+	f := ClosureFacts{Record: left.Record, Unsettled: left.Unsettled, Silent: left.Silent}
+	for _, e := range left.Effects {
+		if e.Unresolved() && isUnderAny(e, left.Unsettled) {
+			f.Calls = append(f.Calls, e)
+		}
+	}
+	out, err := c.judgeScopes(ctx, []ClosureFacts{f})
+	if err != nil {
+		return nil, err
+	}
+	return new(v.redactClosure(out[0])), nil
+}
+
+func isUnderAny(e lease.Evidence, leases []lease.Lease) bool {
+	return slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.ID == e.Effect.Lease })
+}
+
+// judgeScopes takes facts with Record, Unsettled, Calls and Silent, and reads the rest.
+func (c *Coordinator) judgeScopes(ctx context.Context, all []ClosureFacts) ([]Closure, error) {
+	scopes := make([]scope.Scope, len(all))
+	for i, f := range all {
+		scopes[i] = f.Record.Scope
 	}
 	latest, err := c.cfg.Store.LastLeases(ctx, scopes, closureLeases)
 	if err != nil {
 		return nil, fmt.Errorf("read the last holders: %w", err)
 	}
-	silent := silentNodeCache{}
-	for i, rec := range closed {
-		if err := c.completeClosure(ctx, &out[i], latest[rec.Scope]); err != nil {
-			return nil, err
-		}
-		if out[i].Silent, err = silent.silentNodes(ctx, c.core, rec); err != nil {
-			return nil, err
-		}
-	}
-	if err := c.addResets(ctx, out); err != nil {
+	rules := c.core.Facts(c.StoreNow())
+	drains, err := c.readDrainsOfFailedResets(ctx, all, rules.Now)
+	if err != nil {
 		return nil, err
 	}
-	return out, c.addRefusalCounts(ctx, of)
+	pause := c.cfg.Engine.History().Pause
+	out := make([]Closure, len(all))
+	for i, f := range all {
+		f.Now = rules.Now
+		f.Rules = rules
+		f.Pause = pause
+		f.Policy = c.core.FindPolicyInForce(f.Record)
+		f.HasHook = HasResetHook(c.core, f.Record.Scope)
+		f.Reservations = drains[f.Record.Scope.String()]
+		f.Latest = latest[f.Record.Scope]
+		if err := c.addOlderHolders(ctx, &f); err != nil {
+			return nil, err
+		}
+		f.Site, err = c.readSiteState(ctx, f.Record)
+		if err != nil {
+			return nil, err
+		}
+		out[i] = f.Judge()
+	}
+	return out, nil
 }
 
-// completeClosure also finds a holder that is older than the latest leases. Only a scope with several
+// addOlderHolders finds the holders that are older than the latest leases. Only a scope with several
 // holders can have one, and none outlives a data loss.
-func (c *Coordinator) completeClosure(ctx context.Context, closure *Closure, latest []lease.Lease) error {
-	rec := closure.Record
-	p := c.core.FindPolicyInForce(rec)
-	closure.deriveFields(p, latest)
-	closure.isQuarantinedByReset = c.isQuarantinedByReset(p, rec, latest)
-	closure.ReopensIn = c.core.TimeUntilReopen(rec, closure.Unsettled)
-	site, err := c.readSiteState(ctx, rec)
-	if err != nil {
-		return err
-	}
-	if site.Unseen { // no hook is woken for it
-		closure.Cause, closure.Since = CauseOther, site.MovedAt
-	}
-	mayHaveOlderHolder := len(latest) >= closureLeases && p.Slots() != 1 && !rec.Forgotten
-	if closure.Present.ID != "" || !mayHaveOlderHolder {
+func (c *Coordinator) addOlderHolders(ctx context.Context, f *ClosureFacts) error {
+	hasHolder := slices.ContainsFunc(f.Latest, func(l lease.Lease) bool { return l.State != lease.Ended })
+	mayHaveOlderHolder := len(f.Latest) >= closureLeases && f.Policy.Slots() != 1 && !f.Record.Forgotten
+	if hasHolder || !mayHaveOlderHolder {
 		return nil
 	}
-	view, err := c.cfg.Store.Scope(ctx, rec.Scope)
-	if len(view.Leases) > 0 {
-		closure.Present = view.Leases[0]
-	}
+	view, err := c.cfg.Store.Scope(ctx, f.Record.Scope)
+	f.Latest = slices.Concat(f.Latest, view.Leases)
 	return err
 }
 
-func (c *Coordinator) addRefusalCounts(ctx context.Context, of map[scope.Scope]*Closure) error {
-	since := make(map[scope.Scope]time.Time, len(of))
-	for s, closure := range of {
-		since[s] = closure.Since
+func (c *Coordinator) addRefusalCounts(ctx context.Context, closures []Closure) error {
+	since := make(map[scope.Scope]time.Time, len(closures))
+	for _, closure := range closures {
+		since[closure.Record.Scope] = closure.Since
 	}
 	counts, err := c.cfg.Store.CountTurnedAway(ctx, since)
-	for s, n := range counts {
-		of[s].TurnedAway = n
+	for i, closure := range closures {
+		closures[i].TurnedAway = counts[closure.Record.Scope]
 	}
 	return err
 }
 
-func (c *Coordinator) addUnsettledAndEffects(ctx context.Context, of map[scope.Scope]*Closure) error {
+func (c *Coordinator) addUnsettledAndEffects(ctx context.Context, all []ClosureFacts) error {
+	byScope := make(map[scope.Scope]*ClosureFacts, len(all))
+	for i, f := range all {
+		byScope[f.Record.Scope] = &all[i]
+	}
 	unsettled, err := c.cfg.Store.Unsettled(ctx, scope.Scope{}, noLimit)
 	if err != nil {
 		return fmt.Errorf("read unsettled leases: %w", err)
 	}
-	ended := make(map[string]*Closure, len(unsettled))
+	byLease := make(map[string]*ClosureFacts, len(unsettled))
 	for _, l := range unsettled {
-		if closure := of[l.Scope]; closure != nil {
-			closure.Unsettled, ended[l.ID] = append(closure.Unsettled, l), closure
+		if f := byScope[l.Scope]; f != nil {
+			f.Unsettled = append(f.Unsettled, l)
+			byLease[l.ID] = f
 		}
 	}
 	open, err := c.cfg.Store.OpenEffects(ctx)
@@ -306,8 +333,8 @@ func (c *Coordinator) addUnsettledAndEffects(ctx context.Context, of map[scope.S
 		return fmt.Errorf("read open effects: %w", err)
 	}
 	for _, e := range open {
-		if closure := ended[e.Effect.Lease]; closure != nil {
-			closure.Calls = append(closure.Calls, e)
+		if f := byLease[e.Effect.Lease]; f != nil {
+			f.Calls = append(f.Calls, e)
 		}
 	}
 	return nil

@@ -75,6 +75,8 @@ type Explanation struct {
 	Checklist   lease.Checklist
 	Finished    []lease.Evidence // the effects of Unsettled that have succeeded or failed
 	ReopensIn   time.Duration    // until it reopens by itself under reopen_after; zero: it does not
+
+	closure *Closure // nil: it is open
 }
 
 // Drain says why a lease is ending and when it must have ended.
@@ -114,9 +116,6 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten
 	x.HookNodes = c.core.ListResetNodes(x.Scope)
 	x.Manual = x.LostData && c.cfg.Engine.DataLoss().IsManual()
-	if x.Silent, err = c.core.SilentNodes(ctx, view.Record); err != nil {
-		return Explanation{}, err
-	}
 	if x.Site, err = c.readSiteState(ctx, view.Record); err != nil {
 		return Explanation{}, err
 	}
@@ -143,17 +142,12 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	return x, nil
 }
 
-// explainDevice adds the entry in the inventory, and the progress of a reset.
+// explainDevice adds the entry in the inventory, and whether a health check runs.
 func (c *Coordinator) explainDevice(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) (err error) {
 	if x.Device, err = c.Device(ctx, p, x.Scope); err != nil {
 		return err
 	}
 	x.IsChecked = x.State == StateCleaning && view.Record.State == lease.Open
-	f := ResetFacts{
-		Now: x.Now, Record: view.Record, OnUncleanEnd: x.Policy.OnUncleanEnd, HasHook: HasResetHook(c.core, x.Scope),
-		Held: view.Leases, Unsettled: x.Unsettled, Reservations: x.Promises,
-	}
-	x.Reset = f.DeriveReset()
 	return nil
 }
 
@@ -417,15 +411,6 @@ func adviseSiteState(x Explanation) []string {
 		return []string{fmt.Sprintf("%s is being handed over to site %s: holders finish, and new requests must ask there afterwards. See: forgeyard domains '%s'", s.Domain, s.Handover, s.Domain)}
 	}
 	return nil
-}
-
-// adviseAfterTakeover is for a scope that a takeover has closed.
-func adviseAfterTakeover(x Explanation) advice {
-	out := append(describeBlock(x), adviseReopen(x, "Check the provider, and set the freezes of the other site again"))
-	if !x.MayReopen {
-		return out
-	}
-	return out.appendPlain(fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
 }
 
 // checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of

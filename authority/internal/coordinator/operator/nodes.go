@@ -193,8 +193,7 @@ func (c *Coordinator) nameMissingNodes(asked relay.Result, rows []NodeRow) []str
 }
 
 // whySilent follows the name of a replica for which isSilentReplica is true.
-// Peer 0.6: it passes on no question.
-const whySilent = "which has not passed the question on: it is older than 0.6 or down, or the check `notifications` of the doctor fails"
+const whySilent = "which has not passed the question on: it is down, or the check `notifications` of the doctor fails"
 
 // isSilentReplica reports whether via names another replica, and that has not responded.
 func (c *Coordinator) isSilentReplica(asked relay.Result, via string) bool {

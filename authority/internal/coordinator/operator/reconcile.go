@@ -37,6 +37,7 @@ func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string
 		}
 		left.Record.Reason = other.Detail + ", and this is what was left here"
 	}
+	left.ReopenDenied = !MayReopen(p, left.Record)
 	return ViewOf(p).redactLeft(left), nil
 }
 

@@ -128,38 +128,10 @@ func (r *Reset) String() string {
 	return "it waits for its reset"
 }
 
-// addResets completes the closures that wait for a reset.
-func (c *Coordinator) addResets(ctx context.Context, closures []Closure) error {
-	now := c.cfg.Engine.StoreNow()
-	drains, err := c.readDrainsOfFailedResets(ctx, closures, now)
-	if err != nil {
-		return err
-	}
-	for i := range closures {
-		closure := &closures[i]
-		if closure.Cause != CauseReset {
-			continue
-		}
-		s := closure.Record.Scope
-		f := ResetFacts{
-			Now: now, Record: closure.Record, OnUncleanEnd: lease.CleanAfter, HasHook: HasResetHook(c.core, s),
-			Unsettled: closure.Unsettled, Reservations: drains[s.String()],
-		}
-		if closure.Present.ID != "" {
-			f.Held = []lease.Lease{closure.Present}
-		}
-		closure.Reset = f.DeriveReset()
-		if closure.Reset.IsAutomatic {
-			closure.Cause = CauseResetting
-		}
-	}
-	return nil
-}
-
 // readDrainsOfFailedResets returns the drains by their scopes. It reads none unless a reset has failed, because
 // only then does a drain matter.
-func (c *Coordinator) readDrainsOfFailedResets(ctx context.Context, closures []Closure, now time.Time) (map[string][]reservation.Reservation, error) {
-	if !slices.ContainsFunc(closures, func(closure Closure) bool { return lease.CountFailedResets(closure.Unsettled) > 0 }) {
+func (c *Coordinator) readDrainsOfFailedResets(ctx context.Context, all []ClosureFacts, now time.Time) (map[string][]reservation.Reservation, error) {
+	if !slices.ContainsFunc(all, func(f ClosureFacts) bool { return lease.CountFailedResets(f.Unsettled) > 0 }) {
 		return nil, nil
 	}
 	drains, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Kind: reservation.Drain, AsOf: now})
@@ -171,13 +143,6 @@ func (c *Coordinator) readDrainsOfFailedResets(ctx context.Context, closures []C
 		byScope[r.On] = append(byScope[r.On], r)
 	}
 	return byScope, nil
-}
-
-// isQuarantinedByReset is Policy.IsQuarantinedByReset for a closure with its latest leases. A quarantine
-// that has come from another site has lost its cause, so it counts only if this site has granted its epoch.
-func (c *Coordinator) isQuarantinedByReset(p lease.Policy, rec lease.Record, latest []lease.Lease) bool {
-	isGrantedHere := len(latest) > 0 && latest[0].Epoch == rec.Epoch
-	return p.IsQuarantinedByReset(rec) && (isGrantedHere || c.Facts().Domains == nil)
 }
 
 // IsQuarantinedByReset reports whether a failed reset is the only known cause of a quarantine.

@@ -238,9 +238,6 @@ func (v View) Place(w waitqueue.Waiter) coordinator.Place {
 // redactExplanation removes hidden names from the texts of x. Its queue and its reservations have none.
 func (v View) redactExplanation(x *Explanation) {
 	x.Reason = v.Text(x.Reason)
-	if x.Reset != nil {
-		x.Reset.LastFailure = v.Text(x.Reset.LastFailure)
-	}
 	if x.Drain != nil {
 		x.Drain.Detail = v.Text(x.Drain.Detail)
 	}

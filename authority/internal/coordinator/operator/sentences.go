@@ -13,7 +13,7 @@ type sentence struct {
 	isRepeat bool   // of the reason, the queue or the last holders
 }
 
-// advice has at most one sentence with a command.
+// advice is a list of sentences. A Brief ends with the first one that has a command.
 type advice []sentence
 
 func plainAdvice(texts ...string) advice {
@@ -54,6 +54,8 @@ func (a advice) buildBrief() Brief {
 	var last []string
 	for _, s := range a {
 		switch {
+		case s.command != "" && brief.Command != "":
+			brief.Advice = append(brief.Advice, s.text+" "+s.command)
 		case s.command != "":
 			last, brief.Command = []string{s.text}, s.command
 		case !s.isRepeat:

@@ -246,7 +246,7 @@ func ClosedState(c operator.Closure) State {
 		return Cleaning
 	case c.Cause == operator.CauseResetting:
 		return Resetting
-	case c.ReopensIn > 0:
+	case c.Verdict.Step == operator.StepAwaitTime:
 		return Reopening
 	}
 	return Blocked

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -95,7 +95,7 @@ func checkEpochs(f *facts) verdict {
 func checkUnreconciled(f *facts) verdict {
 	v := verdict{summary: fmt.Sprintf("Checked %s and %s.", formatCount(len(f.Leases), "lease"), formatCount(len(f.Unsettled), "unclean end"))}
 	addAwaitedNodeFindings(f, &v) // first, because a report lists only the first findings
-	open := groupEffectsByScope(f.Calls)
+	closures := f.judgeClosedScopes()
 	endedAt := map[scope.Scope]time.Time{}
 	for _, l := range f.Unsettled {
 		if l.EndedAt.After(endedAt[l.Scope]) {
@@ -107,7 +107,8 @@ func checkUnreconciled(f *facts) verdict {
 		if since.IsZero() {
 			since = r.ForgottenAt
 		}
-		if r.State == lease.Open || isBeingReset(f, r, since) || f.reopensByItself(r) {
+		c := closures[r.Scope]
+		if c == nil || isBeingReset(f, c, since) || f.reopensByItself(c) {
 			continue
 		}
 		isOfOtherSite := f.rules.Elsewhere(r.Scope) != nil
@@ -123,7 +124,7 @@ func checkUnreconciled(f *facts) verdict {
 			text += ", with " + formatCount(n, "waiting request")
 		}
 		found := v.addFinding(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).withScope(r.Scope)
-		f.adviseReopen(found, r, open[r.Scope])
+		f.adviseReopen(found, c)
 	}
 	addUnsweptLeaseFindings(f, &v)
 	return v
@@ -141,15 +142,11 @@ func addUnsweptLeaseFindings(f *facts, v *verdict) {
 
 // isBeingReset reports whether a reset hook runs on a blocked scope, or is still expected to. An overdue
 // reset does not count, even during a retry: each retry would end the finding, and so its alert.
-func isBeingReset(f *facts, r lease.Record, since time.Time) bool {
-	if r.State != lease.Blocked || f.policyInForce(r).OnUncleanEnd != lease.CleanAfter {
+func isBeingReset(f *facts, c *operator.Closure, since time.Time) bool {
+	if c.Reset == nil || c.Reset.IsOverdue {
 		return false
 	}
-	reset := f.deriveReset(r)
-	if reset != nil && reset.IsOverdue {
-		return false
-	}
-	return f.isLeftToHook(r) || len(f.held[r.Scope]) > 0 || !f.isSweepOverdue(since)
+	return c.Reset.IsAutomatic || len(f.held[c.Record.Scope]) > 0 || !f.isSweepOverdue(since)
 }
 
 // unsweptLeaseReason says why the sweeper should have ended a lease. It is empty if it should not.
@@ -170,18 +167,15 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 
 func checkUnknownCalls(f *facts) verdict {
 	v := verdict{summary: fmt.Sprintf("Checked %s, and the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
-	open := groupEffectsByScope(f.Calls)
-	records := map[scope.Scope]lease.Record{}
-	for _, r := range f.Scopes {
-		records[r.Scope] = r
-	}
+	closures := f.judgeClosedScopes()
 	for _, c := range f.Calls {
 		e := c.Effect
-		if f.reopensByItself(records[e.Scope]) {
+		closure := closures[e.Scope]
+		if closure != nil && f.reopensByItself(closure) {
 			continue
 		}
 		found := v.addFinding(Warning, "The outcome of %s is unknown. It is effect %s of %s, from node %s.", e.Name(), e.ID, e.Scope, c.Node).withScope(e.Scope)
-		f.adviseReopen(found, records[e.Scope], open[e.Scope])
+		f.adviseReopen(found, closure)
 	}
 	for _, p := range f.peers {
 		for _, h := range p.Doubtful {
@@ -279,49 +273,49 @@ func (d *Doctor) readSilentNodes(ctx context.Context, f *facts) {
 	}
 }
 
-// adviseReopen sets the next step of a finding about the scope r, whose effects without an outcome are open.
-func (f *facts) adviseReopen(found *finding, r lease.Record, open []effect.Effect) {
-	var silent []string
-	areNodesKnown := true
-	if r.Forgotten {
-		silent, areNodesKnown = f.silentNodes[dataLossOf(r)]
-	}
-	isClosed := r.State == lease.Blocked || r.State == lease.Quarantined
-	list := lease.NewChecklist(r, f.unsettled[r.Scope], open, silent)
-	isTooLong := len(list.ListRequired(nil))+len(list.Unreported) > maxAdvisedNames
-	switch {
-	case len(silent) > 0 && f.history.Pause > 0: // every node counts as silent during the pause
+// adviseReopen sets the next step of a finding about a scope. c is nil if the scope is open.
+func (f *facts) adviseReopen(found *finding, c *operator.Closure) {
+	if c != nil && c.Verdict.Step == operator.StepAwaitReports {
 		found.setAdvice("Wait until the nodes have reported their unfinished requests. Then see what the scope still needs.", explainCommand(found.scope))
-	case !isClosed || !areNodesKnown || isTooLong:
-		found.setAdvice("Show what the holder left behind, then reopen the scope.", evidenceCommand(found.scope))
-	default:
-		found.setAdvice(f.describeReopening(r, open, list), list.Command(r))
-		found.toReopen = &r
+		return
 	}
+	if c == nil || !f.canPrintCommand(c) {
+		found.setAdvice("Show what the holder left behind, then reopen the scope.", evidenceCommand(found.scope))
+		return
+	}
+	advice := operator.Advise(*c, true)
+	if advice.Command == "" || c.Verdict.Step == operator.StepAwaitReset {
+		found.setAdvice(strings.Join(advice.Status, " "), explainCommand(found.scope))
+		return
+	}
+	found.setAdvice(describeReopening(c), advice.Command)
+	found.toReopen = c
 }
 
-// describeReopening says what an operator does before the command, and which setting prevents a repeat.
-func (f *facts) describeReopening(r lease.Record, open []effect.Effect, list lease.Checklist) string {
-	switch {
-	case r.State == lease.Quarantined:
+// canPrintCommand reports whether the command that reopens a scope is known, and short enough for a finding.
+func (f *facts) canPrintCommand(c *operator.Closure) bool {
+	_, areNodesKnown := f.silentNodes[dataLossOf(c.Record)]
+	if c.Record.Forgotten && !areNodesKnown {
+		return false
+	}
+	list := c.Checklist()
+	return len(list.ListRequired(nil))+len(list.Unreported) <= maxAdvisedNames
+}
+
+// describeReopening puts a step that ends with a reopening into one line.
+func describeReopening(c *operator.Closure) string {
+	if c.Verdict.Step == operator.StepEndQuarantine {
 		return "Repair it, then reopen the scope."
-	case f.policyInForce(r).OnUncleanEnd == lease.CleanAfter:
+	}
+	if c.Verdict.Step == operator.StepResetByHand {
 		return "Check the nodes that have its reset hook. Or reset it by hand, then reopen the scope."
 	}
 	advice := "Check the provider, then reopen the scope."
-	if outcome := list.DescribeOutcome(open); outcome != "" {
+	if outcome := c.Checklist().DescribeOutcome(lease.UnresolvedEffects(c.Calls)); outcome != "" {
 		advice += " " + outcome + "."
 	}
-	if prevention := lease.BlockPrevention(open); prevention != "" {
+	if prevention := c.Prevention(); prevention != "" {
 		advice += " " + prevention + "."
 	}
 	return advice
-}
-
-func groupEffectsByScope(calls []lease.Evidence) map[scope.Scope][]effect.Effect {
-	open := map[scope.Scope][]effect.Effect{}
-	for _, c := range calls {
-		open[c.Effect.Scope] = append(open[c.Effect.Scope], c.Effect)
-	}
-	return open
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -100,7 +101,7 @@ type finding struct {
 	keysOf  string         // a tenant: the reader needs all of it
 	cause   error          // only a reader of every tenant sees it
 
-	toReopen *lease.Record // the command reopens it, so only a reader with that right gets the command
+	toReopen *operator.Closure // the command reopens it, so only a reader with that right gets the command
 }
 
 // addFinding notes a finding about the authority itself. The caller completes it with the methods of finding.

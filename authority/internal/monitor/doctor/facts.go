@@ -90,31 +90,41 @@ func (f *facts) isSweepOverdue(at time.Time) bool {
 	return f.Now.Sub(at) > f.slack && f.Now.Sub(f.pause.to) > f.slack
 }
 
-// isLeftToHook reports whether a closed scope needs no operator, because its reset hook takes it.
-func (f *facts) isLeftToHook(r lease.Record) bool {
-	reset := f.deriveReset(r)
-	return reset != nil && reset.IsAutomatic
-}
-
-// deriveReset returns nil unless a lease has blocked the scope until a reset.
-func (f *facts) deriveReset(r lease.Record) *operator.Reset {
-	if len(f.unsettled[r.Scope]) == 0 {
-		return nil
+// judgeClosedScopes returns the verdict on each closed scope of the survey.
+func (f *facts) judgeClosedScopes() map[scope.Scope]*operator.Closure {
+	calls := map[scope.Scope][]lease.Evidence{}
+	for _, c := range f.Calls {
+		calls[c.Effect.Scope] = append(calls[c.Effect.Scope], c)
 	}
-	return operator.ResetFacts{
-		Now: f.Now, Record: r, OnUncleanEnd: f.policyInForce(r).OnUncleanEnd, HasHook: f.hasResetHook(r.Scope),
-		Held: f.held[r.Scope], Unsettled: f.unsettled[r.Scope], Reservations: f.Promises,
-	}.DeriveReset()
+	closures := map[scope.Scope]*operator.Closure{}
+	for _, r := range f.Scopes {
+		if r.State != lease.Blocked && r.State != lease.Quarantined {
+			continue
+		}
+		closed := operator.ClosureFacts{
+			Now:          f.Now,
+			Rules:        f.rules,
+			Record:       r,
+			Policy:       f.policyInForce(r),
+			Latest:       f.held[r.Scope],
+			Unsettled:    f.unsettled[r.Scope],
+			Calls:        calls[r.Scope],
+			Pause:        f.history.Pause,
+			HasHook:      f.hasResetHook(r.Scope),
+			Reservations: f.Promises,
+		}
+		if r.Forgotten {
+			closed.Silent = f.silentNodes[dataLossOf(r)]
+		}
+		closures[r.Scope] = new(closed.Judge())
+	}
+	return closures
 }
 
 // reopensByItself reports whether a scope has a timed block. One that has outlasted its time twice needs a look,
 // because each restart of the authority begins that time again.
-func (f *facts) reopensByItself(r lease.Record) bool {
-	if len(f.unsettled[r.Scope]) == 0 {
-		return false
-	}
-	block, isTimed := f.rules.FindTimedBlock(f.policyInForce(r), r, f.unsettled[r.Scope])
-	return isTimed && !f.isSweepOverdue(block.LateAt().Add(block.After))
+func (f *facts) reopensByItself(c *operator.Closure) bool {
+	return c.Verdict.Step == operator.StepAwaitTime && !f.isSweepOverdue(c.Verdict.OverdueAt)
 }
 
 // peer is a live replica, with what it has said about itself.

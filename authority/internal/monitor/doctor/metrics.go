@@ -104,10 +104,10 @@ func (g *blockedScopeGauge) updateFromFacts(f *facts) {
 		return
 	}
 	var closed []lease.Record
-	for _, r := range f.Scopes {
-		needsOperator := r.State != lease.Open && !f.isLeftToHook(r) && !f.reopensByItself(r)
-		if needsOperator && f.rules.Elsewhere(r.Scope) == nil {
-			closed = append(closed, r)
+	for s, c := range f.judgeClosedScopes() {
+		needsOperator := c.Cause != operator.CauseResetting && !f.reopensByItself(c)
+		if needsOperator && f.rules.Elsewhere(s) == nil {
+			closed = append(closed, c.Record)
 		}
 	}
 	slices.SortFunc(closed, func(a, b lease.Record) int { return cmp.Or(cmp.Compare(b.Queued, a.Queued), a.Scope.Compare(b.Scope)) })

@@ -19,6 +19,7 @@ func newClosedScopeFacts(t *testing.T, r lease.Record) *facts {
 	r.Epoch = 7
 	return &facts{
 		policyInForce: func(lease.Record) lease.Policy { return lease.Policy{OnUncleanEnd: lease.ReconcileAfter} },
+		hasResetHook:  func(scope.Scope) bool { return false },
 		records:       indexSurvey(store.Survey{Now: time.Now(), Scopes: []lease.Record{r}}),
 	}
 }

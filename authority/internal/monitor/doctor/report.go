@@ -162,8 +162,8 @@ func (f *finding) redactFor(who reader) Finding {
 	if f.cause != nil && who.all {
 		out.Evidence += fmt.Sprintf(" The error is: %v.", f.cause)
 	}
-	if f.toReopen != nil && who.isViewerOf(*f.toReopen) {
-		out.Advice = operator.AskToReopen(f.toReopen.State)
+	if f.toReopen != nil && who.isViewerOf(f.toReopen.Record) {
+		out.Advice = operator.Advise(*f.toReopen, false).Task
 		out.Command = ""
 	}
 	return out

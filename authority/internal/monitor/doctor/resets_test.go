@@ -69,7 +69,9 @@ func TestUnreconciled_ReportsAFailingResetDuringItsRetries(t *testing.T) {
 				Now: now, Scopes: []lease.Record{{Scope: board, State: lease.Blocked}}, Unsettled: []lease.Lease{failed}, Leases: held,
 			}),
 		}
-		require.True(t, f.deriveReset(f.Scopes[0]).IsFailing, name)
-		require.False(t, isBeingReset(f, f.Scopes[0], failed.EndedAt), name)
+		require.False(t, isBeingReset(f, f.judgeClosedScopes()[board], failed.EndedAt), name)
+		found := checkUnreconciled(f).findings[0]
+		require.Contains(t, found.Advice, "It returns to service when a retry succeeds", name)
+		require.Equal(t, "forgeyard explain "+board.String(), found.Command, name)
 	}
 }

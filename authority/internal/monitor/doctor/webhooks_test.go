@@ -38,6 +38,8 @@ func TestBlockedScopesHaveABoundedNumberOfSeries(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	gauge := newBlockedScopeGauge(reg)
 	update := func(f *facts) map[string]string {
+		f.policyInForce = func(lease.Record) lease.Policy { return lease.Policy{} }
+		f.hasResetHook = func(scope.Scope) bool { return false }
 		gauge.updateFromFacts(f)
 		families, err := reg.Gather()
 		require.NoError(t, err)

@@ -2,7 +2,9 @@ package webhook
 
 import (
 	"context"
+	"strings"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -13,13 +15,7 @@ func (s *Sender) addNextStep(ctx context.Context, m *message, ev *event, view st
 	if ev.kind != eventBlocked || r.State != lease.Blocked {
 		return nil
 	}
-	if ev.isFailingReset() && !r.Forgotten {
-		m.NextStep = "An operator repairs the device. It returns to service when a retry of its reset succeeds"
-		return nil
-	}
-	// After a data loss, the command depends on reports that are still to come. After another
-	// lease, it would reopen a block that this message does not describe.
-	if r.Forgotten || r.Epoch != ev.line.Epoch {
+	if r.Forgotten { // the command depends on reports that are still to come
 		m.NextStep = lease.AskOperator
 		return nil
 	}
@@ -27,16 +23,28 @@ func (s *Sender) addNextStep(ctx context.Context, m *message, ev *event, view st
 	if err != nil {
 		return err
 	}
-	open := lease.UnresolvedEffects(left.Effects)
-	command := left.Checklist.Command(r)
-	if s.cfg.Core.FindPolicyInForce(r).OnUncleanEnd == lease.CleanAfter {
+	c, err := operator.JudgeEvidence(ctx, operator.New(s.cfg.Core), operator.View{}, left)
+	if err != nil {
+		return err
+	}
+	command := c.Checklist().Command(r)
+	switch step := c.Verdict.Step; {
+	case step == operator.StepRepairDevice:
+		m.NextStep = "An operator repairs the device. It returns to service when a retry of its reset succeeds"
+	case step == operator.StepAwaitTime:
+		m.NextStep = "It reopens by itself in about " + c.ReopensIn.String() + " (reopen_after)"
+	case c.Cause == operator.CauseResetting:
+		m.NextStep = strings.Join(operator.Advise(*c, false).Status, " ")
+	case r.Epoch != ev.line.Epoch: // the command would reopen a block that this message does not describe
+		m.NextStep = lease.AdviseAtBlock(m.Scope)
+	case step == operator.StepResetByHand:
 		m.NextStep = "An operator resets it by hand, then runs: " + command
-		return nil
+	default:
+		m.NextStep = "An operator checks the provider, then runs: " + command
+		if outcome := c.Checklist().DescribeOutcome(lease.UnresolvedEffects(c.Calls)); outcome != "" {
+			m.NextStep = outcome + ". " + m.NextStep
+		}
+		m.Prevention = c.Prevention()
 	}
-	m.NextStep = "An operator checks the provider, then runs: " + command
-	if outcome := left.Checklist.DescribeOutcome(open); outcome != "" {
-		m.NextStep = outcome + ". " + m.NextStep
-	}
-	m.Prevention = lease.BlockPrevention(open)
 	return nil
 }

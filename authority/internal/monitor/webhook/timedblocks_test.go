@@ -57,3 +57,14 @@ func TestBlocked_IsSentWhenACheckHasCancelledTheTime(t *testing.T) {
 		require.Contains(t, got[0].NextStep, "forgeyard reopen "+timed)
 	})
 }
+
+func TestNextStep_CallsNoOperatorIfTheTimeHasBegunSinceTheEvent(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		l := f.node.Hold(timed, "web-41")
+		require.NoError(t, f.store.Record(t.Context(), lease.Audit{Actor: lease.Authority, Action: "scope-blocked", Scope: timed, Epoch: l.Epoch}))
+		f.node.CutConnection(l)
+		got := deliverAll[message](f)
+		require.Len(t, got, 1)
+		require.Contains(t, got[0].NextStep, "It reopens by itself in about ")
+	})
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -73,11 +74,30 @@ func (s *stream) handleConfirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame
 
 // handleEvidenceQuery gives a node's reconciler what a scope's former holders left.
 func (s *stream) handleEvidenceQuery(ctx context.Context, q *pb.EvidenceQuery) *pb.DownFrame {
-	left, err := s.service.Coordinator.Evidence(ctx, s.caller(), q.GetScope())
+	evidence, err := ReadEvidence(ctx, s.service.Coordinator, s.service.Operator, s.caller(), q.GetScope())
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
 	}
-	return &pb.DownFrame{Body: &pb.DownFrame_Evidence{Evidence: rpc.ToEvidence(left, s.service.Coordinator.StoreNow())}}
+	return &pb.DownFrame{Body: &pb.DownFrame_Evidence{Evidence: evidence}}
+}
+
+// Evidence is the response to a query for evidence.
+type Evidence = pb.Evidence
+
+// ReadEvidence returns what a node may see of a scope, with the verdict that operators get.
+func ReadEvidence(ctx context.Context, c *nodes.Coordinator, judge *operator.Coordinator, caller nodes.Caller, scope string) (*Evidence, error) {
+	left, err := c.Evidence(ctx, caller, scope)
+	if err != nil {
+		return nil, err
+	}
+	closure, err := operator.JudgeEvidence(ctx, judge, operator.View{}, left) // its texts all come from the evidence
+	if err != nil {
+		return nil, err
+	}
+	if closure != nil && !closure.Last.Unsettled { // only operators see the history of a scope
+		closure.Last = lease.Lease{}
+	}
+	return rpc.ToEvidence(left, closure, c.StoreNow()), nil
 }
 
 // handleBlockedQuery lists what waits for a node's reconcilers, or for its reset hooks.

@@ -3,7 +3,6 @@ package operatorapi
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -33,35 +32,12 @@ func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedR
 	out := &pb.ListBlockedResponse{NextPageToken: closed.Next, Total: int32(closed.Total)}
 	now := s.Coordinator.StoreNow()
 	for _, c := range closed.Rows {
-		row := wire.ToClosed(c.Record)
-		row.Closure = toClosure(c, now)
-		row.Checklist = wire.ToChecklist(new(c.Checklist()))
-		row.ReopensIn = wire.ToDuration(c.ReopensIn)
-		row.ReopenDenied = !operator.MayReopen(p, c.Record)
+		row := rpc.ToClosedState(c, operator.MayReopen(p, c.Record), now)
+		row.Closure.Waiting = int32(c.Record.Queued + len(c.WaitersByLabel))
+		row.Closure.TurnedAway = int32(c.TurnedAway)
 		out.Scopes = append(out.Scopes, row)
 	}
 	return out, nil
-}
-
-func toClosure(c operator.Closure, now time.Time) *pb.Closure {
-	out := &pb.Closure{
-		Cause: string(c.Cause), Since: wire.ToTime(c.Since), UnreportedNodes: c.Unreported(), SilentNodes: c.Silent,
-		Waiting: int32(c.Record.Queued + len(c.WaitersByLabel)), TurnedAway: int32(c.TurnedAway), Clean: c.Clean(),
-		ResetFailed: c.HasOnlyFailedResets(),
-	}
-	if c.Cause == operator.CauseResetting { // programs of released versions know only the other cause
-		out.Cause, out.Resetting = string(operator.CauseReset), true
-	}
-	if c.Last.ID != "" {
-		out.Last = wire.ToLease(c.Last, now)
-	}
-	if c.Present.ID != "" {
-		out.Present = wire.ToLease(c.Present, now)
-	}
-	for _, e := range c.Calls {
-		out.Calls = append(out.Calls, wire.ToEffect(e.Effect, e.Node))
-	}
-	return out
 }
 
 // BlockedService implements pb.BlockedServiceServer; the caller is in the context.
@@ -124,13 +100,20 @@ func (s *ConcurrencyService) GetEvidence(ctx context.Context, r *pb.GetEvidenceR
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	left, err := s.Coordinator.Evidence(ctx, p, r.GetScope())
+	evidence, err := s.readEvidence(ctx, p, r.GetScope())
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	evidence := rpc.ToEvidence(left, s.Coordinator.StoreNow())
-	evidence.Scope.ReopenDenied = !operator.MayReopen(p, left.Record)
 	return &pb.GetEvidenceResponse{Evidence: evidence}, nil
+}
+
+func (s *ConcurrencyService) readEvidence(ctx context.Context, p access.Person, scope string) (*pb.Evidence, error) {
+	left, err := s.Coordinator.Evidence(ctx, p, scope)
+	if err != nil {
+		return nil, err
+	}
+	closure, err := operator.JudgeEvidence(ctx, s.Coordinator, operator.ViewOf(p), left)
+	return rpc.ToEvidence(left, closure, s.Coordinator.StoreNow()), err
 }
 
 // ReconcileScope implements the service. The answer comes with the evidence.
@@ -149,11 +132,11 @@ func (s *ConcurrencyService) ReconcileScope(ctx context.Context, r *pb.Reconcile
 	if a.Code != lease.Acquired {
 		return nil, rpc.Refusal(r.GetScope(), a, answer)
 	}
-	left, err := s.Coordinator.Evidence(ctx, p, r.GetScope())
+	evidence, err := s.readEvidence(ctx, p, r.GetScope())
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	return &pb.ReconcileScopeResponse{Answer: answer, Evidence: rpc.ToEvidence(left, s.Coordinator.StoreNow())}, nil
+	return &pb.ReconcileScopeResponse{Answer: answer, Evidence: evidence}, nil
 }
 
 // ResolveScope implements the service.

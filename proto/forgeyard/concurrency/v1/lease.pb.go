@@ -1570,8 +1570,9 @@ type ClosedState struct {
 	Reason string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // Why the scope is not open.
 	// True if the store has lost a part of the scope's history, so that unknown holders may have
 	// acted.
-	Forgotten bool     `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
-	Closure   *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"` // Only ListBlocked sets it.
+	Forgotten bool `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	// Only ListBlocked and the calls for evidence set it, for a closed scope. Before 0.7, only ListBlocked did.
+	Closure *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"`
 	// True if the caller may not reopen the scope. Only ListBlocked and the calls for evidence set it.
 	ReopenDenied bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
 	// What a reopening has to name. Only ListBlocked and the calls for evidence set it, for a closed scope. If it
@@ -1755,16 +1756,17 @@ type Closure struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Cause           string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"` // history-cut, silent-node, unknown-outcome, awaits-reset, quarantined or other.
 	Since           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	Last            *Lease                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`                                              // The last lease before the scope closed. Absent if none is stored.
+	Last            *Lease                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`                                              // The last lease before the scope closed. Absent if none is stored. A job sees it only if it has ended uncleanly.
 	Present         *Lease                 `protobuf:"bytes,4,opt,name=present,proto3" json:"present,omitempty"`                                        // The lease of a reconciler or a reset, or one that still drains.
 	Calls           []*Effect              `protobuf:"bytes,5,rep,name=calls,proto3" json:"calls,omitempty"`                                            // The effects without an outcome.
 	UnreportedNodes []string               `protobuf:"bytes,6,rep,name=unreported_nodes,json=unreportedNodes,proto3" json:"unreported_nodes,omitempty"` // The nodes that may know of further effects.
 	SilentNodes     []string               `protobuf:"bytes,7,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"`             // Those of them that a reopening after a failover or a restore must name.
-	Waiting         int32                  `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`                                       // The number of requests that wait for it, by its name or by its labels.
-	TurnedAway      int32                  `protobuf:"varint,9,opt,name=turned_away,json=turnedAway,proto3" json:"turned_away,omitempty"`               // The number of requests that were refused since it closed.
+	Waiting         int32                  `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`                                       // The number of requests that wait for it, by its name or by its labels. Only ListBlocked sets it.
+	TurnedAway      int32                  `protobuf:"varint,9,opt,name=turned_away,json=turnedAway,proto3" json:"turned_away,omitempty"`               // The number of requests that were refused since it closed. Only ListBlocked sets it.
 	Clean           bool                   `protobuf:"varint,10,opt,name=clean,proto3" json:"clean,omitempty"`                                          // True if nothing is known that could have been running.
 	Resetting       bool                   `protobuf:"varint,11,opt,name=resetting,proto3" json:"resetting,omitempty"`                                  // True if a reset hook takes the scope, so that it needs no operator. The cause is then awaits-reset.
 	ResetFailed     bool                   `protobuf:"varint,12,opt,name=reset_failed,json=resetFailed,proto3" json:"reset_failed,omitempty"`           // True if only failed resets keep the scope closed, and its hook runs again after a reopening.
+	Verdict         *Verdict               `protobuf:"bytes,1000,opt,name=verdict,proto3" json:"verdict,omitempty"`                                     // How the scope gets open again. An authority before 0.7 sends none.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1883,6 +1885,99 @@ func (x *Closure) GetResetFailed() bool {
 	return false
 }
 
+func (x *Closure) GetVerdict() *Verdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+// Verdict says what has to happen next at a closed scope. Its step and its actor are the same for every caller.
+type Verdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// await-time, await-reset, await-reports, undrain, repair-device, reset-by-hand, end-quarantine or check-provider.
+	Step          string   `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Actor         string   `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`     // Who has to take the step: nobody, user (the user of a job, or an operator), operator or admin.
+	Status        []string `protobuf:"bytes,3,rep,name=status,proto3" json:"status,omitempty"`   // Sentences that say what the scope waits for.
+	Task          string   `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`       // A sentence that leads to the command, or says whom to ask. It can be empty.
+	Command       string   `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"` // The command that reopens the scope. Empty if the caller cannot do that now.
+	Notes         []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`     // Sentences on other ways out, and on what prevents a repeat.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Verdict) Reset() {
+	*x = Verdict{}
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Verdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Verdict) ProtoMessage() {}
+
+func (x *Verdict) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
+func (*Verdict) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Verdict) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *Verdict) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
+}
+
+func (x *Verdict) GetStatus() []string {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *Verdict) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *Verdict) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *Verdict) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 // ReportedEffect is an effect as its node reported it, with its resolution if it has one.
 type ReportedEffect struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1897,7 +1992,7 @@ type ReportedEffect struct {
 
 func (x *ReportedEffect) Reset() {
 	*x = ReportedEffect{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2004,7 @@ func (x *ReportedEffect) String() string {
 func (*ReportedEffect) ProtoMessage() {}
 
 func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2017,7 @@ func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedEffect.ProtoReflect.Descriptor instead.
 func (*ReportedEffect) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportedEffect) GetEffect() *Effect {
@@ -2151,7 +2246,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\fneed_outcome\x18\x01 \x03(\tR\vneedOutcome\x12&\n" +
 	"\x0fneed_no_outcome\x18\x02 \x03(\tR\rneedNoOutcome\x12\x19\n" +
 	"\bis_final\x18\x03 \x01(\bR\aisFinal\x12)\n" +
-	"\x10unreported_nodes\x18\x04 \x03(\tR\x0funreportedNodes\"\xd9\x03\n" +
+	"\x10unreported_nodes\x18\x04 \x03(\tR\x0funreportedNodes\"\x97\x04\n" +
 	"\aClosure\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x123\n" +
@@ -2166,7 +2261,15 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x05clean\x18\n" +
 	" \x01(\bR\x05clean\x12\x1c\n" +
 	"\tresetting\x18\v \x01(\bR\tresetting\x12!\n" +
-	"\freset_failed\x18\f \x01(\bR\vresetFailed\"\xab\x02\n" +
+	"\freset_failed\x18\f \x01(\bR\vresetFailed\x12<\n" +
+	"\averdict\x18\xe8\a \x01(\v2!.forgeyard.concurrency.v1.VerdictR\averdict\"\x8f\x01\n" +
+	"\aVerdict\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x14\n" +
+	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
+	"\x06status\x18\x03 \x03(\tR\x06status\x12\x12\n" +
+	"\x04task\x18\x04 \x01(\tR\x04task\x12\x18\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\x12\x14\n" +
+	"\x05notes\x18\x06 \x03(\tR\x05notes\"\xab\x02\n" +
 	"\x0eReportedEffect\x128\n" +
 	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\x12;\n" +
 	"\vreported_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -2191,7 +2294,7 @@ func file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Holder)(nil),                // 0: forgeyard.concurrency.v1.Holder
 	(*Origin)(nil),                // 1: forgeyard.concurrency.v1.Origin
@@ -2209,75 +2312,77 @@ var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*ClosedState)(nil),           // 13: forgeyard.concurrency.v1.ClosedState
 	(*Checklist)(nil),             // 14: forgeyard.concurrency.v1.Checklist
 	(*Closure)(nil),               // 15: forgeyard.concurrency.v1.Closure
-	(*ReportedEffect)(nil),        // 16: forgeyard.concurrency.v1.ReportedEffect
-	nil,                           // 17: forgeyard.concurrency.v1.Lease.LabelsEntry
-	nil,                           // 18: forgeyard.concurrency.v1.Lease.MarksEntry
-	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
-	(*Reservation)(nil),           // 21: forgeyard.concurrency.v1.Reservation
-	(*Taker)(nil),                 // 22: forgeyard.concurrency.v1.Taker
+	(*Verdict)(nil),               // 16: forgeyard.concurrency.v1.Verdict
+	(*ReportedEffect)(nil),        // 17: forgeyard.concurrency.v1.ReportedEffect
+	nil,                           // 18: forgeyard.concurrency.v1.Lease.LabelsEntry
+	nil,                           // 19: forgeyard.concurrency.v1.Lease.MarksEntry
+	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
+	(*Reservation)(nil),           // 22: forgeyard.concurrency.v1.Reservation
+	(*Taker)(nil),                 // 23: forgeyard.concurrency.v1.Taker
 }
 var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 0: forgeyard.concurrency.v1.Lease.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
-	19, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
-	20, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
-	19, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
-	20, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
+	20, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
+	20, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
+	21, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
+	20, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
+	21, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
 	0,  // 6: forgeyard.concurrency.v1.Lease.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	1,  // 7: forgeyard.concurrency.v1.Lease.origin:type_name -> forgeyard.concurrency.v1.Origin
-	19, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
-	17, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
-	18, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
-	19, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
+	20, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
+	18, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
+	19, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
+	20, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
 	0,  // 12: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	20, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	20, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	21, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
 	1,  // 15: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	19, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	20, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
 	4,  // 17: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
 	3,  // 18: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
 	5,  // 19: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	20, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	20, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	21, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	21, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
 	4,  // 22: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	21, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	22, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	20, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
-	19, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	20, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	22, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	23, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	21, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
+	20, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	21, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
 	0,  // 28: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
 	8,  // 29: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
 	5,  // 30: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	20, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	21, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
 	1,  // 32: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
 	0,  // 33: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	20, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
 	1,  // 35: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	19, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	19, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	19, // 38: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
+	20, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	20, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	20, // 38: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
 	13, // 39: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
 	4,  // 40: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
 	4,  // 41: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	16, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	16, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	17, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	17, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
 	15, // 44: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
 	14, // 45: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
-	20, // 46: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
-	19, // 47: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	21, // 46: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
+	20, // 47: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
 	4,  // 48: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
 	4,  // 49: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
 	10, // 50: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	10, // 51: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	19, // 52: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 53: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	19, // 54: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	16, // 51: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
+	10, // 52: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	20, // 53: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 54: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	20, // 55: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
@@ -2295,7 +2400,7 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_lease_proto_rawDesc), len(file_forgeyard_concurrency_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

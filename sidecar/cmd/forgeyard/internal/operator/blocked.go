@@ -19,7 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// maxAdvisedScopes is for how many scopes with unknown calls `blocked` prints the command.
+// maxAdvisedScopes is for how many scopes `blocked` prints the verdict.
 const maxAdvisedScopes = 10
 
 func newBlockedCommand(a *cli.App) *cobra.Command {
@@ -73,7 +73,7 @@ func printBlockedAdvice(a *cli.App, filter string, scopes []*pb.ClosedState, isC
 		a.Say("the nodes report their unfinished requests in %s%s. List them again after that", left, then)
 		return
 	}
-	printUnknownCallAdvice(a, scopes)
+	printVerdicts(a, scopes)
 	printFailedResetAdvice(a, scopes)
 	if isComplete { // the pattern would also match scopes that were not printed
 		printReopenCleanAdvice(a, cmp.Or(filter, "*"), scopes)
@@ -104,10 +104,10 @@ func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState, knowsQueues bool) 
 	}
 }
 
-// printUnknownCallAdvice names the calls without an outcome, with the command that settles them.
-func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
+// printVerdicts prints the next step of the first scopes, unless a pattern reopens them.
+func printVerdicts(a *cli.App, scopes []*pb.ClosedState) {
 	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
-		if len(s.GetClosure().GetCalls()) > 0 {
+		if !s.GetClosure().GetClean() {
 			printScopeAdvice(a, s)
 		}
 	}
@@ -124,18 +124,18 @@ func printFailedResetAdvice(a *cli.App, scopes []*pb.ClosedState) {
 // printScopeAdvice says why s is closed, and gives the next step that `explain` gives.
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
-	advice := adviseReopen(s, calls, s.GetClosure().GetSilentNodes())
+	verdict := readVerdict(s)
 	g := show.NewGrid(a.Err)
 	if g.IsTerminal() && show.NewGrid(a.Out).IsTerminal() { // the table above has the reason
 		g.Line("\n%s:", s.GetScope())
-		writeBrief(g, advice.buildBrief(describeSeveralEffects(calls)...))
+		writeBrief(g, buildBrief(verdict, describeSeveralEffects(calls)...))
 		_ = g.Write(a.Err) // there is no other place to report a failure of standard error
 		return
 	}
 	for _, line := range describeClosure(s) {
 		a.Say("%s", line)
 	}
-	for _, line := range advice.listLines() {
+	for _, line := range listVerdictLines(verdict) {
 		a.Say("%s", line)
 	}
 }
@@ -159,7 +159,7 @@ func printReopenCleanAdvice(a *cli.App, pattern string, scopes []*pb.ClosedState
 	a.Say("%d of %d had no request in flight, as far as their nodes have reported", len(clean), len(scopes))
 	mayReopenAny := slices.ContainsFunc(clean, func(s *pb.ClosedState) bool { return !s.GetReopenDenied() })
 	if !mayReopenAny {
-		a.Say("%s", lease.AskOperator)
+		a.Say("%s", cmp.Or(readVerdict(clean[0]).GetTask(), lease.AskOperator))
 		return
 	}
 	a.Say("check the services, then: forgeyard reopen '%s' --closed-before %s%s --seen TEXT",
@@ -175,12 +175,8 @@ func formatWithoutFlag(scopes ...*pb.ClosedState) string {
 	return show.Yes(len(silent) > 0, " --without "+strings.Join(slices.Compact(silent), ","), "")
 }
 
-// Causes of a closure.
-const (
-	causeUnknownOutcome = "unknown-outcome" // its nodes have reported an effect without an outcome
-	causeSilentNode     = "silent-node"
-	causeAwaitsReset    = "awaits-reset"
-)
+// causeUnknownOutcome is the cause of a closure whose nodes have all reported.
+const causeUnknownOutcome = "unknown-outcome"
 
 // describeUnknownEffect names an effect without an outcome, and says why it has none.
 func describeUnknownEffect(m *pb.Effect) string {
@@ -223,26 +219,18 @@ func describeSeveralEffects(calls []*pb.Effect) []string {
 	return lines
 }
 
-// writeEvidenceNextStep ends the evidence of a blocked scope that nobody holds and no reset hook takes.
-// reportsDue is what is left of the pause after a data loss.
-func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duration) {
-	if e.GetScope().GetState() != string(lease.Blocked) || e.GetHolder() != nil {
-		return
-	}
-	if slices.ContainsFunc(e.GetUnsettled(), isResetDue) {
-		return
-	}
-	if reportsDue > 0 {
-		g.Line("\nThe nodes report their unfinished requests in %s. Run this command again after that.", reportsDue)
+// writeVerdict ends the evidence of a closed scope.
+func writeVerdict(g *show.Grid, v *pb.Verdict) {
+	lines := listVerdictLines(v)
+	if len(lines) == 0 {
 		return
 	}
 	g.Line("")
-	advice := adviseReopen(e.GetScope(), listUnknownEffects(e), e.GetSilentNodes())
 	if g.IsTerminal() {
-		writeBrief(g, advice.buildBrief())
+		writeBrief(g, buildBrief(v))
 		return
 	}
-	for _, line := range advice.listLines() {
+	for _, line := range lines {
 		g.Line("%s", line)
 	}
 }

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"cmp"
 	"slices"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -15,8 +14,7 @@ const maxBriefRows = 3
 
 // printExplanation prints all of r, or on a terminal what an operator needs first.
 func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
-	// Peer 0.6: it sends no brief.
-	brief := cmp.Or(r.GetBrief(), &pb.Brief{Advice: r.GetAdvice()})
+	brief := r.GetBrief()
 	r.Brief = nil // JSON and YAML have the advice once
 	return a.Print(r, func(g *show.Grid) {
 		if g.IsTerminal() {

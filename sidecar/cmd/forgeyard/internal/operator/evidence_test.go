@@ -34,12 +34,16 @@ func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
 	require.NotContains(t, text, "unclean")
 }
 
-func TestAdviseReopen_TellsAViewerToAskAnOperator(t *testing.T) {
+// Peer 0.6: its evidence has no closure and no verdict.
+func TestReadVerdict_GuessesFromOlderEvidence(t *testing.T) {
 	t.Parallel()
 	closed := &pb.ClosedState{Scope: prod, State: string(lease.Blocked), Epoch: 8}
-	require.Equal(t, []string{"check the provider, then: forgeyard reopen " + prod + " --epoch 8 --seen TEXT"}, adviseReopen(closed, nil, nil).listLines())
+	closed.Checklist = &pb.Checklist{UnreportedNodes: []string{"node-a"}}
+	addGuessedClosure(&pb.Evidence{Scope: closed, Unsettled: []*pb.Lease{{Node: "node-a"}}})
+	require.Equal(t, causeSilentNode, closed.GetClosure().GetCause())
+	require.Equal(t, "forgeyard reopen "+prod+" --epoch 8 --without node-a --seen TEXT", readVerdict(closed).GetCommand())
 	closed.ReopenDenied = true
-	require.Equal(t, []string{lease.AskOperator}, adviseReopen(closed, nil, nil).listLines())
+	require.Equal(t, []string{lease.AskOperator}, listVerdictLines(readVerdict(closed)))
 }
 
 func TestDescribeClosure_NamesTheOnlyEffectOnce(t *testing.T) {

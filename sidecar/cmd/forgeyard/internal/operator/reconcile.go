@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -28,26 +27,13 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				reportsDue := reportsDueIn(cmd.Context(), c, len(r.GetEvidence().GetSilentNodes()) > 0)
 				return a.Print(r, func(g *show.Grid) {
 					writeEvidence(g, r.GetEvidence())
-					writeEvidenceNextStep(g, r.GetEvidence(), reportsDue)
+					addGuessedClosure(r.GetEvidence())
+					writeVerdict(g, readVerdict(r.GetEvidence().GetScope()))
 				})
 			})
 		}}
-}
-
-// reportsDueIn returns what is left of the pause after a data loss, if a scope waits for reports. It returns
-// 0 if the status cannot be read.
-func reportsDueIn(ctx context.Context, c pb.ConcurrencyServiceClient, hasSilentNodes bool) time.Duration {
-	if !hasSilentNodes {
-		return 0
-	}
-	status, err := c.GetStatus(ctx, &pb.GetStatusRequest{})
-	if err != nil {
-		return 0
-	}
-	return pauseLeft(status)
 }
 
 // pauseLeft returns for how long every node still counts as silent after a data loss, also a connected one.
@@ -60,8 +46,9 @@ func newReconcileCommand(a *cli.App) *cobra.Command {
 	var keep time.Duration
 	cmd := &cobra.Command{
 		Use: "reconcile <scope>", Short: "Claim a blocked scope while you check it, and show the evidence",
-		Long: "`forgeyard reopen` needs no claim. Use this command only to keep other operators\n" +
-			"from reopening the scope during a long check.\n\n" +
+		Long: "`forgeyard reopen` needs no claim. Use this command to keep other operators\n" +
+			"from reopening the scope during a long check, or to stop the time of reopen_after\n" +
+			"while remote work still runs. That time does not begin again when the claim ends.\n\n" +
 			"Claim a blocked scope, and print the evidence. The claim has a new epoch, which\n" +
 			"fences all former holders. Check the provider, then record the outcome of each\n" +
 			"effect with `forgeyard resolve`. A quarantined scope needs the role\n" +
@@ -233,7 +220,7 @@ func writeUnsettledLeases(g *show.Grid, unsettled []*pb.Lease) {
 
 // writeReconcileNextSteps prints the commands that follow a claim.
 func writeReconcileNextSteps(g *show.Grid, e *pb.Evidence) {
-	list := readChecklist(e.GetScope(), listUnknownEffects(e), nil)
+	list := readChecklist(e.GetScope())
 	required := list.ListRequired(nil)
 	g.Line("\nCheck the provider. Then:")
 	if len(required) > 0 {

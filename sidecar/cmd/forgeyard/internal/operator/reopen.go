@@ -51,8 +51,8 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"Every effect needs --effect and --outcome if a node has not reported, if the scope admits several\n" +
 			"holders, after a data loss, and in a quarantine.\n\n" +
 			"A pattern matches only scopes that had no request in flight, and devices that a failed reset has\n" +
-			"quarantined. Each scope succeeds or fails separately.\n" +
-			"The exit code is 118 if one of them stays closed.\n\n" +
+			"quarantined. It leaves out a scope that waits for its reset, or for the time of reopen_after.\n" +
+			"Each scope succeeds or fails separately. The exit code is 118 if one of them stays closed.\n\n" +
 			"After a restore of the authority, every scope whose policy is not free is blocked. Reopen those\n" +
 			"that you need first. When you have checked the others, give --end-recovery and no scope.\n\n" +
 			sidecarHelp + "\nThe policy `reopen: operators` forbids that. A report that is missing after a data loss, and\n" +
@@ -217,7 +217,7 @@ func mayReopenByPattern(s *pb.ClosedState) bool {
 	return s.GetClosure().GetClean() || mayRetryReset
 }
 
-// mayHaveClosedLate reports whether --closed-before leaves s out. A sidecar does not know the time of a data loss.
+// mayHaveClosedLate reports whether --closed-before leaves s out. That includes a scope whose time is not known.
 func (r *reopenRun) mayHaveClosedLate(s *pb.ClosedState) bool {
 	if r.before.IsZero() || s.GetClosure() == nil {
 		return false

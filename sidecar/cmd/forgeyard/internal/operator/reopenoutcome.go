@@ -125,7 +125,7 @@ func (r *reopenRun) printCommandsPerScope(a *cli.App) {
 func (r *reopenRun) printEffectsAndCommand(a *cli.App, s *pb.ClosedState) {
 	g := show.NewGrid(a.Err)
 	effects := s.GetClosure().GetCalls()
-	list := readChecklist(s, effects, r.without)
+	list := readChecklist(s)
 	if len(effects) > 0 {
 		g.Header("EFFECT", "OPERATION", "PROVIDER", "STATUS", "STARTED")
 	}

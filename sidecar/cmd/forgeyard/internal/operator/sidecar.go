@@ -59,6 +59,7 @@ func (c sidecarClient) readEvidence(ctx context.Context, name string) (*pb.Evide
 	ctx, cancel := context.WithTimeout(ctx, sidecarTimeout)
 	defer cancel()
 	r, err := c.local.Evidence(ctx, &pb.EvidenceRequest{Scope: name})
+	addGuessedClosure(r.GetEvidence())
 	return r.GetEvidence(), err
 }
 
@@ -80,7 +81,6 @@ func (c sidecarClient) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest
 		closed = closed[:min(len(closed), int(r.GetLimit()))]
 	}
 	for _, e := range closed {
-		e.GetScope().Closure = toClosure(e)
 		list.Scopes = append(list.Scopes, e.GetScope())
 	}
 	return list, err
@@ -139,47 +139,6 @@ func (c sidecarClient) expandFilter(ctx context.Context, filter string) ([]strin
 	return names, err
 }
 
-// toClosure returns as much of a closure as the evidence tells. It lacks the queue, and the time of a data loss.
-// The authority sends a node no closure.
-func toClosure(e *pb.Evidence) *pb.Closure {
-	c := &pb.Closure{Present: e.GetHolder(), Calls: listUnknownEffects(e)}
-	hasUnknown := len(c.GetCalls()) > 0
-	for _, l := range e.GetUnsettled() {
-		hasUnknown = hasUnknown || l.GetUnknownEffects() > 0
-		c.Resetting = c.GetResetting() || isResetDue(l)
-		if l.GetEpoch() >= c.GetLast().GetEpoch() {
-			c.Last = l
-		}
-		if c.GetSince() == nil || l.GetEndedAt().AsTime().Before(c.GetSince().AsTime()) {
-			c.Since = l.GetEndedAt()
-		}
-		if !l.GetAccounted() && !l.GetConfirm() {
-			c.UnreportedNodes = append(c.UnreportedNodes, l.GetNode())
-		}
-	}
-	c.Cause = findCause(e, c)
-	c.Resetting = c.GetCause() == causeAwaitsReset
-	isOfKnownLeases := c.GetCause() == causeSilentNode || c.GetCause() == causeUnknownOutcome
-	c.Clean = isOfKnownLeases && !hasUnknown && c.GetPresent() == nil
-	return c
-}
-
-func findCause(e *pb.Evidence, c *pb.Closure) string {
-	switch {
-	case e.GetScope().GetState() == string(lease.Quarantined):
-		return "quarantined"
-	case c.GetResetting():
-		return causeAwaitsReset
-	case e.GetScope().GetForgotten():
-		return "history-cut"
-	case c.GetLast().GetNode() == "":
-		return "other"
-	case len(c.GetUnreportedNodes()) > 0:
-		return causeSilentNode
-	}
-	return causeUnknownOutcome
-}
-
 // explainScopeAtSidecar prints what the evidence tells of a scope, in the form of an operator's explanation.
 func explainScopeAtSidecar(ctx context.Context, a *cli.App, c sidecarClient, name string) error {
 	e, err := c.readEvidence(ctx, name)
@@ -204,13 +163,14 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 		x.Advice = append(x.Advice, "It was left by "+describeLeaseHolder(l))
 	}
 	unknown := listUnknownEffects(e)
-	advice := adviseAtClosedScope(e)
-	x.Brief = advice.buildBrief(slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown))...)
+	verdict := readVerdict(s)
+	x.Brief = buildBrief(verdict, slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown))...)
 	for _, call := range unknown {
 		x.Advice = append(x.Advice, describeUnknownEffect(call))
 	}
-	x.Advice = append(x.Advice, advice.listLines()...)
+	x.Advice = append(x.Advice, listVerdictLines(verdict)...)
 	x.Finished, _ = splitFinishedSteps(e)
+	x.Resetting = s.GetClosure().GetResetting()
 	x.ReopensIn = s.GetReopensIn()
 	return printExplanation(a, x)
 }
@@ -231,16 +191,6 @@ func describeLeaseHolder(l *pb.Lease) string {
 		text += ", " + origin
 	}
 	return text
-}
-
-func adviseAtClosedScope(e *pb.Evidence) reopenAdvice {
-	switch {
-	case !isClosed(e) || e.GetHolder() != nil:
-		return reopenAdvice{}
-	case toClosure(e).GetResetting():
-		return reopenAdvice{waits: []string{"It opens when its reset hook has run."}}
-	}
-	return adviseReopen(e.GetScope(), listUnknownEffects(e), nil)
 }
 
 // findBlockOfLease returns the evidence of the scope that a lease keeps blocked, or nil.

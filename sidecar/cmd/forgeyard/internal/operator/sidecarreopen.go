@@ -86,7 +86,7 @@ func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 	case !isClosed(e):
 		return &pb.Answer{Code: string(lease.AlreadyEnded), Detail: "the scope is open already"}
 	case s.GetReopenDenied():
-		return newRejection(lease.NotAllowed, "only an operator may reopen it from here, as under the policy `reopen: operators`. Name an operator's file with --config")
+		return newRejection(lease.NotAllowed, "only an operator may reopen it from here, as in a quarantine, after a data loss, or under the policy `reopen: operators`. Name an operator's file with --config")
 	case s.GetEpoch() != checked.GetEpoch():
 		return newRejection(lease.WrongEpoch, fmt.Sprintf("the scope has epoch %d now, not epoch %d, so check it again", s.GetEpoch(), checked.GetEpoch()))
 	case e.GetHolder().GetExclusive():
@@ -97,7 +97,7 @@ func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 
 // checkNamedEffects refuses a reopening that does not name exactly the effects that the checklist requires.
 func checkNamedEffects(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
-	list := readChecklist(e.GetScope(), listUnknownEffects(e), nil)
+	list := readChecklist(e.GetScope())
 	if checked.GetNamesAllEffects() {
 		list.IsFinal = false
 	}

@@ -1,0 +1,102 @@
+package operator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// judgeChanged judges a scope that one reported lease has blocked, after a change of those facts.
+func judgeChanged(change func(*ClosureFacts)) Closure {
+	now := time.Now()
+	f := ClosureFacts{
+		Now:       now,
+		Rules:     lease.Facts{Now: now},
+		Record:    lease.Record{State: lease.Blocked, Epoch: 7},
+		Policy:    lease.Policy{OnUncleanEnd: lease.ReconcileAfter},
+		Unsettled: []lease.Lease{{ID: "L1", Node: "node-a", Accounted: true, EndedAt: now}},
+	}
+	change(&f)
+	return f.Judge()
+}
+
+func joinAdvice(c Closure) string {
+	a := Advise(c, true)
+	return strings.Join(slices.Concat(a.Status, []string{a.Task, a.Command}, a.Notes), "\n")
+}
+
+func TestJudge_ATimedBlockWithoutAnEffectIsNotClean(t *testing.T) {
+	t.Parallel()
+	c := judgeChanged(func(f *ClosureFacts) {
+		f.Policy.ReopenAfter = time.Hour
+		f.Unsettled[0].Marks = lease.Marks{"block-epoch": "7", "reopens-at": f.Now.Add(time.Minute).Format(time.RFC3339Nano)}
+	})
+	require.Equal(t, StepAwaitTime, c.Verdict.Step)
+	require.Contains(t, joinAdvice(c), "in about 1m0s")
+	require.False(t, c.Clean(), "a pattern would reopen it while its rollout runs")
+}
+
+func TestJudge_ASilentNodeIsWorthTheWaitOnlyUnderReopenAfter(t *testing.T) {
+	t.Parallel()
+	adviseUnder := func(after time.Duration) string {
+		return joinAdvice(judgeChanged(func(f *ClosureFacts) {
+			f.Policy.ReopenAfter = after
+			f.Unsettled[0].Accounted = false
+		}))
+	}
+	require.Contains(t, adviseUnder(0), "do not wait for that")
+	require.NotContains(t, adviseUnder(time.Hour), "do not wait for that")
+}
+
+func TestJudge_AfterAFailoverOnlyAnOperatorDoesWithoutAReport(t *testing.T) {
+	t.Parallel()
+	judgeWith := func(pause time.Duration, silent ...string) Closure {
+		return judgeChanged(func(f *ClosureFacts) {
+			f.Record.Forgotten = true
+			f.Pause = pause
+			f.Silent = silent
+		})
+	}
+	require.Equal(t, StepAwaitReports, judgeWith(time.Minute, "node-b").Verdict.Step)
+	require.Empty(t, Advise(judgeWith(time.Minute, "node-b"), true).Command)
+	require.Equal(t, ActorOperator, judgeWith(0, "node-b").Verdict.Actor)
+	require.Equal(t, ActorUser, judgeWith(0).Verdict.Actor)
+}
+
+func TestAdvise_WarnsOfLostFreezesOnlyAfterADataLoss(t *testing.T) {
+	t.Parallel()
+	require.NotContains(t, joinAdvice(judgeChanged(func(*ClosureFacts) {})), "freezes")
+	require.Contains(t, joinAdvice(judgeChanged(func(f *ClosureFacts) { f.Record.Forgotten = true })), "lost recent freezes")
+}
+
+func TestAdvise_GivesNoCommandWhileAHolderIsInItsWay(t *testing.T) {
+	t.Parallel()
+	commandBeside := func(l lease.Lease) string {
+		l.ID = "L2"
+		return Advise(judgeChanged(func(f *ClosureFacts) { f.Latest = []lease.Lease{l} }), true).Command
+	}
+	claim := lease.Lease{Holder: lease.Holder{Kind: lease.HolderPerson, ID: "ann"}, Slots: []int{0}}
+	claim.MaxUntil = time.Now().Add(time.Hour)
+	require.Empty(t, commandBeside(claim))
+	claim.MaxUntil = time.Now().Add(-time.Hour)
+	require.NotEmpty(t, commandBeside(claim))
+	require.NotEmpty(t, commandBeside(lease.Lease{}), "a lease without units keeps nobody out")
+}
+
+func TestJudge_TheTimeOfALostRunnerNeedsNoReport(t *testing.T) {
+	t.Parallel()
+	c := judgeChanged(func(f *ClosureFacts) {
+		f.Policy.ReopenAfter = time.Hour
+		f.Policy.CoversInterruptions = true
+		f.Unsettled[0].Accounted = false
+		f.Unsettled[0].Marks = lease.Marks{"block-epoch": "7", "reopens-at": f.Now.Format(time.RFC3339Nano), "lost-runner": "0s"}
+	})
+	require.Equal(t, StepAwaitTime, c.Verdict.Step)
+	require.Equal(t, ActorNobody, c.Verdict.Actor)
+	require.NotContains(t, joinAdvice(c), "report")
+}
