@@ -237,7 +237,7 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 
 var journalOnly = withReason("only the journal of its sidecar decides by it",
 	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf",
-	"Effect.OnlyReads", "Effect.JudgedBy", "Effect.SavedProbe",
+	"Effect.OnlyReads", "Effect.JudgedBy", "Effect.SavedProbe", "Effect.WriteLeftAt",
 	"Effect.Container", "Effect.EngineSocket")
 
 func (b bench) waiters() storedRecord[waitqueue.Waiter] {

@@ -40,7 +40,17 @@ func (e Effect) Name() string {
 
 // WasCut reports whether all that is known of e is that it was under way when it was ended.
 func (e Effect) WasCut() bool {
-	return e.State == Unknown && (e.hasCause(CauseConnection) || e.hasCause(CauseSidecarStop))
+	return e.State == Unknown && (e.hasCause(CauseConnection) || e.WasCutByStop())
+}
+
+// WasCutByStop reports whether e was open when its sidecar stopped or died.
+func (e Effect) WasCutByStop() bool {
+	return e.hasCause(CauseSidecarStop) || e.hasCause(CauseConnectionCut) && !e.HasUnansweredWrite()
+}
+
+// HasUnansweredWrite reports whether e is a raw connection on which an HTTP write is known to have no response.
+func (e Effect) HasUnansweredWrite() bool {
+	return e.hasCause(CauseConnectionWrite) || e.hasCause(CauseConnectionCut) && e.Reason == ReasonWriteCut
 }
 
 // DescribeUnknown says for users why e has no known outcome. It does not quote Reason, which
@@ -69,9 +79,9 @@ func (e Effect) describeCause() string {
 		return write + " has no reported outcome"
 	case e.hasCause(CauseConnection):
 		return write + " did not end cleanly, so its work may still be running"
-	case e.hasCause(CauseConnectionWrite):
+	case e.HasUnansweredWrite():
 		return "an HTTP write on " + write + " got no response, so it may have been applied"
-	case e.hasCause(CauseSidecarStop):
+	case e.WasCutByStop():
 		return write + " was cut by a stop of the sidecar, so its work may still be running"
 	case e.hasCause(CauseContainer):
 		return write + " did not finish under its lease, so it was killed or may still be running"

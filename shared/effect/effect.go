@@ -68,6 +68,9 @@ type Effect struct {
 	OnlyReads bool `json:"only_reads,omitempty"`
 	// JudgedBy stands for the hold of a stream whose unknown outcome a success of its job settles. It is no secret.
 	JudgedBy string `json:"judged_by,omitempty"`
+	// WriteLeftAt is when the client of a raw connection has left an HTTP write without a response. The client
+	// may have died with its job, and the sidecar can learn that later. It never leaves the journal.
+	WriteLeftAt time.Time `json:"write_left_at,omitzero"`
 	// CopyOf is the effect of the same call under another lease of the job. What a retry or a probe finds out
 	// about that one settles this one too.
 	CopyOf string `json:"copy_of,omitempty"`
@@ -75,8 +78,8 @@ type Effect struct {
 	// The next sidecar kills it if this one ends first.
 	Container    string `json:"container,omitempty"`
 	EngineSocket string `json:"engine_socket,omitempty"`
-	// UnknownCause counts only while State is Unknown. It is set from the start of each attempt, because a
-	// restart can end the effect at any time. Data 0.4: it is empty.
+	// UnknownCause counts while State is Unknown, and for an open raw connection. It is set from the start of each
+	// attempt, because a restart can end the effect at any time. Data 0.4: it is empty.
 	UnknownCause UnknownCause `json:"unknown_cause,omitempty"`
 	// ProbePlan counts only while State is Unknown. The authority keeps the first one that is reported.
 	ProbePlan ProbePlan `json:"probe_plan,omitzero"`
@@ -111,13 +114,20 @@ const (
 	CauseContainer  UnknownCause = "container"   // a container or an exec in the foreground was not seen to finish
 	CauseOther      UnknownCause = "other"
 
-	CauseConnectionWrite UnknownCause = "connection-write" // an HTTP write on a raw connection got no response
+	CauseConnectionWrite UnknownCause = "connection-write" // the job or the server gave up an HTTP write on a raw connection
 	CauseSidecarStop     UnknownCause = "sidecar-stop"     // it was open when its sidecar stopped or died
-	CauseConnectionCut   UnknownCause = "connection-cut"
 
 	// CauseEndNotSeen is for the command of a job whose hold has ended while it may still have run.
 	CauseEndNotSeen UnknownCause = "end-not-seen"
+
+	// CauseConnectionCut is for a raw connection that was open when its sidecar stopped or died. It is also for one
+	// whose HTTP write had no response when its job was cancelled, was killed or lost its lease.
+	CauseConnectionCut UnknownCause = "connection-cut"
 )
+
+// ReasonWriteCut is the Reason of an effect with CauseConnectionCut whose write was cut with its job. It is a code,
+// as that of a refusal is. It only chooses the words of a message.
+const ReasonWriteCut = "http-write-cut"
 
 // CommandProvider is the provider of the effect that stands for the killed command of a job.
 const CommandProvider = "command"
@@ -128,3 +138,13 @@ func (e Effect) IsKilledCommand() bool { return e.Provider == CommandProvider &&
 
 // Open reports whether the effect may still be running or was never settled.
 func (e Effect) Open() bool { return e.State == Planned || e.State == Started }
+
+// IsOpenConnection reports whether e is a raw connection that has not ended.
+func (e Effect) IsOpenConnection() bool {
+	switch e.UnknownCause {
+	case CauseConnection, CauseConnectionWrite, CauseConnectionCut:
+		return e.Open()
+	default:
+		return false
+	}
+}

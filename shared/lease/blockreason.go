@@ -62,10 +62,9 @@ func describeEffects(l Lease, unknown []effect.Effect, count int) (cause string,
 func describeInterruption(l Lease, unknown []effect.Effect) string {
 	reported := l.JobResult().Interruption
 	wasEndedByAuthority := l.EndReason != Released && l.EndReason != CallerGone && l.EndReason != HandedOff
-	wasCutByStop := func(e effect.Effect) bool { return e.UnknownCause == effect.CauseSidecarStop }
 	wasKilled := func(e effect.Effect) bool { return e.IsKilledCommand() && e.UnknownCause != effect.CauseEndNotSeen }
 	switch {
-	case slices.ContainsFunc(unknown, wasCutByStop):
+	case slices.ContainsFunc(unknown, effect.Effect.WasCutByStop):
 		return "was cut by a stop of its sidecar"
 	case wasEndedByAuthority || reported == JobLostLease:
 		return "lost its lease"

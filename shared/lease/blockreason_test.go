@@ -208,6 +208,11 @@ func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
 	stopped, write := ssh, ssh
 	stopped.UnknownCause = effect.CauseSidecarStop
 	write.Operation, write.UnknownCause = "connect api:80", effect.CauseConnectionWrite
+	cut := ssh
+	cut.UnknownCause = effect.CauseConnectionCut
+	cutWrite := write
+	cutWrite.UnknownCause = effect.CauseConnectionCut
+	cutWrite.Reason = effect.ReasonWriteCut
 	killed := effect.Effect{ID: "E2", Provider: effect.CommandProvider, Operation: "sh", State: effect.Unknown}
 	for _, tc := range []struct {
 		why      lease.EndReason
@@ -221,6 +226,8 @@ func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
 		{lease.CallerGone, "", []effect.Effect{ssh}, job + "ended without a release" + during},
 		{lease.CallerGone, "", []effect.Effect{killed}, job + "crashed: the command `sh` was killed"},
 		{lease.Released, lease.JobCancelled, []effect.Effect{write}, job + "was cancelled: an HTTP write on the connection to api:80 got no response"},
+		{lease.Released, "", []effect.Effect{cut}, job + "was cut by a stop of its sidecar" + during},
+		{lease.Released, lease.JobCancelled, []effect.Effect{cutWrite}, job + "was cancelled: an HTTP write on the connection to api:80 got no response"},
 		{lease.Released, "of a later release", []effect.Effect{ssh}, "ssh to web1 did not end cleanly"},
 	} {
 		b := setup(t)

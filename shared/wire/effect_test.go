@@ -25,10 +25,18 @@ func TestAnEffectWithAnyBytesCanBeSent(t *testing.T) {
 	require.Equal(t, "no answer", m.GetReason())
 }
 
-func TestToEffect_SendsTheCauseOnlyOfAnUnknownOutcome(t *testing.T) {
+func TestToEffect_SendsNoCauseOfAKnownOutcome(t *testing.T) {
 	t.Parallel()
 	e := effect.Effect{State: effect.Unknown, UnknownCause: effect.CauseConnection}
 	require.Equal(t, "connection", wire.ToEffect(e, "node-a").GetUnknownCause())
 	e.State = effect.Succeeded
+	require.Nil(t, wire.ToEffect(e, "node-a").UnknownCause)
+}
+
+func TestToEffect_TellsAnOpenConnectionFromOtherOpenEffects(t *testing.T) {
+	t.Parallel()
+	e := effect.Effect{State: effect.Started, UnknownCause: effect.CauseConnection}
+	require.Equal(t, "connection", wire.ToEffect(e, "node-a").GetUnknownCause())
+	e.UnknownCause = effect.CauseOther
 	require.Nil(t, wire.ToEffect(e, "node-a").UnknownCause)
 }

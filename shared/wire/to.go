@@ -142,7 +142,8 @@ func ToEffect(e effect.Effect, node string) *pb.Effect {
 		State: string(e.State), Reason: sanitizeText(e.Reason), Status: int32(e.Status),
 		StartedAt: ToTime(e.StartedAt), SettledAt: ToTime(e.SettledAt), RequestDigest: e.Digest[:],
 	}
-	if e.State == effect.Unknown && e.UnknownCause != "" {
+	hasCause := e.State == effect.Unknown || e.IsOpenConnection() // its node may be lost before it reports the end
+	if hasCause && e.UnknownCause != "" {
 		out.UnknownCause = new(sanitizeText(string(e.UnknownCause)))
 	}
 	if e.State == effect.Unknown && e.ProbePlan.State != "" {

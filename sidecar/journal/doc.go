@@ -33,6 +33,8 @@
 //   - A stream that was open at a cancel becomes Unknown. If it has succeeded, a new effect takes its
 //     place (TestRetractStreams_OutlastsPruningAndARestart). It is reported so only with its final cause
 //     (TestRetractStreams_ReportsAnOpenStreamOnlyWithItsFinalCause).
+//   - An HTTP write on a raw connection counts as cut only if its client was still there when its job was
+//     ended (TestMarkWritesCut_SparesWhatTheJobHasGivenUp).
 //   - Changes returns every state that the authority may need, until it is acknowledged
 //     (TestI6_ChangesComeAgainUntilTheyAreAcknowledged). It omits effects that began and
 //     settled between two reports. AppendRecent lists the last of those for a release

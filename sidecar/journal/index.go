@@ -25,6 +25,8 @@ type record struct {
 	// retraction is the reason of RetractStreams for a stream that was still open then. It is not stored, because
 	// the next process makes an open stream unknown anyway.
 	retraction string
+	// isJobInterrupted is set by MarkWritesCut if the client has left no write yet.
+	isJobInterrupted bool
 }
 
 // unsettledEffects are the open and unknown effects of one lease.

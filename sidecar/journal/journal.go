@@ -171,6 +171,7 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 	if isUnanswered && e.Repeats == 0 { // an earlier attempt may have had a response
 		e.UnknownCause = effect.CauseNoResponse
 	}
+	e = withCutWriteReason(e)
 	_ = j.enqueueLocked(&write{effect: e}) // after a failed commit the effect is Unknown at the next start
 	if e.State == effect.Succeeded && e.Repeats > 0 {
 		j.reconcileCopiesLocked(e.ID, effect.Succeeded, "a retry of the call has succeeded as effect "+e.ID)

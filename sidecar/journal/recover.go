@@ -82,12 +82,24 @@ func (j *Journal) endInterruptedEffect(e effect.Effect) effect.Effect {
 	if e.OnlyReads && j.damage.Cause == nil {
 		e.State, e.Reason = effect.Succeeded, ""
 	}
-	if e.State == effect.Unknown && e.UnknownCause != effect.CauseContainer { // an operator has to look for that one
-		e.UnknownCause = effect.CauseSidecarStop
+	if e.State == effect.Unknown {
+		e.UnknownCause = findCauseAfterRestart(e.UnknownCause)
 	}
 	e.Incomplete, e.JudgedBy = false, ""
 	e.SettledAt = j.cfg.Clock.Now()
-	return e
+	return withCutWriteReason(e)
+}
+
+// findCauseAfterRestart takes the cause that an effect had while it was open.
+func findCauseAfterRestart(cause effect.UnknownCause) effect.UnknownCause {
+	switch cause {
+	case effect.CauseConnection, effect.CauseConnectionCut:
+		return effect.CauseConnectionCut
+	case effect.CauseContainer, effect.CauseConnectionWrite: // these tell an operator what to look for
+		return cause
+	default:
+		return effect.CauseSidecarStop
+	}
 }
 
 // rebuildIndex rebuilds the in-memory state of the previous process, from the store and then from the log.

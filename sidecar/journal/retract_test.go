@@ -136,5 +136,5 @@ func TestRetractStreams_ReportsAnOpenStreamOnlyWithItsFinalCause(t *testing.T) {
 	for _, e := range open(t, cfg).List(journal.Filter{State: effect.Unknown}) {
 		causes[e.ID] = e.UnknownCause
 	}
-	require.Equal(t, map[string]effect.UnknownCause{"ends": effect.CauseConnectionWrite, "outlasts the sidecar": effect.CauseSidecarStop}, causes)
+	require.Equal(t, map[string]effect.UnknownCause{"ends": effect.CauseConnectionWrite, "outlasts the sidecar": effect.CauseConnectionCut}, causes)
 }

@@ -31,11 +31,11 @@ func (j *Journal) MarkJudgedByJob(id, hold string) {
 	}
 }
 
-// MarkUnknownCause notes why an open effect is about to end unknown.
+// MarkUnknownCause notes why an open effect is about to end unknown. The cause of MarkWriteLeft stays.
 func (j *Journal) MarkUnknownCause(id string, cause effect.UnknownCause) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if e, ok := j.index.get(id); ok && e.Open() {
+	if e, ok := j.index.get(id); ok && e.Open() && e.WriteLeftAt.IsZero() {
 		e.UnknownCause = cause
 		_ = j.enqueueLocked(&write{effect: e}) // if this write is lost, so is the outcome
 	}

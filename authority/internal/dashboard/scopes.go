@@ -237,7 +237,7 @@ func (s *scopeData) Writes() []lease.Evidence {
 // isRawConnection reports whether e is a connection of which only the destination is known.
 func isRawConnection(e lease.Evidence) bool {
 	verb, _, _ := strings.Cut(e.Effect.Operation, " ")
-	return verb == effect.ConnectOperation && e.Effect.UnknownCause != effect.CauseConnectionWrite
+	return verb == effect.ConnectOperation && !e.Effect.HasUnansweredWrite()
 }
 
 // HasOnlyProxiedWrites reports whether each unknown write is known to have gone through the HTTP proxy, which

@@ -44,6 +44,10 @@ func (*record) MarkOnlyReads(string) {}
 
 func (*record) MarkUnknownCause(string, effect.UnknownCause) {}
 
+func (*record) MarkWriteLeft(string) {}
+
+func (*record) MarkWriteCut(string) {}
+
 func (*record) MarkJudgedByJob(_, _ string) {}
 
 func (r *record) Summarize(string) bool { return false }

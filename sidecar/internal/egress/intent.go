@@ -32,6 +32,8 @@ type Journal interface {
 	MarkOnlyReads(id string)
 	MarkJudgedByJob(id, hold string)
 	MarkUnknownCause(id string, cause effect.UnknownCause)
+	MarkWriteLeft(id string)
+	MarkWriteCut(id string)
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	SettleUnanswered(id, reason string) (effect.State, string)
 	Refuse(e effect.Effect, code string)

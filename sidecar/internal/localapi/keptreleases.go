@@ -79,7 +79,7 @@ func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, hold
 		return nil, errOldCancel
 	}
 	for _, lease := range listJobLeases(h, holds) {
-		retractStreams(k.Effects, lease, release.GetCancelledAt())
+		retractStreams(k.Effects, lease, release)
 	}
 	if err := k.Effects.Flush(context.Background()); err != nil {
 		return nil, err

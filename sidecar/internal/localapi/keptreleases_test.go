@@ -25,6 +25,8 @@ type retractingJournal struct {
 	flushErr error
 }
 
+func (*retractingJournal) MarkWritesCut(string, time.Time, time.Time) {}
+
 func (j *retractingJournal) RetractStreams(lease string, _, _ time.Time, _ string) {
 	j.leases = append(j.leases, lease)
 }

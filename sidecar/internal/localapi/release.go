@@ -1,6 +1,7 @@
 package localapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,9 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -124,7 +125,7 @@ const (
 func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (*pb.ReportCancelResponse, error) {
 	key, _, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
-		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())
+		err = v.retractCancelledStreams(ctx, key, &pb.LocalReleaseRequest{CancelledAt: r.GetCancelledAt()})
 	}
 	if err != nil {
 		return nil, toStatus(err)
@@ -137,8 +138,9 @@ func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (
 
 // retractCancelledStreams makes the streams unknown that were open when the work under a hold was told to
 // end, under each lease of its job. Their clients close them cleanly then, and the work on the other side may go on.
-func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key, times []*timestamppb.Timestamp) error {
-	if len(times) == 0 {
+func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key, end *pb.LocalReleaseRequest) error {
+	times := end.GetCancelledAt()
+	if len(times) == 0 && end.GetKilledAt() == nil {
 		return nil
 	}
 	if len(times) > maxCancels {
@@ -153,7 +155,7 @@ func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key
 	}
 	ofJob, _ := v.s.cfg.ListJobHolds(key, isOtherLease) // the loss of a lease has cut its streams
 	for _, t := range append(terms, ofJob...) {
-		retractStreams(v.s.cfg.Effects, t.Lease, times)
+		retractStreams(v.s.cfg.Effects, t.Lease, end)
 	}
 	v.s.cfg.Effects.AppendOutcomes()
 	return nil
@@ -162,11 +164,25 @@ func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key
 type streamRetractor interface {
 	// RetractStreams makes the streams of a lease unknown that were open between two times.
 	RetractStreams(lease string, from, to time.Time, reason string)
+	// MarkWritesCut says that the job of a lease has not given up the writes that were open between two times.
+	MarkWritesCut(lease string, from, to time.Time)
 }
 
-func retractStreams(effects streamRetractor, lease string, cancels []*timestamppb.Timestamp) {
-	for _, at := range cancels {
-		effects.RetractStreams(lease, at.AsTime().Add(-cancelLag), at.AsTime(), cancelledReason)
+// retractStreams applies the cancels and the kill that a release names. A command that fails by itself has given up
+// the writes of the processes that it leaves behind.
+func retractStreams(effects streamRetractor, leaseID string, end *pb.LocalReleaseRequest) {
+	killedAt := end.GetKilledAt()
+	endedFor := cmp.Or(lease.Interruption(end.GetEndedFor()), lease.JobCancelled)
+	wasToldToEnd := endedFor == lease.JobCancelled || endedFor == lease.JobLostLease
+	for _, at := range end.GetCancelledAt() {
+		from := at.AsTime().Add(-cancelLag)
+		effects.RetractStreams(leaseID, from, at.AsTime(), cancelledReason)
+		if wasToldToEnd || killedAt != nil {
+			effects.MarkWritesCut(leaseID, from, at.AsTime())
+		}
+	}
+	if killedAt != nil {
+		effects.MarkWritesCut(leaseID, killedAt.AsTime().Add(-cancelLag), killedAt.AsTime())
 	}
 }
 

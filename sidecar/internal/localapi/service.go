@@ -267,7 +267,7 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 	var n node.Notice
 	key, term, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
-		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())
+		err = v.retractCancelledStreams(ctx, key, r)
 	}
 	if err == nil {
 		unmark := markRelease(ctx, key)

@@ -68,6 +68,9 @@ type connection struct {
 	interrupted atomic.Bool // the sidecar has ended it under a request, or has dropped bytes of the job
 	releasedSSH atomic.Bool // the release has ended its ssh session, and not the client
 
+	// hasGivenUpWrite is true if the client or the server has left an HTTP write before any cut by the sidecar.
+	hasGivenUpWrite atomic.Bool
+
 	isAttached atomic.Bool    // it carries the input and output of a process in the foreground
 	followers  sync.WaitGroup // of such processes
 
@@ -310,7 +313,7 @@ func (c *connection) copyUntilDelivered() error {
 		source = &attachReader{socketConn: source, link: c}
 	}
 	caller := observedCaller{cleanCloseConn{source}, c.observer}
-	provider := observedProvider{c.provider, c.observer}
+	provider := observedProvider{providerMarker{c.provider, c}, c.observer}
 	written, err := egress.CopyDuplex(c.ctx, caller, provider, c.provider, c.guard, c.resetBothSides)
 	c.written = written
 	err = cmp.Or(err, c.observer.hangUpError())

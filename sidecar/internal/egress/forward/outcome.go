@@ -14,7 +14,10 @@ func (c *connection) judgeConnection(err error) egress.Verdict {
 	if c.written == 0 {
 		return egress.Verdict{State: state, Reason: reason, HasNoOpenWrite: state == effect.Succeeded, WasRead: true}
 	}
-	return c.decideVerdict(state, reason, c.wasCutBySidecar(err))
+	v := c.decideVerdict(state, reason, c.wasCutBySidecar(err))
+	hasAwaitedWrite := v.Cause == effect.CauseConnectionWrite && !c.hasGivenUpWrite.Load()
+	v.HasCutWrite = hasAwaitedWrite && c.isEndedByLease(err)
+	return v
 }
 
 // judgeSoFar returns the verdict for a released lease, while the connection goes on under another one. What is
@@ -47,8 +50,8 @@ func (c *connection) decideVerdict(state effect.State, reason string, wasCut boo
 // findUnknownCause is also for a connection that has succeeded, because a cancel can still make that unknown.
 func (c *connection) findUnknownCause() effect.UnknownCause {
 	switch {
-	case c.stopped.Load():
-		return effect.CauseSidecarStop
+	case c.stopped.Load() && !c.hasGivenUpWrite.Load():
+		return effect.CauseConnectionCut
 	case c.observer.lacksResponseToWrite():
 		return effect.CauseConnectionWrite
 	}
@@ -56,13 +59,42 @@ func (c *connection) findUnknownCause() effect.UnknownCause {
 }
 
 func (c *connection) wasCutBySidecar(err error) bool {
+	return c.isEndedByLease(err) || c.stopped.Load() || c.interrupted.Load()
+}
+
+func (c *connection) isEndedByLease(err error) bool {
 	_, wasRefused := errors.AsType[*gate.Refusal](err)
-	isEndedByLease := wasRefused || c.guard.WasCut()
-	return isEndedByLease || c.stopped.Load() || c.interrupted.Load()
+	return wasRefused || c.guard.WasCut()
+}
+
+// noteHalfEnded takes the end of the caller's or the provider's half. It reports whether that side is the first to
+// give up an HTTP write. The journal needs that at once, because a crash would make the write look cut.
+func (c *connection) noteHalfEnded() (givesUpWrite bool) {
+	wasCut := c.ctx.Err() != nil || c.stopped.Load()
+	if wasCut || !c.observer.lacksResponseToWrite() {
+		return false
+	}
+	return !c.hasGivenUpWrite.Swap(true)
+}
+
+// providerMarker is the provider's side of a connection. It records a write that the provider drops.
+type providerMarker struct {
+	socketConn
+	link *connection
+}
+
+func (p providerMarker) Read(b []byte) (int, error) {
+	n, err := p.socketConn.Read(b)
+	c := p.link
+	if err != nil && c.noteHalfEnded() {
+		c.life.Mark(egress.Verdict{Cause: effect.CauseConnectionWrite})
+		c.life.AppendOutcome()
+	}
+	return n, err
 }
 
 // readMarker is the caller's side of a connection. It keeps the journal's mark of a connection that only reads, so
-// that such a one blocks nothing even after a crash.
+// that such a one blocks nothing even after a crash. It also records a write that the caller leaves.
 type readMarker struct {
 	socketConn
 	link     *connection
@@ -72,10 +104,14 @@ type readMarker struct {
 // Read holds a write back until the mark is removed on disk. If that fails, it ends the connection.
 func (r *readMarker) Read(b []byte) (int, error) {
 	n, err := r.socketConn.Read(b)
+	c := r.link
+	if err != nil && c.noteHalfEnded() {
+		c.life.MarkWriteLeft()
+		c.life.AppendOutcome()
+	}
 	if n == 0 {
 		return 0, err
 	}
-	c := r.link
 	isReading := c.observer.noteHTTPRequests(b[:n])
 	switch {
 	case isReading && !r.isMarked:

@@ -74,7 +74,7 @@ func TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown(t *testing.T) {
 	}()
 	b.stop()
 	require.Equal(t, effect.Unknown, b.only().State)
-	require.Equal(t, effect.CauseSidecarStop, b.only().UnknownCause)
+	require.Equal(t, effect.CauseConnectionCut, b.only().UnknownCause)
 }
 
 func TestOutcome_ACancelRequestOfPostgresNeedsNoResponse(t *testing.T) {

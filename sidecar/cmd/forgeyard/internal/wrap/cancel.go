@@ -23,6 +23,7 @@ const (
 type cancellation struct {
 	times          []time.Time // at which processes were told
 	interrupts     []time.Time // of Ctrl-C, which reaches the command directly. An interactive one goes on after it
+	exitedAt       time.Time   // of the command itself
 	isScript       bool        // a shell was among the processes at a Ctrl-C
 	announced      bool        // the user knows for which processes the watcher waits
 	repeated       int         // signals since then
@@ -44,6 +45,9 @@ func (c *cancellation) addTime(at time.Time) {
 // CancelTimes returns when the command, or a part of it, was told to end. What a failed command has left
 // behind is such a part. Call it after Watch.
 func (w *Watcher) CancelTimes() []time.Time { return w.cancel.times }
+
+// ExitedAt returns when the command itself has ended. It is zero if the watcher has killed it. Call it after Watch.
+func (w *Watcher) ExitedAt() time.Time { return w.cancel.exitedAt }
 
 // WasCancelled reports whether the command was told to end while it ran. Call it after Watch.
 func (w *Watcher) WasCancelled() bool { return len(w.cancel.times) > 0 && !w.cancel.isAfterFailure }
@@ -90,6 +94,15 @@ func (w *Watcher) reportCancel() {
 	}
 }
 
+// reportTermination reports the first TERM for the end of the hold, because no release follows if the command has
+// to be killed. It does not wait for the sidecar, so that the kill is not delayed.
+func (w *Watcher) reportTermination(at time.Time) {
+	isFirst := w.Timeline.exited == 0 && len(w.cancel.times) == 0
+	if isFirst && w.Hold.ReportCancel != nil {
+		go w.Hold.ReportCancel(at)
+	}
+}
+
 // noteRepeatedSignal lets the user end the wait for a process that ignores signals, or is in another group.
 func (w *Watcher) noteRepeatedSignal() {
 	if !w.cancel.announced {
@@ -132,6 +145,7 @@ func (w *Watcher) noteInterrupt() {
 // noteExit takes the end of the command itself. A shell dies at a signal, while the tool in it cleans up.
 // So after a cancel, the processes that remain count as the command.
 func (w *Watcher) noteExit() {
+	w.cancel.exitedAt = w.Clock.Now()
 	code := w.Group.Code()
 	wasInterrupted := len(w.cancel.interrupts) > 0
 	if wasInterrupted && code != 0 {

@@ -247,6 +247,7 @@ func (w *Watcher) terminateAll() {
 	w.Timeline.terminating = true
 	at := w.Clock.Now()
 	if w.Group.Terminate() {
+		w.reportTermination(at)
 		w.noteProcessesEnded(at)
 	}
 }

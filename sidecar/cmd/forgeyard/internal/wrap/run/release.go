@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -88,6 +89,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 func (r *scopeRun) withEndOfCommand(request *pb.LocalReleaseRequest) {
 	wrap.WithResult(r.result)(request)
 	request.Crashed = r.crashed
+	request.KilledAt = wire.ToTime(r.killedAt)
 	client.CancelledAt(r.cancelTimes...)(request)
 	switch {
 	case r.wasUnconfirmed:
@@ -281,7 +283,7 @@ func reportCancelEarly(c *client.Client, h *client.Hold, at time.Time) {
 	wait, stopWaiting := context.WithTimeout(context.Background(), earlyReportTimeout)
 	go func() {
 		defer stopWaiting()
-		_ = c.ReportCancel(h.Context(), h.Key(), at)
+		_ = c.ReportCancel(context.WithoutCancel(h.Context()), h.Key(), at) // the end of the hold may be the reason
 	}()
 	<-wait.Done()
 }

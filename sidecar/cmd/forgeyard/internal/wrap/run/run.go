@@ -85,6 +85,7 @@ type scopeRun struct {
 	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
 	wasUnconfirmed bool                    // it was told to end, because its lease was about to
 	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
+	killedAt       time.Time               // at which somebody else has killed it; zero: nobody has
 	result         lease.JobResult         // for the history of the scope
 	unkept         error                   // why the release has made no keep, if the sidecar has said so
 	releaseErr     error                   // of the release
@@ -242,6 +243,10 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()
 	r.cancelTimes = w.CancelTimes()
+	r.killedAt = time.Time{} // a check may have run before
+	if isKilledExitCode(g.Code()) {
+		r.killedAt = w.ExitedAt()
+	}
 	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
 		wrap.ReportCancelToOuterHolds(r.app, r.outerSocket, r.cancelTimes)
 	}
