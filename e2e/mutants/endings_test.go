@@ -31,6 +31,9 @@ func endingGuards() []mutant {
 		{"a release cuts no write", "sidecar/internal/egress/verdict.go", "isReleased(lease.Term()) || ", "", forwarder + "TestUnansweredWrite_"},
 		{"a failure cuts no write", "sidecar/internal/localapi/release.go", "wasToldToEnd || killedAt != nil", "wasToldToEnd || true", command + "TestUnansweredWrite_"},
 
+		{"the exit code of timeout is a cancel", wrap + "cancel.go", "(diedOfStopSignal || hasTimedOut)", "diedOfStopSignal", command + "TestCancel_IsReportedOnly"},
+		{"a release with that code is a cancel", "sidecar/internal/localapi/release.go", "exitTimedOut = 124", "exitTimedOut = -1", "./sidecar/internal/localapi -run=TestRelease_TakesTheExit"},
+
 		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", " || c.restored {", " {", gate + " -run=TestHasReadAllWrites"},
 		{"a declared effect is not read", "sidecar/internal/egress/effects.go", " || l.Effect.Declared {", " {", command + "TestCrash_BlocksNothing"},

@@ -72,21 +72,22 @@ func listFailures() []ending {
 		{name: "pipefail in a download", leaves: open, exitCode: 23, script: `set -o pipefail; curl $PLAIN/download | head -c 1 >part`},
 
 		// The sidecar cannot tell it from a write.
-		{name: "health check over TLS given up", leaves: blocked, exitCode: 124, script: `give_up curl $TLS/hang`},
+		{name: "health check over TLS given up", leaves: blocked, exitCode: 1, script: `give_up curl $TLS/hang || false`},
 	}
 }
 
 func listFailuresWithRemoteWork() []ending {
 	return []ending{
-		{name: "POST given up", leaves: blocked, exitCode: 124, script: `give_up curl -d v41 $PLAIN/hang`},
-		{name: "POST over TLS given up", leaves: blocked, exitCode: 124, script: `give_up curl -d v41 $TLS/hang`},
+		{name: "POST given up", leaves: blocked, exitCode: 1, script: `give_up curl -d v41 $PLAIN/hang || false`},
+		{name: "POST over TLS given up", leaves: blocked, exitCode: 1, script: `give_up curl -d v41 $TLS/hang || false`},
 		{name: "POST over TLS that the server drops", leaves: blocked, exitCode: 1, script: `curl -d v41 $TLS/drop || false`},
-		{name: "statement given up", leaves: blocked, exitCode: 124, script: `give_up psql -c "$LONG_STATEMENT"`},
-		{name: "statement in a tunnel given up", leaves: blocked, exitCode: 124, script: `open_tunnel; give_up psql -h localhost -p 5433 -c "$LONG_STATEMENT"`},
+		{name: "statement given up", leaves: blocked, exitCode: 1, script: `give_up psql -c "$LONG_STATEMENT" || false`},
+		{name: "statement in a tunnel given up", leaves: blocked, exitCode: 1, script: `open_tunnel; give_up psql -h localhost -p 5433 -c "$LONG_STATEMENT" || false`},
 		{name: "one of two parallel ssh", leaves: blocked, exitCode: 3, script: `ssh web1 "$LONG_COMMAND" & await_start; ssh web2 'exit 3'`},
+		{name: "ssh that times out", leaves: blocked, exitCode: 124, script: `give_up ssh web1 "$LONG_COMMAND"`},
 
 		// A limit: sshd acknowledges a command at once, and the script itself has closed the connection.
-		{name: "ssh given up", leaves: open, exitCode: 124, script: `give_up ssh web1 "$LONG_COMMAND"`},
+		{name: "ssh given up", leaves: open, exitCode: 1, script: `give_up ssh web1 "$LONG_COMMAND" || false`},
 	}
 }
 

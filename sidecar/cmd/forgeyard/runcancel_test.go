@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -58,6 +59,33 @@ func TestCancel_MakesAnOpenConnectionUnknown(t *testing.T) {
 			require.Equal(t, c.unknown, released(t, s).Unknown)
 		})
 	}
+}
+
+func TestCancel_IsReportedOnlyForACommandThatWasToldToEnd(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]lease.Interruption{
+		`exit 0`:                               "",
+		`exit 1`:                               "",
+		`sleep 1000 & exit 0`:                  "",
+		`sleep 1000 & exit 1`:                  "",
+		`sleep 1000 & kill $$`:                 lease.JobCancelled,
+		`sleep 1000 & timeout 0.01 sleep 1000`: lease.JobCancelled,
+	} {
+		t.Run(script, func(t *testing.T) {
+			t.Parallel()
+			s := sidecartest.Start(t, slow())
+			startRun(t, s.Socket, nil, "sh", "-c", script).end()
+			require.Equal(t, want, released(t, s).Result.Interruption)
+		})
+	}
+}
+
+func TestCancel_ByATimeoutStillKeepsTheScopeOnFailure(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	p := startRun(t, s.Socket, []string{"--keep-on-failure", "1h"}, "timeout", "0.01", "sleep", "1000")
+	p.end()
+	require.Contains(t, p.stderr(), "stays held for")
 }
 
 // cleaningTool saves its state after one TERM, when it can read a line from the file $0. It starts a child for that.

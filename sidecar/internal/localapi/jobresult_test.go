@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -36,4 +37,15 @@ func TestRelease_RejectsAnInvalidResultAndKeepsTheHold(t *testing.T) {
 		requireRefused(t, s, "/v1/release", `{"hold_key":"`+key+`",`+fields+`}`, http.StatusBadRequest, problem)
 	}
 	require.Empty(t, s.Authority.Releases())
+}
+
+func TestRelease_TakesTheExitCodeOfATimeoutForACancel(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	for code, want := range map[string]lease.Interruption{"124": lease.JobCancelled, "1": ""} {
+		key := acquire(t, s, `{"scope":"acme/environment:prod"}`).HoldKey
+		post(t, s, "/v1/release", `{"hold_key":"`+key+`","result":"failed","exit_code":`+code+`}`)
+		released := <-s.Authority.Releases()
+		require.Equal(t, want, released.Result.Interruption, code)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -121,6 +122,14 @@ const (
 
 	cancelledReason = "it was open when its job was told to end; the work behind it may go on"
 )
+
+// addCancelOfTimeout takes the exit code of timeout(1) for a cancel, if a release names none.
+func addCancelOfTimeout(r *pb.LocalReleaseRequest, now time.Time) {
+	const exitTimedOut = 124
+	if r.GetExitCode() == exitTimedOut && len(r.GetCancelledAt()) == 0 {
+		r.CancelledAt = append(r.CancelledAt, timestamppb.New(now))
+	}
+}
 
 func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (*pb.ReportCancelResponse, error) {
 	key, _, err := v.findCallerTerm(ctx, r.GetHoldKey())

@@ -260,6 +260,7 @@ func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Ke
 }
 
 func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.HoldEvent, error) {
+	addCancelOfTimeout(r, v.s.cfg.Clock.Now())
 	e, err := parseEnding(r)
 	if err != nil {
 		return nil, toStatus(err)

@@ -1235,10 +1235,10 @@ type LocalReleaseRequest struct {
 	// When the work was told to end, as by a signal; at most 100 times. Raw connections and tunnels that
 	// were open then get an unknown outcome.
 	CancelledAt []*timestamppb.Timestamp `protobuf:"bytes,1001,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
-	// How the work ended, for the history of the scope: succeeded or failed. It changes no decision. If it
+	// How the work ended, for the history of the scope: succeeded or failed. It also judges raw connections. If it
 	// is empty, the result is unknown, unless succeeded is true.
 	Result   string `protobuf:"bytes,1002,opt,name=result,proto3" json:"result,omitempty"`
-	ExitCode int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
+	ExitCode int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed. 124 counts as a cancel
 	// With cancelled_at: why the caller has ended processes, if nobody has cancelled the job. lease-lost: the
 	// lease was about to end. left-behind: the command had left them. Without cancelled_at, the value cancelled
 	// reports a cancel that makes no connection unknown.

@@ -28,6 +28,7 @@ type cancellation struct {
 	announced      bool        // the user knows for which processes the watcher waits
 	repeated       int         // signals since then
 	isAfterFailure bool        // the first time is that of processes which a failed command had left
+	hasTimedOut    bool        // the first time is that of the exit code of timeout(1)
 	mayBeAborted   bool        // an abort may have ended the command, and no signal has reached this process
 }
 
@@ -51,6 +52,9 @@ func (w *Watcher) ExitedAt() time.Time { return w.cancel.exitedAt }
 
 // WasCancelled reports whether the command was told to end while it ran. Call it after Watch.
 func (w *Watcher) WasCancelled() bool { return len(w.cancel.times) > 0 && !w.cancel.isAfterFailure }
+
+// HasOnlyTimedOut reports whether the only cancel was a timeout inside the command. Call it after Watch.
+func (w *Watcher) HasOnlyTimedOut() bool { return w.cancel.hasTimedOut && w.Asked == "" }
 
 // WhyUnfinished says for users why the exit code does not tell the outcome of the command's work: a signal
 // has asked it to end, or it has failed while a part of it still ran. Otherwise it returns "".
@@ -158,7 +162,9 @@ func (w *Watcher) noteExit() {
 		}
 	}
 	_, diedOfStopSignal := DescribeStopSignal(syscall.Signal(code - ExitOfSignal))
-	if diedOfStopSignal && len(w.cancel.times) == 0 { // somebody else has sent it
+	hasTimedOut := code == ExitTimedOut                                // timeout(1) hides its signal behind this code
+	if (diedOfStopSignal || hasTimedOut) && len(w.cancel.times) == 0 { // somebody else has sent it
+		w.cancel.hasTimedOut = hasTimedOut
 		w.cancel.addTime(w.Clock.Now())
 	}
 	mayHideAbort := code != 0 || w.AbortsFromLeaves // `ssh ... | tee log` exits with 0 although ssh was ended

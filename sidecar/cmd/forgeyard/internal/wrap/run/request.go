@@ -269,7 +269,8 @@ func (r *scopeRun) recordChosenDevices(h *client.Hold) {
 // whether it has done so.
 func (r *scopeRun) keepAfterFailure(ctx context.Context, c *client.Client, h *client.Hold, code int) bool {
 	period := r.flags.keepOnFailure.Time
-	if period == 0 || code == 0 || r.cancelled {
+	wasAborted := r.cancelled && !r.hasTimedOut // a test that hangs is a failure to look into
+	if period == 0 || code == 0 || wasAborted {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)

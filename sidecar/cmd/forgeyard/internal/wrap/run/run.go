@@ -82,6 +82,7 @@ type scopeRun struct {
 	outerSocket    string                  // see wrap.OuterSocket
 	killed         bool                    // the command, because the hold had ended
 	cancelled      bool                    // the last command was told to end while it ran
+	hasTimedOut    bool                    // only a timeout inside the command has done that
 	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
 	wasUnconfirmed bool                    // it was told to end, because its lease was about to
 	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
@@ -242,6 +243,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	r.drainNetwork(h)
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()
+	r.hasTimedOut = w.HasOnlyTimedOut()
 	r.cancelTimes = w.CancelTimes()
 	r.killedAt = time.Time{} // a check may have run before
 	if isKilledExitCode(g.Code()) {
