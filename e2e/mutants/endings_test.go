@@ -22,7 +22,7 @@ func endingGuards() []mutant {
 		{"no success settles a cancelled stream", "sidecar/journal/streams.go", " && !wasRetracted {", " && (!wasRetracted || true) {", forwarder + "TestJobSuccess_SettlesOnly"},
 		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/cmd/forgeyard/internal/wrap -run=TestAwaitLateAbort_Counts"},
 		{"SIGTERM after a failure is an abort", wrap + "watcher.go", "w.noteSignalAfterExit(s)", "", command + "TestAbort_"},
-		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortsFromLeaves && ", "if false && ", command + "TestAbort_"},
+		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortTime > 0 && ", "if false && ", command + "TestAbort_"},
 
 		{"a write that was left before a cancel is not cut", "sidecar/journal/cutwrites.go", "case !e.WriteLeftAt.Before(from):", "default:", "./sidecar/journal -run=TestMarkWritesCut_"},
 		{"a write of the cleanup is not cut", "sidecar/journal/cutwrites.go", "case e.StartedAt.After(to):", "case false:", "./sidecar/journal -run=TestMarkWritesCut_"},
@@ -33,6 +33,7 @@ func endingGuards() []mutant {
 
 		{"the exit code of timeout is a cancel", wrap + "cancel.go", "(diedOfStopSignal || hasTimedOut)", "diedOfStopSignal", command + "TestCancel_IsReportedOnly"},
 		{"a release with that code is a cancel", "sidecar/internal/localapi/release.go", "exitTimedOut = 124", "exitTimedOut = -1", "./sidecar/internal/localapi -run=TestRelease_TakesTheExit"},
+		{"SIGTERM on GitLab is an abort", wrap + "abort.go", "case cijob.IsGitLabContainer(p):", "case false:", command + "TestAbort_"},
 
 		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", " || c.restored {", " {", gate + " -run=TestHasReadAllWrites"},

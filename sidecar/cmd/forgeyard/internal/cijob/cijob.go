@@ -19,6 +19,12 @@ func IsJob(p cli.Process) bool {
 // IsJenkins reports whether p runs in a build of Jenkins.
 func IsJenkins(p cli.Process) bool { return p.Env("JENKINS_URL", "") != "" }
 
+// IsGitLabContainer reports whether p may run under the Docker executor of GitLab. No variable names the executor,
+// but the shell and ssh executors set CI_SHARED_ENVIRONMENT.
+func IsGitLabContainer(p cli.Process) bool {
+	return p.Env("GITLAB_CI", "") == "true" && p.Env("CI_SHARED_ENVIRONMENT", "") != "true"
+}
+
 // stepMembership returns a predicate for the processes of the step that self runs in. It is nil outside a
 // job, and where the runner signals each process itself, as those of Buildkite and Jenkins do.
 func stepMembership(p cli.Process, self observe.Stat) func(observe.Stat) bool {

@@ -167,7 +167,7 @@ func (w *Watcher) noteExit() {
 		w.cancel.hasTimedOut = hasTimedOut
 		w.cancel.addTime(w.Clock.Now())
 	}
-	mayHideAbort := code != 0 || w.AbortsFromLeaves // `ssh ... | tee log` exits with 0 although ssh was ended
+	mayHideAbort := code != 0 || w.AbortTime > 0 // `ssh ... | tee log` exits with 0 although ssh was ended
 	w.cancel.mayBeAborted = mayHideAbort && !w.Timeline.isCancelled()
 	if w.Timeline.isCancelled() {
 		w.Timeline.outlived = w.Clock.Boot()

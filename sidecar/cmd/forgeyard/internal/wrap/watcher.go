@@ -49,8 +49,8 @@ type Watcher struct {
 	Signals  <-chan os.Signal
 	Hold     Holding // the zero value: the command needs none
 	Timeline Timeline
-	// AbortsFromLeaves says that SIGTERM reaches this process only after the processes of the command.
-	AbortsFromLeaves bool
+	// AbortTime is how much later than the processes of the command this one may get SIGTERM. See FindAbortTime.
+	AbortTime time.Duration
 
 	say     func(format string, args ...any) // is Say, and never blocks
 	cancel  cancellation
@@ -193,8 +193,8 @@ func (w *Watcher) forwardSignal(s syscall.Signal) {
 		w.Timeline.killNow = true
 		return
 	}
-	if w.AbortsFromLeaves && s == syscall.SIGTERM && w.Asked == "" { // the command has outlasted the abort of its children
-		w.cancel.addAbortTimes(w.Clock.Now())
+	if w.AbortTime > 0 && s == syscall.SIGTERM && w.Asked == "" { // the command has outlasted the abort of its children
+		w.addAbortTimes()
 	}
 	if w.Timeline.pause.isActive() {
 		w.onStopSignalWhilePaused()

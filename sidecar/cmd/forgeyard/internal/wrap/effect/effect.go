@@ -180,8 +180,7 @@ const lossNoticeTimeout = time.Second
 
 // watchAndRecordOutcome watches the command until its end, and records the outcome.
 func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
-	w.Watch()
-	wrap.ReportCancelToOuterHolds(u.app, wrap.OuterSocket(u.app), w.CancelTimes())
+	w.WatchStep(u.app)
 	if w.Group.Code() == wrap.ExitOfSignal+int(syscall.SIGKILL) && !w.Lost { // the sidecar kills before it tells of the loss
 		w.Lost = clock.Wait(w.Hold.Ctx, u.clock, lossNoticeTimeout) != nil
 	}

@@ -180,8 +180,7 @@ const leftoverKillGrace = 10 * time.Second
 // it, was told to end early, or "".
 func (o *onceRun) watchCommand(g *supervise.Group, signals <-chan os.Signal) (told string) {
 	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Timeline: wrap.Timeline{Grace: cli.Period{Time: leftoverKillGrace, Given: true}}}
-	w.Watch()
-	wrap.ReportCancelToOuterHolds(o.app, wrap.OuterSocket(o.app), w.CancelTimes())
+	w.WatchStep(o.app)
 	return w.WhyUnfinished()
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
 // cancelVariable says when the job was cancelled. It is no flag, because the action and the component
@@ -32,5 +33,9 @@ func readCancelTimes(a *cli.App) []*timestamppb.Timestamp {
 	case value != "now":
 		a.Say("%s %q: must be now or @FILE. It counts as now", cancelVariable, value)
 	}
-	return []*timestamppb.Timestamp{timestamppb.New(at)}
+	var times []*timestamppb.Timestamp
+	for _, signalled := range wrap.ListAbortTimes(at, wrap.FindAbortTime(a.Process)) {
+		times = append(times, timestamppb.New(signalled))
+	}
+	return times
 }

@@ -231,7 +231,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: at.events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
-	w.AbortsFromLeaves = cijob.IsJenkins(r.app.Process)
+	w.AbortTime = wrap.FindAbortTime(r.app.Process)
 	w.Hold.Awaited = true // startCommand has registered it
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
