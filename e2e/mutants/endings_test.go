@@ -34,6 +34,9 @@ func endingGuards() []mutant {
 		{"the exit code of timeout is a cancel", wrap + "cancel.go", "(diedOfStopSignal || hasTimedOut)", "diedOfStopSignal", command + "TestCancel_IsReportedOnly"},
 		{"a release with that code is a cancel", "sidecar/internal/localapi/release.go", "exitTimedOut = 124", "exitTimedOut = -1", "./sidecar/internal/localapi -run=TestRelease_TakesTheExit"},
 		{"SIGTERM on GitLab is an abort", wrap + "abort.go", "case cijob.IsGitLabContainer(p):", "case false:", command + "TestAbort_"},
+		{"late bytes save no lost ssh session", forward + "conversation.go", "if c.isSSHLost {", "if false {", forwarder + "TestSSH_ThatItsClient"},
+		{"an outage stalls an ssh session", forward + "outcome.go", "c.wasSSHStalled.Store(true)", "", forwarder + "TestSSH_ThatAnOutage"},
+		{"a failure makes a stalled session unknown", "sidecar/node/releases.go", "if h.jobResult.Status == lease.JobFailed {", "if false {", command + "TestStalledSession_"},
 
 		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", " || c.restored {", " {", gate + " -run=TestHasReadAllWrites"},

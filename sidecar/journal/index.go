@@ -15,6 +15,7 @@ type index struct {
 	waiters   map[string][]chan struct{}
 	unacked   map[string]struct{} // effects whose state the authority has not acknowledged
 	reported  map[string]struct{} // effects that were reported to it while they were not settled
+	stalled   map[string]string   // the lease of each stream of MarkStalled, until that is retracted or pruned
 	recent    recentEffects
 }
 
@@ -53,6 +54,7 @@ func newIndex() index {
 	return index{
 		live: map[string]*record{}, byKey: map[callKey]string{}, unsettled: map[string]*unsettledEffects{},
 		copies: map[string]map[string]struct{}{}, waiters: map[string][]chan struct{}{}, unacked: map[string]struct{}{}, reported: map[string]struct{}{},
+		stalled: map[string]string{},
 	}
 }
 
@@ -148,6 +150,7 @@ func (x *index) forgetDropped(ids []string) {
 	for _, id := range ids {
 		delete(x.unacked, id)
 		delete(x.reported, id)
+		delete(x.stalled, id)
 		x.evictIfDone(id)
 	}
 }

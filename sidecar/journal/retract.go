@@ -52,6 +52,45 @@ func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string
 	}
 }
 
+// MarkStalled notes that an outage has kept the client of a stream from responding. A server behind a bastion may
+// have ended the session for that, although the stream ends cleanly. The mark does not outlast this process.
+func (j *Journal) MarkStalled(id string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if e, ok := j.index.get(id); ok {
+		j.index.stalled[id] = e.Lease
+	}
+}
+
+// RetractStalled makes the marked streams unknown that have succeeded under a lease whose job has failed.
+func (j *Journal) RetractStalled(lease string) {
+	const reason = "an outage stalled the ssh session, and then its job failed; its command may go on"
+	for _, id := range j.takeStalled(lease) {
+		e, _ := j.Get(id)
+		j.mu.Lock()
+		if latest, ok := j.index.get(id); ok {
+			e = latest
+		}
+		if e.State == effect.Succeeded {
+			e = j.replaceSuccessLocked(e, reason)
+			_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it
+		}
+		j.mu.Unlock()
+	}
+}
+
+func (j *Journal) takeStalled(lease string) (ids []string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for id, owner := range j.index.stalled {
+		if owner == lease {
+			ids = append(ids, id)
+			delete(j.index.stalled, id)
+		}
+	}
+	return ids
+}
+
 // replaceSuccessLocked records a new, unknown effect for a stream that has succeeded. It returns the stream as
 // reconciled. The stream itself cannot become unknown: the authority may have its success, and never goes back
 // from an outcome.
@@ -67,7 +106,7 @@ func (j *Journal) replaceSuccessLocked(stream effect.Effect, reason string) effe
 	j.markReportedLocked(stream.ID)
 	stream.State = effect.Reconciled
 	stream.Observed = effect.Unknown
-	stream.Reason = "unknown: its job was cancelled, see effect " + unknown.ID
+	stream.Reason = "unknown: its job did not finish, see effect " + unknown.ID
 	return stream
 }
 

@@ -77,6 +77,11 @@ func (k *Keeper) applyJournalWork(w *node.Work) {
 	for _, s := range w.Succeeded {
 		k.settleByJob(s)
 	}
+	if retractor, ok := journal.(stalledRetractor); ok {
+		for _, id := range w.Failed {
+			retractor.RetractStalled(id)
+		}
+	}
 	for _, id := range w.Crashed {
 		k.settleCrashedCommand(id)
 	}
@@ -93,6 +98,9 @@ func (k *Keeper) applyJournalWork(w *node.Work) {
 		})
 	}
 }
+
+// stalledRetractor is an Effects that knows which ssh sessions an outage has stalled.
+type stalledRetractor interface{ RetractStalled(lease string) }
 
 // jobSettler is an Effects that can settle raw connections by the result of their job.
 type jobSettler interface{ SettleByJob(lease, hold string) }

@@ -71,6 +71,9 @@ func (n *releases) onWorkStopped(h *hold) {
 	n.results.storeSuccess(h)
 	n.settleConnectionsIfSucceeded(h)
 	n.settleCommandIfCrashed(h)
+	if h.jobResult.Status == lease.JobFailed {
+		n.work.Failed = append(n.work.Failed, h.term.Lease)
+	}
 	n.accounts.countOwedEffects(h.lease) // the authority may wait for it already
 	other := n.sharing.findRemainingSharer(h)
 	switch {

@@ -30,6 +30,7 @@ type Work struct {
 	Undo      []string           // leases whose unknown effects a reset has undone
 	Resolve   []lease.Resolution // what others have seen of unknown effects
 	Succeeded []JobSuccess       // settle their raw connections, unless the sidecar has cut them
+	Failed    []string           // leases whose job has failed: make the ssh sessions unknown that an outage has stalled
 	Crashed   []string           // leases: settle their killed command, if the sidecar has read all else
 	Count     []Count            // answered by Counted
 

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
 // serveLikeSSH acknowledges a line, and closes when the client does.
@@ -171,4 +172,19 @@ func TestCancel_AReplacedJobCleansUpIfItsPolicyAllowsIt(t *testing.T) {
 	code, line := p.end()
 	require.Equal(t, cli.ExitSuperseded, code, line)
 	require.Zero(t, released(t, s).Unknown)
+}
+
+func TestStalledSession_IsUnknownOnlyAfterAFailureAndIsNoCancel(t *testing.T) {
+	t.Parallel()
+	for code, unknown := range map[string]int{"0": 0, "255": 1} {
+		s, accept := withConsole(t)
+		p := startRun(t, s.Socket, nil, "bash", "-c", startRemoteWork+"exit "+code)
+		server := accept()
+		s.Journal.MarkStalled(s.Journal.List(journal.Filter{})[0].ID)
+		serveLikeSSH(t, server)
+		p.end()
+		release := released(t, s)
+		require.Equal(t, unknown, release.Unknown, code)
+		require.Empty(t, release.Result.Interruption, code)
+	}
 }

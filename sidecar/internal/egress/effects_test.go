@@ -48,6 +48,8 @@ func (*record) MarkWriteLeft(string) {}
 
 func (*record) MarkWriteCut(string) {}
 
+func (*record) MarkStalled(string) {}
+
 func (*record) MarkJudgedByJob(_, _ string) {}
 
 func (r *record) Summarize(string) bool { return false }

@@ -34,6 +34,7 @@ type Journal interface {
 	MarkUnknownCause(id string, cause effect.UnknownCause)
 	MarkWriteLeft(id string)
 	MarkWriteCut(id string)
+	MarkStalled(id string)
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	SettleUnanswered(id, reason string) (effect.State, string)
 	Refuse(e effect.Effect, code string)

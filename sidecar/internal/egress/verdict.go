@@ -19,6 +19,7 @@ type Verdict struct {
 	HasCutWrite    bool // the end of a lease has cut an HTTP write that its client still waited for
 	HasNoOpenWrite bool // so no cancel makes it unknown
 	IsJudgedByJob  bool // a success of the job settles it. Never set it if the sidecar has cut the stream
+	WasStalled     bool // an outage may have ended it, so a failure of the job makes it unknown
 	WasRead        bool // the sidecar has read each request, and the response to each write. Set it only at the end
 }
 
@@ -46,6 +47,9 @@ func (l *RunningEffect) markRecord(r record, v Verdict) {
 	if v.HasCutWrite {
 		journal.MarkWriteLeft(r.effect.ID)
 		journal.MarkWriteCut(r.effect.ID)
+	}
+	if v.WasStalled {
+		journal.MarkStalled(r.effect.ID)
 	}
 	if v.WasRead {
 		r.lease.AddUnreadWrites(-1)

@@ -70,6 +70,8 @@ type connection struct {
 
 	// hasGivenUpWrite is true if the client or the server has left an HTTP write before any cut by the sidecar.
 	hasGivenUpWrite atomic.Bool
+	// wasSSHStalled is true if an ssh server has sent something during an outage, when its client could not respond.
+	wasSSHStalled atomic.Bool
 
 	isAttached atomic.Bool    // it carries the input and output of a process in the foreground
 	followers  sync.WaitGroup // of such processes

@@ -16,6 +16,8 @@ const (
 	maxGoodbyeBytes = 512
 	// giveUpAfter is the silence after which a caller has visibly waited for a response.
 	giveUpAfter = 500 * time.Millisecond
+	// minMissedKeepAlives tells an ssh client that has asked in vain from an idle one, which is silent only once.
+	minMissedKeepAlives = 2
 )
 
 // These begin a message, and have the same length.
@@ -44,6 +46,9 @@ type conversation struct {
 	hasSSHGreetingEnded bool // that of the caller
 	hasSSHSession       bool // the caller has sent more than its greeting, so a command may have started
 
+	closedAt  boottime.Instant // when the caller has ended its half; zero: it has not
+	isSSHLost bool             // the client has given up on a silent server. Nothing that arrives later changes that
+
 	// Since the provider's last message:
 	start      string           // the first bytes that the caller has sent
 	sentBytes  int              // all of them
@@ -51,6 +56,7 @@ type conversation struct {
 	lastSentAt boottime.Instant // zero: the caller has sent nothing
 	hasRequest bool             // the caller has sent more than control messages
 	hasWaited  bool             // and then it has been silent for giveUpAfter
+	silences   int              // how often it has been silent that long
 	isDropped  bool             // the provider has closed TLS under a request that had waited that long
 }
 
@@ -92,6 +98,9 @@ func (c *conversation) noteSSHSent(sent []byte) {
 
 // noteReceived takes data of the provider. The closing messages of TLS are no response.
 func (c *conversation) noteReceived(data []byte, hasCallerClosed bool, now boottime.Instant) {
+	if c.hasSSHSession && hasCallerClosed && c.silences >= minMissedKeepAlives {
+		c.isSSHLost = true // the network is back at once, and brings the responses that the client has missed
+	}
 	earlierDataBytes := c.received.dataBytes
 	largestRecord, plainBytes := c.received.scanRecords(data)
 	isCallerLeaving := hasCallerClosed || c.sent.endsWithAlert
@@ -109,13 +118,29 @@ func (c *conversation) noteReceived(data []byte, hasCallerClosed bool, now boott
 		c.start = ""
 	}
 	c.sentBytes, c.plainBytes = 0, 0
+	c.silences = 0
 	c.lastSentAt, c.hasRequest, c.hasWaited = 0, false, false
+}
+
+func (c *conversation) noteCallerClosed(now boottime.Instant) {
+	c.noteSilenceUntil(now)
+	c.closedAt = now
+}
+
+// noteProviderSilentUntil comes before any data or end of the provider. An ssh server that can be reached closes
+// right after its client. If it has not, the session is judged as a release at that moment would have judged it.
+func (c *conversation) noteProviderSilentUntil(now boottime.Instant) {
+	isLate := c.closedAt != 0 && now.Sub(c.closedAt) >= goodbyeTimeout
+	if isLate && c.hasSSHSession {
+		c.isSSHLost = c.hasGivenUp(providerStillOpen)
+	}
 }
 
 // noteSilenceUntil takes a moment at which the caller has sent a control message, or has closed.
 func (c *conversation) noteSilenceUntil(now boottime.Instant) {
 	if c.isSilentUntil(now) {
 		c.hasWaited = true
+		c.silences++
 	}
 }
 
@@ -144,6 +169,9 @@ const (
 // hasGivenUp reports whether a caller that has closed the connection left a request without a response.
 // The worse the end, the less evidence that takes.
 func (c *conversation) hasGivenUp(end providerEnd) bool {
+	if c.isSSHLost {
+		return true
+	}
 	switch end {
 	case providerClosed:
 		return c.hasRequest && c.hasWaited

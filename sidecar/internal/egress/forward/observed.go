@@ -181,12 +181,14 @@ type observedProvider struct {
 
 func (p observedProvider) Read(b []byte) (int, error) {
 	n, err := p.Duplex.Read(b)
+	p.mu.Lock()
+	now := p.clock.Boot()
+	p.conversation.noteProviderSilentUntil(now)
 	if n > 0 {
-		p.mu.Lock()
-		p.conversation.noteReceived(b[:n], p.hasCallerClosed(), p.clock.Boot())
+		p.conversation.noteReceived(b[:n], p.hasCallerClosed(), now)
 		p.calls.noteReceived(b[:n])
-		p.mu.Unlock()
 	}
+	p.mu.Unlock()
 	if errors.Is(err, io.EOF) { // the kernel reports a reset only once
 		err = cmp.Or(p.hangUpError(), err)
 	}
@@ -224,7 +226,7 @@ func (p observedProvider) Write(b []byte) (int, error) {
 // CloseWrite implements egress.Duplex: the caller has ended its half.
 func (p observedProvider) CloseWrite() error {
 	p.mu.Lock()
-	p.conversation.noteSilenceUntil(p.clock.Boot())
+	p.conversation.noteCallerClosed(p.clock.Boot())
 	p.calls.noteCallerClosed()
 	p.leftWaiting = p.leftWaiting || p.ctx.Err() != nil // a cut ends the caller's half too
 	close(p.callerClosed)

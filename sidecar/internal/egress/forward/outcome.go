@@ -2,6 +2,7 @@ package forward
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -38,6 +39,7 @@ func (c *connection) decideVerdict(state effect.State, reason string, wasCut boo
 		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true}
 	}
 	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(), WasRead: c.observer.hasAllResponses()}
+	v.WasStalled = c.wasSSHStalled.Load()
 	switch {
 	case unansweredWrite == "":
 		v.IsJudgedByJob = state == effect.Unknown && !wasCut
@@ -67,6 +69,10 @@ func (c *connection) isEndedByLease(err error) bool {
 	return wasRefused || c.guard.WasCut()
 }
 
+func (c *connection) isUncertain() bool {
+	return slices.ContainsFunc(c.permit.Leases(), gate.Permit.IsUncertain)
+}
+
 // noteHalfEnded takes the end of the caller's or the provider's half. It reports whether that side is the first to
 // give up an HTTP write. The journal needs that at once, because a crash would make the write look cut.
 func (c *connection) noteHalfEnded() (givesUpWrite bool) {
@@ -77,7 +83,8 @@ func (c *connection) noteHalfEnded() (givesUpWrite bool) {
 	return !c.hasGivenUpWrite.Swap(true)
 }
 
-// providerMarker is the provider's side of a connection. It records a write that the provider drops.
+// providerMarker is the provider's side of a connection. It records a write that the provider drops, and an ssh
+// session that an outage stalls.
 type providerMarker struct {
 	socketConn
 	link *connection
@@ -86,6 +93,9 @@ type providerMarker struct {
 func (p providerMarker) Read(b []byte) (int, error) {
 	n, err := p.socketConn.Read(b)
 	c := p.link
+	if n > 0 && c.observer.hasSSHSession() && c.isUncertain() {
+		c.wasSSHStalled.Store(true)
+	}
 	if err != nil && c.noteHalfEnded() {
 		c.life.Mark(egress.Verdict{Cause: effect.CauseConnectionWrite})
 		c.life.AppendOutcome()

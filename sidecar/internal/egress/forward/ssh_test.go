@@ -4,10 +4,12 @@ import (
 	"io"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 const sshGreeting = "SSH-2.0-client\r\n"
@@ -106,4 +108,62 @@ func TestSSH_ThatTheServerHasEndedIsUnknownUnderAnInnerLease(t *testing.T) {
 	require.Equal(t, []effect.State{effect.Unknown}, inner.listStates())
 	r.journal.SettleByJob(inner.hold.Term.Lease, "")
 	require.Equal(t, []effect.State{effect.Reconciled}, inner.listStates())
+}
+
+func TestSSH_ThatItsClientHasGivenUpStaysUnknownWhenTheNetworkIsBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		keepAlives int
+		isLate     bool
+		response   string
+		blocks     bool
+	}{
+		"a late end":                     {keepAlives: 1, isLate: true, blocks: true},
+		"a late response":                {keepAlives: 1, isLate: true, response: "alive", blocks: true},
+		"responses just after the close": {keepAlives: 3, response: "alive", blocks: true},
+		"the goodbye of a bastion":       {keepAlives: 1, response: "closed"},
+	} {
+		r := greetSSH(t, setupPatient)
+		for range c.keepAlives {
+			r.send("are you alive?")
+			r.skipped.Add(int64(patience))
+		}
+		r.closeByJob()
+		delay := -patience // no time passes, even on a machine that freezes
+		if c.isLate {
+			delay = time.Second
+		}
+		r.skipped.Add(int64(delay))
+		write(t, r.provider, c.response)
+		require.NoError(t, r.provider.Close())
+		require.Equal(t, c.blocks, r.isBlocking(), name)
+		r.journal.SettleByJob(r.hold.Term.Lease, "")
+		require.False(t, r.isBlocking(), "the job has succeeded")
+	}
+}
+
+func TestSSH_ThatAnOutageHasStalledIsUnknownIfItsJobFails(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		greeting string
+		state    ownership.State
+		blocks   bool
+	}{
+		"ssh in an outage": {sshGreeting, ownership.Uncertain, true},
+		"ssh without one":  {sshGreeting, ownership.Owned, false},
+		"another protocol": {"hello", ownership.Uncertain, false},
+	} {
+		r := sendFirstRequest(t, c.greeting)
+		r.send("deploy")
+		r.publish(func(term *ownership.Term) { term.State = c.state })
+		r.respond("the channel is closed")
+		r.publish(func(*ownership.Term) {})
+		r.closeByJob()
+		require.NoError(t, r.provider.Close())
+		r.idle()
+		r.journal.RetractStalled("another lease")
+		require.False(t, r.isBlocking(), name)
+		r.journal.RetractStalled(r.hold.Term.Lease)
+		require.Equal(t, c.blocks, r.isBlocking(), name)
+	}
 }
