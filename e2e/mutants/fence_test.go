@@ -22,7 +22,7 @@ func fenceGuards() []mutant {
 		{"one lease that refuses a call refuses it for the job", permit, "releaseAll(added)\n\t\t\treturn nil, refused", "continue", proxy + "TestLeases_"},
 		{"a connection gets the later leases of its job", permit, "return p.addMissingLocked()", "return nil", forwarder + "TestLeases_ALater"},
 		{"an outcome counts for each lease", "sidecar/internal/egress/effects.go", "l.settleRecord(r, state, reason, status)", "l.settleRecord(r, effect.Succeeded, reason, status)", forwarder + "TestLeases_TheLoss"},
-		{"a released lease gets the outcome so far", release, "p.effect.endUnderLocked(lease, judge())", "p.effect.endUnderLocked(lease, JudgeAsSucceeded())", forwarder + "TestLeases_ARequestThat"},
+		{"a released lease gets the outcome so far", release, "p.effect.endUnderLocked(lease, judge(lease))", "p.effect.endUnderLocked(lease, JudgeAsSucceeded(lease))", forwarder + "TestLeases_ARequestThat"},
 		{"no connection outlasts the last lease that may use its provider", release, "s.HangUp()\n\t\t\t\treturn", "return", forwarder + "TestLeases_AConnectionEndsWith"},
 		{"the longest path decides for every spelling", "sidecar/internal/egress/proxy/proxy.go", "p.checkSharedServer(&c)", "(*gate.Refusal)(nil)", proxy + "TestLeases_ABaseURL"},
 		{"a success settles no connection that the sidecar has cut", "sidecar/internal/egress/forward/outcome.go", " && !wasCut", "", forwarder + "TestJobSuccess_"},

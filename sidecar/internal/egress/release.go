@@ -24,8 +24,10 @@ type Stream struct {
 	IsAbandoned func() bool
 	// IsIdle reports whether the provider has all that was written, and no end is due.
 	IsIdle func() bool
+	// AwaitGoodbye gives its client a moment to close, if the release of a lease would leave it unknown. It may be nil.
+	AwaitGoodbye func(released gate.Permit)
 	// Judge returns the outcome so far.
-	Judge func() Verdict
+	Judge func(released gate.Permit) Verdict
 }
 
 // EndAtRelease hangs a stream up when its last lease is released. While the job has another lease that may use the
@@ -40,6 +42,9 @@ func (l *RunningEffect) EndAtRelease(ctx context.Context, s Stream) (cancel func
 				return
 			}
 			go func() {
+				if s.AwaitGoodbye != nil {
+					s.AwaitGoodbye(lease)
+				}
 				l.awaitQuiet(ctx, s)
 				if ctx.Err() == nil && !l.Permit.leaveLease(lease, s.Judge) {
 					s.HangUp()
@@ -90,7 +95,7 @@ func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
 
 // leaveLease ends the call under one lease, with the outcome that judge returns. It returns false if the call has no
 // other lease.
-func (p *Permit) leaveLease(lease gate.Permit, judge func() Verdict) bool {
+func (p *Permit) leaveLease(lease gate.Permit, judge func(gate.Permit) Verdict) bool {
 	p.changing.Lock()
 	defer p.changing.Unlock()
 	if p.isDone || !slices.Contains(p.Leases(), lease) {
@@ -103,7 +108,7 @@ func (p *Permit) leaveLease(lease gate.Permit, judge func() Verdict) bool {
 		return false
 	}
 	if p.effect != nil {
-		p.effect.endUnderLocked(lease, judge())
+		p.effect.endUnderLocked(lease, judge(lease))
 		p.effect.AppendOutcome()
 	}
 	p.removeLeaseLocked(lease)

@@ -90,4 +90,4 @@ func (l *RunningEffect) MarkWriteLeft() {
 }
 
 // JudgeAsSucceeded is the Stream.Judge of a call that owes a released lease nothing.
-func JudgeAsSucceeded() Verdict { return Verdict{State: effect.Succeeded} }
+func JudgeAsSucceeded(gate.Permit) Verdict { return Verdict{State: effect.Succeeded} }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -59,9 +60,10 @@ type connection struct {
 	cancel context.CancelFunc
 	guard  *egress.GuardedConn
 
-	arrived  boottime.Instant
-	observer *observer
-	written  int64 // to the provider
+	firstLeases []gate.Permit // under which it began
+	arrived     boottime.Instant
+	observer    *observer
+	written     int64 // to the provider
 
 	stopped     atomic.Bool // the sidecar has ended it, because it stops
 	lingered    atomic.Bool // the caller had closed it before the release, and the provider has not
@@ -91,6 +93,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 		return
 	}
 	c := &connection{f: f, dest: w, life: life, permit: life.Permit, caller: from.connectedSocket(), arrived: arrived}
+	c.firstLeases = life.Permit.Leases()
 	defer c.followers.Wait()
 	isAccepted, err := c.dialAndForward(from)
 	if c.written == 0 {
@@ -174,7 +177,12 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	}
 	c.guard = c.f.guardDeadline(c.ctx, c.permit, c.resetBothSides)
 	defer c.guard.Release()
-	defer c.life.EndAtRelease(c.ctx, egress.Stream{HangUp: c.closeAtRelease, IsIdle: c.isDelivered, Judge: c.judgeSoFar})()
+	defer c.life.EndAtRelease(c.ctx, egress.Stream{
+		HangUp:       c.closeAtRelease,
+		IsIdle:       c.isDelivered,
+		AwaitGoodbye: c.awaitSSHGoodbye,
+		Judge:        c.judgeSoFar,
+	})()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
 		return false, err
@@ -272,6 +280,20 @@ func (c *connection) closeAtRelease() {
 	default:
 		c.hangUpAtRelease(caller)
 	}
+}
+
+// awaitSSHGoodbye gives that moment at the release of a lease that is not the last one.
+func (c *connection) awaitSSHGoodbye(released gate.Permit) {
+	if c.hasOpenSSHOf(released) {
+		c.observer.awaitGoodbye()
+	}
+}
+
+// hasOpenSSHOf reports whether the client still has an ssh session that began under a lease. An older session, such
+// as a tunnel, is the work of another part of the job.
+func (c *connection) hasOpenSSHOf(lease gate.Permit) bool {
+	isOpen := c.observer.hasSSHSession() && !egress.HasPeerClosed(c.loadCaller())
+	return isOpen && slices.Contains(c.firstLeases, lease)
 }
 
 // hangUpAtRelease gives the provider a moment to end its half.

@@ -37,7 +37,8 @@
 //     TestOutcome_AResetWhileTheJobWaitsIsUnknown), and if the sidecar ends it
 //     (TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown). It is failed when nothing was sent.
 //   - An ssh session is unknown if the provider or a release ends it before its client, also cleanly
-//     (TestSSH_IsDoneOnlyIfItsClientEndsIt).
+//     (TestSSH_IsDoneOnlyIfItsClientEndsIt). The other tests with that prefix have the sessions that were lost,
+//     and those under an inner lease.
 //   - An outcome does not depend on how TCP splits the bytes (TestOutcome_DoesNotDependOnHowTCPSplitsTheBytes).
 //   - What a provider sent before it closed the connection reaches the caller, also in the
 //     middle of an upload (TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives).

@@ -22,9 +22,9 @@ func (c *connection) judgeConnection(err error) egress.Verdict {
 }
 
 // judgeSoFar returns the verdict for a released lease, while the connection goes on under another one. What is
-// still in use belongs to another part of the job.
-func (c *connection) judgeSoFar() egress.Verdict {
-	state, reason := c.classifySoFar()
+// still in use belongs to another part of the job, unless it is an ssh session that began under this lease.
+func (c *connection) judgeSoFar(released gate.Permit) egress.Verdict {
+	state, reason := c.classifySoFar(released)
 	isInUse := state == effect.Succeeded && !egress.HasPeerClosed(c.loadCaller())
 	if state == effect.Failed || isInUse {
 		return egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
@@ -156,7 +156,7 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
 		return effect.Succeeded, ""
 	case c.releasedSSH.Load():
-		return effect.Unknown, "the ssh session was still open at the release; its command may go on"
+		return effect.Unknown, sshOpenReason
 	case c.observer.isSSHEndedByProvider() && (err == nil || isEndedByProvider):
 		return effect.Unknown, sshEndedReason
 	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
@@ -173,11 +173,12 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 
 const (
 	givenUpReason  = "the job closed it without a response to its last request"
+	sshOpenReason  = "the ssh session was still open at the release; its command may go on"
 	sshEndedReason = "the server or the network ended the ssh session; its command may go on"
 )
 
 // classifySoFar is classifyOutcome for a connection that has not ended.
-func (c *connection) classifySoFar() (effect.State, string) {
+func (c *connection) classifySoFar(released gate.Permit) (effect.State, string) {
 	caller := c.loadCaller()
 	switch {
 	case caller == nil:
@@ -186,6 +187,8 @@ func (c *connection) classifySoFar() (effect.State, string) {
 		return effect.Succeeded, ""
 	case c.observer.isSSHEndedByProvider():
 		return effect.Unknown, sshEndedReason
+	case c.hasOpenSSHOf(released):
+		return effect.Unknown, sshOpenReason
 	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
 		return effect.Unknown, givenUpReason
 	case egress.HasPeerClosed(caller) && !c.isDelivered():

@@ -167,3 +167,25 @@ func TestSSH_ThatAnOutageHasStalledIsUnknownIfItsJobFails(t *testing.T) {
 		require.Equal(t, c.blocks, r.isBlocking(), name)
 	}
 }
+
+func TestSSH_ThatIsOpenAtAnInnerReleaseIsUnknownIfItBeganUnderThatLease(t *testing.T) {
+	t.Parallel()
+	url, accepted := device(t)
+	b := setupWithTimeouts(t, url)
+	connect := func() openRequest {
+		r := openRequest{bench: b, job: b.dial(), provider: <-accepted}
+		r.send(sshGreeting + "login")
+		r.respond("welcome")
+		return r
+	}
+	tunnel := connect()
+	inner := b.addLease("acme/environment:prod")
+	exchange(t, tunnel.job, tunnel.provider)
+	deployment := connect()
+	inner.release()
+	inner.idle()
+	require.ElementsMatch(t, []effect.State{effect.Succeeded, effect.Unknown}, inner.listStates())
+	exchange(t, deployment.job, deployment.provider)
+	b.journal.SettleByJob(inner.hold.Term.Lease, "")
+	require.NotContains(t, inner.listStates(), effect.Unknown, "its job has succeeded")
+}

@@ -387,11 +387,11 @@ func (s *mutation) toStream(hangUp func()) egress.Stream {
 	return egress.Stream{
 		HangUp: hangUp,
 		IsIdle: func() bool { return !egress.HasUnackedBytes(s.conn.raw) && !isAbandoned() },
-		Judge: func() egress.Verdict {
+		Judge: func(released gate.Permit) egress.Verdict {
 			if isAbandoned() {
 				return egress.Verdict{State: effect.Unknown, Reason: "its caller had left it before its end"}
 			}
-			return egress.JudgeAsSucceeded()
+			return egress.JudgeAsSucceeded(released)
 		},
 	}
 }
