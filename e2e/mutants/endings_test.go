@@ -38,6 +38,7 @@ func endingGuards() []mutant {
 		{"an outage stalls an ssh session", forward + "outcome.go", "c.wasSSHStalled.Store(true)", "", forwarder + "TestSSH_ThatAnOutage"},
 		{"a failure makes a stalled session unknown", "sidecar/node/releases.go", "if h.jobResult.Status == lease.JobFailed {", "if false {", command + "TestStalledSession_"},
 		{"an inner release leaves its open ssh session unknown", forward + "outcome.go", "case c.hasOpenSSHOf(released):", "case false:", forwarder + "TestSSH_ThatIsOpen"},
+		{"a connection counts for a later lease", "sidecar/internal/egress/effects.go", "records...)\n\tl.countSentWrites(records)", "records...)", forwarder + "TestLeases_ALaterOneCounts"},
 
 		{"a crash after an unread write blocks", "sidecar/gate/sent.go", " && c.unread.Load() == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after a restart of the sidecar blocks", "sidecar/gate/sent.go", " || c.restored {", " {", gate + " -run=TestHasReadAllWrites"},

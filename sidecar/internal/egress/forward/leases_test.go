@@ -193,3 +193,15 @@ func TestLeases_AWriteWithoutAResponseStaysUnknownForTheReleasedOne(t *testing.T
 	b.journal.SettleByJob(other.hold.Term.Lease, "")
 	require.Equal(t, []effect.State{effect.Unknown}, other.listStates())
 }
+
+func TestLeases_ALaterOneCountsTheConnectionAsAnUnreadWrite(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t)
+	job, provider := connect()
+	later := b.addLease("acme/environment:prod").hold.Term.Lease
+	require.True(t, b.gate.HasReadAllWrites(later))
+	exchange(t, job, provider)
+	require.False(t, b.gate.HasReadAllWrites(later), "a crash must block the later scope")
+	sent, _ := b.gate.CountSentWrites(later)
+	require.EqualValues(t, 1, sent)
+}
