@@ -42,6 +42,7 @@ func core() []mutant {
 		{"a late renewal counts", "sidecar/node/heartbeat.go", "if isRenewal &&", "if isRenewal && false &&", story("slow-commits-outlast-an-attempt")},
 		{"an epoch of two nodes stops a quick resume", "authority/internal/coordinator/nodes/resume.go", "holder != w.Node {", `holder == "" {`, "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},
 		{"a heartbeat makes the last changes durable", "sidecar/node/storage.go", "n.work.Write.Sync || needsSync", "n.work.Write.Sync || needsSync && false", story("restore-forgets-a-scope")},
+		{"only its own tenant resumes a session", "authority/internal/coordinator/nodes/resume.go", " && lease.SameNode(s.Tenants, r.Tenants)", "", "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},
 		{"only its own node resumes a session", "authority/internal/coordinator/nodes/resume.go", "isOwn := s.Node == r.Node && ", "isOwn := ", "./authority/internal/coordinator/nodes -run=TestRegister_Resumes"},
 		{"a late reading of the store's clock expires nothing", "authority/internal/engine/storeclock/watch.go", "case mayHideStep,", "case mayHideStep && false,", storeClock},
 		{"a late refusal is dropped (FC-57)", "sidecar/node/heartbeat.go", "if r.To.Number != n.message {", "if false {", node + " -run=TestFC57_ALateRefusal"},

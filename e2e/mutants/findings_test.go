@@ -171,6 +171,7 @@ func unsimulated() []struct{ guard, why string } {
 		{"a gate opens only under a certain session", "the gate refuses calls under an uncertain session anyway"},
 		{"a late refusal is dropped (FC-57)", "a late refusal can only end the session, which is safe (TestFC57_ALateRefusalEndsNoSession)"},
 		{"an epoch of two nodes stops a quick resume", "it takes two histories of one generation, which the assumptions exclude (TestRegister_ResumesOnlyAfterAnEpochOfTwoNodesIsQuarantined)"},
+		{"only its own tenant resumes a session", "no simulated node names the session of another one (TestRegister_ResumesNoSessionOfTheSameNameInAnotherTenant)"},
 		{"only its own node resumes a session", "no simulated node names the session of another one (TestRegister_ResumesNoSessionOfAnotherNode)"},
 		{"a late reading of the store's clock expires nothing", "a step must hide in a late reading just before an expiry; no history tried hits it (TestObserve_PausesForAStepBehindAVagueFirstReading)"},
 		{"a release waits for the calls in flight (FC-103)", "every simulated call is in the journal, which the release waits for too"},

@@ -122,3 +122,24 @@ func TestRegister_ResumesOnlyAfterAnEpochOfTwoNodesIsQuarantined(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, lease.Quarantined, view.Record.State)
 }
+
+func TestRegister_ResumesNoSessionOfTheSameNameInAnotherTenant(t *testing.T) {
+	t.Parallel()
+	b := newResumeBed(t)
+	namesake := nodes.Caller{Node: b.node.Node, Tenants: []string{"initech"}}
+	registration := nodes.Registration{
+		CommandID: ulid.Make().String(),
+		Nonce:     b.node.Node,
+		BootID:    "boot",
+		TTL:       time.Minute,
+	}
+	_, _, err := b.Nodes.Register(t.Context(), namesake, registration) // only a known node resumes without a commit
+	require.NoError(t, err)
+
+	registration.CommandID = ulid.Make().String()
+	registration.Resume = b.node.Session
+	a, _, err := b.Nodes.Register(t.Context(), namesake, registration)
+	require.NoError(t, err)
+	hasResumed := a.Code == lease.Resumed && a.Session.ID == b.node.Session
+	require.False(t, hasResumed)
+}
