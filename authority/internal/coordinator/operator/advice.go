@@ -150,13 +150,10 @@ func adviseExpired(x Explanation) []string {
 	if x.GraceLeft > 0 {
 		return append(out, adviseGrace(x)...)
 	}
-	switch x.Policy.OnUncleanEnd {
-	case lease.FreeAfter:
+	if x.Policy.OnUncleanEnd == lease.FreeAfter {
 		out = append(out, fmt.Sprintf("You can acquire the scope: the lease ends %s after its expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay))
-	case lease.ReconcileAfter:
-		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until somebody has checked what the holder left behind (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
-	case lease.CleanAfter:
-		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until it has been reset (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
+	} else {
+		out = append(out, fmt.Sprintf("%s after the expiry %s", x.Policy.LockDelay, describeBlockAfterLoss(x)))
 	}
 	return append(out, "The node can still renew its lease until another request asks for the scope.")
 }
@@ -170,14 +167,22 @@ func adviseGrace(x Explanation) []string {
 			fmt.Sprintf("The node can still renew its lease until another request is granted the scope, or until its grace ends in %s.", left),
 		}
 	}
+	return []string{
+		fmt.Sprintf("The grace of its session ends in %s. Until then requests wait, and the node can still renew its lease.", left),
+		"After the grace " + describeBlockAfterLoss(x),
+	}
+}
+
+// describeBlockAfterLoss ends a sentence on what follows if the holder's node stays silent.
+func describeBlockAfterLoss(x Explanation) string {
+	if x.TimesLoss {
+		return fmt.Sprintf("the scope waits for %s (reopen_after). Then it reopens, unless the node has reported a write that needs a check.", x.Policy.ReopenAfter)
+	}
 	until := "an operator has checked what the holder left behind"
 	if x.Policy.OnUncleanEnd == lease.CleanAfter {
 		until = "it has been reset"
 	}
-	return []string{
-		fmt.Sprintf("The grace of its session ends in %s. Until then requests wait, and the node can still renew its lease.", left),
-		fmt.Sprintf("After the grace the scope is blocked until %s (policy %s).", until, x.Policy.OnUncleanEnd),
-	}
+	return fmt.Sprintf("the scope is blocked until %s (policy %s).", until, x.Policy.OnUncleanEnd)
 }
 
 func adviseDraining(x Explanation) []string {
@@ -195,6 +200,9 @@ func adviseDraining(x Explanation) []string {
 func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
+	}
+	if x.Policy.AllowsTimedBlocks() && x.Policy.CoversInterruptions {
+		return fmt.Sprintf(" If the job may have started remote work, the scope first waits for %s (reopen_after).", x.Policy.ReopenAfter)
 	}
 	const mayBlock = " If a command is killed or an outcome stays unknown, the scope is blocked instead, until somebody reopens it"
 	if x.Policy.AllowsTimedBlocks() {

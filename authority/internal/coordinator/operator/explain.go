@@ -44,6 +44,7 @@ type Explanation struct {
 	PlannedEnd time.Time     // of the holder's lease: that limit, or the end of a loan; zero: none
 	EndsIn     time.Duration // until the holder's lease ends if it is not renewed again
 	GraceLeft  time.Duration // until the grace of the holder's lease is over; zero: it has none
+	TimesLoss  bool          // the time of reopen_after follows if the holder's runner is lost
 	Drain      *Drain
 	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
 	Reached    bool                      // the holder's sidecar answered
@@ -166,6 +167,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	x.PlannedEnd = l.PlannedEnd()
 	x.EndsIn = max(f.ForecastEnd(x.Policy, l, s).Sub(f.Now), 0)
 	x.GraceLeft = f.GraceLeft(l, s)
+	x.TimesLoss = f.MayReopenWithoutReport(x.Policy, view.Record, l)
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}

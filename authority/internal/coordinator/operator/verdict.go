@@ -16,7 +16,7 @@ type Step string
 const (
 	StepAwaitTime     Step = "await-time"     // the time of reopen_after runs
 	StepAwaitReset    Step = "await-reset"    // a reset hook takes the scope
-	StepAwaitReports  Step = "await-reports"  // the pause after a data loss is not over
+	StepAwaitReports  Step = "await-reports"  // the report of a node is due, or the pause after a data loss is not over
 	StepUndrain       Step = "undrain"        // a drain stops the retries of a reset
 	StepRepairDevice  Step = "repair-device"  // the reset keeps failing, and is still retried
 	StepResetByHand   Step = "reset-by-hand"  // no hook is expected to reset the scope
@@ -47,6 +47,7 @@ type Verdict struct {
 	obstacle       *lease.Lease
 	isAfterRestore bool
 	mayGetTime     bool
+	dueNode        string
 	pause          time.Duration
 	site           SiteState
 }
@@ -100,6 +101,7 @@ func (f ClosureFacts) Judge() Closure {
 		c.ReopensIn = block.ReopensIn(f.Now).Round(time.Second)
 		c.Verdict.OverdueAt = block.LateAt().Add(block.After)
 	}
+	c.Verdict.dueNode, _ = f.Rules.FindDueReport(f.Record, f.Unsettled)
 	c.Verdict.Step = f.findStep(c)
 	c.Verdict.Actor = f.findActor(c.Verdict.Step)
 	return c
@@ -132,6 +134,8 @@ func (f ClosureFacts) findStep(c Closure) Step {
 	case c.ReopensIn > 0:
 		return StepAwaitTime
 	case len(f.Silent) > 0 && f.Pause > 0: // every node counts as silent during the pause
+		return StepAwaitReports
+	case c.Verdict.dueNode != "":
 		return StepAwaitReports
 	case c.Reset == nil:
 		return StepCheckProvider

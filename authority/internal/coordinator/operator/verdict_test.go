@@ -100,3 +100,13 @@ func TestJudge_TheTimeOfALostRunnerNeedsNoReport(t *testing.T) {
 	require.Equal(t, ActorNobody, c.Verdict.Actor)
 	require.NotContains(t, joinAdvice(c), "report")
 }
+
+func TestJudge_NobodyActsWhileAReportIsDue(t *testing.T) {
+	t.Parallel()
+	c := judgeChanged(func(f *ClosureFacts) {
+		f.Unsettled[0].Accounted = false
+		f.Unsettled[0].Marks = lease.Marks{"report-due": f.Now.Add(time.Second).Format(time.RFC3339Nano)}
+	})
+	require.Equal(t, ActorNobody, c.Verdict.Actor)
+	require.Contains(t, joinAdvice(c), "A report of node node-a may reopen it")
+}

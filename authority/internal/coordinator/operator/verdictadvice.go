@@ -52,7 +52,7 @@ func (c Closure) describeStatus() []string {
 	case StepAwaitTime:
 		out = append(out, lease.AdviseAtTimedBlock(c.ReopensIn))
 	case StepAwaitReports:
-		out = append(out, c.describePause())
+		out = append(out, c.describeAwaitedReports())
 	case StepAwaitReset:
 		out = append(out, "No job gets the scope yet: "+c.Reset.String()+". No operator is needed, and waiting jobs keep their positions")
 	case StepUndrain:
@@ -71,7 +71,10 @@ func (c Closure) describeStatus() []string {
 	return toSentences(out...)
 }
 
-func (c Closure) describePause() string {
+func (c Closure) describeAwaitedReports() string {
+	if node := c.Verdict.dueNode; node != "" {
+		return "A report of node " + node + " may reopen it in a moment. Run this command again after that"
+	}
 	text := fmt.Sprintf("The nodes report their unfinished requests in %s", coordinator.RoundForDisplay(c.Verdict.pause))
 	if c.Cause == CauseHistoryCut && !c.Verdict.isAfterRestore {
 		text += ", and a scope without any then reopens by itself"
