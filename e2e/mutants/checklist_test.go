@@ -9,7 +9,7 @@ func checklistGuards() []mutant {
 	const checklistTests = rules + " -run=Checklist"
 	return []mutant{
 		{"I7: an idempotency key needs an outcome", checklist, `return e.Key != "" || decidesOrdinal`, "return decidesOrdinal", storyBreaks("hasty-reopening-over-an-unknown-effect", "I6")},
-		{"a killed command with an ordinal needs an outcome", checklist, "e.IsKilledCommand() && l.Ordinal != 0", "false", checklistTests},
+		{"a killed command with an ordinal needs an outcome", checklist, "e.IsCommand() && l.Ordinal != 0", "false", checklistTests},
 		{"I6: no checklist is final before its node has reported", checklist, "return l.Accounted && l.Exclusive", "return l.Exclusive", checklistTests},
 		{"I6: no checklist of several holders is final", checklist, " && l.Exclusive", "", checklistTests},
 		{"I6: no checklist is final after a failed check", checklist, " && l.Purpose == Work", "", checklistTests},

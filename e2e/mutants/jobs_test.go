@@ -31,7 +31,7 @@ func leftoverGuards() []mutant {
 	return []mutant{
 		{"what a failed command leaves counts as cancelled", wrap + "cancel.go", "if hasExited && w.Group.Code() == 0 {", "if hasExited {", tests},
 		{"what a successful command leaves blocks nothing", wrap + "cancel.go", "if hasExited && w.Group.Code() == 0 {", "if false {", tests},
-		{"the holds around a wrapper learn of its cancels", wrap + "outerholds.go", "if len(times) == 0 {", "if true {", tests},
+		{"the holds around a wrapper learn of its cancels", wrap + "outerholds.go", "if len(w.CancelTimes()) == 0 {", "if true {", tests},
 	}
 }
 

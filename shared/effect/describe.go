@@ -20,7 +20,7 @@ const sshPort = ":22"
 
 // Name returns a short name of e for a sentence, such as "POST /rollouts at plans" or "ssh to web1".
 func (e Effect) Name() string {
-	if e.IsKilledCommand() {
+	if e.IsCommand() {
 		return "the command `" + formatName(e.Operation) + "`"
 	}
 	if e.Operation == ConnectOperation {

@@ -132,9 +132,12 @@ const ReasonWriteCut = "http-write-cut"
 // CommandProvider is the provider of the effect that stands for the killed command of a job.
 const CommandProvider = "command"
 
-// IsKilledCommand reports whether e is no call, but the record that the command of a job was killed. Its
-// StartedAt is the time of the kill. A user's provider can have the same name, and its calls can have a key.
-func (e Effect) IsKilledCommand() bool { return e.Provider == CommandProvider && e.Key == "" }
+// IsCommand reports whether e is no call, but stands for the command of a job that has not ended by itself. A
+// user's provider can have the same name, and its calls can have a key.
+func (e Effect) IsCommand() bool { return e.Provider == CommandProvider && e.Key == "" }
+
+// IsKilledCommand is IsCommand for a command that is known to have ended. Its StartedAt is the time of the kill.
+func (e Effect) IsKilledCommand() bool { return e.IsCommand() && e.UnknownCause != CauseEndNotSeen }
 
 // Open reports whether the effect may still be running or was never settled.
 func (e Effect) Open() bool { return e.State == Planned || e.State == Started }

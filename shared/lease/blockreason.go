@@ -62,7 +62,6 @@ func describeEffects(l Lease, unknown []effect.Effect, count int) (cause string,
 func describeInterruption(l Lease, unknown []effect.Effect) string {
 	reported := l.JobResult().Interruption
 	wasEndedByAuthority := l.EndReason != Released && l.EndReason != CallerGone && l.EndReason != HandedOff
-	wasKilled := func(e effect.Effect) bool { return e.IsKilledCommand() && e.UnknownCause != effect.CauseEndNotSeen }
 	switch {
 	case slices.ContainsFunc(unknown, effect.Effect.WasCutByStop):
 		return "was cut by a stop of its sidecar"
@@ -72,7 +71,7 @@ func describeInterruption(l Lease, unknown []effect.Effect) string {
 		return "was superseded"
 	case reported == JobCancelled:
 		return "was cancelled"
-	case slices.ContainsFunc(unknown, wasKilled):
+	case slices.ContainsFunc(unknown, effect.Effect.IsKilledCommand):
 		return "crashed"
 	case reported == JobTimeOver:
 		return "ran out of time"

@@ -60,7 +60,7 @@ func (l Lease) hasFinalReport() bool { return l.Accounted && l.Exclusive && l.Pu
 // needsOutcome reports whether the outcome of e, an effect of l, decides something. That of an idempotency
 // key decides what a retry does. That of a killed command decides whether its ordinal is recorded.
 func needsOutcome(e effect.Effect, l Lease) bool {
-	decidesOrdinal := e.IsKilledCommand() && l.Ordinal != 0
+	decidesOrdinal := e.IsCommand() && l.Ordinal != 0
 	return e.Key != "" || decidesOrdinal
 }
 
@@ -119,7 +119,7 @@ func (k Checklist) DescribeOutcome(open []effect.Effect) string {
 	switch {
 	case at < 0:
 		return ""
-	case open[at].IsKilledCommand():
+	case open[at].IsCommand():
 		return "OUTCOME is that of " + open[at].Name() + ". If it has succeeded, older builds are refused"
 	}
 	return "OUTCOME is that of " + open[at].Name() + ". It decides what a retry with its idempotency key does"

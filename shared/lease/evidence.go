@@ -213,7 +213,7 @@ func (f Facts) withResolution(e Evidence, said Resolution, by string) Evidence {
 // operator has lowered the ordinal since. e must be resolved.
 func (f Facts) recordFoundOrdinal(c Case, e Evidence) Change {
 	hasSucceeded := e.Observation != nil && e.Observation.Outcome == effect.Succeeded
-	if !hasSucceeded || !e.Effect.IsKilledCommand() {
+	if !hasSucceeded || !e.Effect.IsCommand() {
 		return Change{}
 	}
 	at := slices.IndexFunc(c.Unsettled, func(l Lease) bool { return l.ID == e.Effect.Lease })

@@ -63,15 +63,18 @@ func (l *Lease) noteRunner(p Policy, r AcquireRequest) {
 	}
 }
 
+// MayReopenWithoutReport reports whether the scope r gets the time of Policy.ReopenAfter if the runner of l is lost.
+// An effect that its heartbeats have reported can still call for a check.
+func (f Facts) MayReopenWithoutReport(p Policy, r Record, l Lease) bool {
+	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob)
+	return needsNoReport && !l.hasSurvivors() && f.mayTimeEndBlock(p, r, l)
+}
+
 // scheduleReopenWithoutReport begins the time for l, which has just ended, if its runner is lost. It returns the
 // audit line. A transaction has no evidence of a lease that it ends, so reviewLostRunners has to follow.
 func (f Facts) scheduleReopenWithoutReport(p Policy, r Record, l *Lease, s Session) []Audit {
-	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob)
 	isLost := f.isSessionSilent(s, f.scopeLockDelay(p))
-	if !needsNoReport || !isLost {
-		return nil
-	}
-	if l.hasSurvivors() || !f.mayTimeEndBlock(p, r, *l) {
+	if !isLost || !f.MayReopenWithoutReport(p, r, *l) {
 		return nil
 	}
 	// An early end, such as a force release, has not waited for the grace.
@@ -112,7 +115,7 @@ func (f Facts) reviewLostRunners(p Policy, c Case) Change {
 
 // cutIfOpen returns e as unknown if it is an open raw connection, because the loss of its runner has cut that.
 func cutIfOpen(e effect.Effect) effect.Effect {
-	if e.Open() && e.UnknownCause == effect.CauseConnection {
+	if e.IsOpenConnection() {
 		e.State = effect.Unknown
 	}
 	return e

@@ -66,16 +66,11 @@ func ToResolutions(all []lease.Resolution) []*pb.Resolution {
 	return out
 }
 
-// ToEffects converts; node is where the effects were journalled. Unlike ToEffect, it keeps the cause of an open
-// raw connection. That tells it from a write, if the node never reports again.
+// ToEffects converts; node is where the effects were journalled.
 func ToEffects(all []effect.Effect, node string) []*pb.Effect {
 	var out []*pb.Effect
 	for _, e := range all {
-		m := ToEffect(e, node)
-		if e.Open() && e.UnknownCause == effect.CauseConnection {
-			m.UnknownCause = new(string(e.UnknownCause))
-		}
-		out = append(out, m)
+		out = append(out, ToEffect(e, node))
 	}
 	return out
 }

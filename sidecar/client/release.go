@@ -271,7 +271,16 @@ func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline b
 // ReportCancel is CancelledAt for a hold that goes on. Another process of the user may have the hold with
 // this key. A hold that has ended is no error.
 func (c *Client) ReportCancel(ctx context.Context, key string, times ...time.Time) error {
-	r := &pb.ReportCancelRequest{HoldKey: key, CancelledAt: toTimestamps(times)}
+	return c.sendCancel(ctx, &pb.ReportCancelRequest{HoldKey: key, CancelledAt: toTimestamps(times)})
+}
+
+// ReportLeftBehind is ReportCancel for processes that a failed command had left behind. Their job does not count
+// as cancelled.
+func (c *Client) ReportLeftBehind(ctx context.Context, key string, times ...time.Time) error {
+	return c.sendCancel(ctx, &pb.ReportCancelRequest{HoldKey: key, CancelledAt: toTimestamps(times), EndedFor: "left-behind"})
+}
+
+func (c *Client) sendCancel(ctx context.Context, r *pb.ReportCancelRequest) error {
 	_, err := pb.NewCancelServiceClient(c.conn).ReportCancel(ctx, r)
 	if err == nil || status.Code(err) == codes.NotFound {
 		return nil

@@ -68,3 +68,20 @@ func TestSummarize_KeepsAnEffectWithAKey(t *testing.T) {
 	e, _ := j.Get("keyed")
 	require.Equal(t, effect.Unknown, e.State)
 }
+
+func TestLeave_KeepsWorkThatMayStillRunInEitherOrder(t *testing.T) {
+	t.Parallel()
+	for _, causes := range [][]effect.UnknownCause{
+		{"", effect.CauseEndNotSeen},
+		{effect.CauseEndNotSeen, ""},
+	} {
+		j := open(t, config(t))
+		for _, cause := range causes {
+			e := intent("work")
+			e.UnknownCause = cause
+			j.Leave(e, "lost")
+		}
+		got, _ := j.Get("work")
+		require.Equal(t, effect.CauseEndNotSeen, got.UnknownCause)
+	}
+}

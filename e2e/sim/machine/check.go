@@ -136,7 +136,7 @@ func (j *Job) reopenScope(ctx context.Context, c *connection) func() {
 	for _, e := range j.check.evidence.Effects {
 		switch {
 		case !e.Unresolved():
-		case j.check.forJob.plan.Finds && e.Effect.IsKilledCommand():
+		case j.check.forJob.plan.Finds && e.Effect.IsCommand():
 			found.Resolutions = append(found.Resolutions, lease.Resolution{Effect: e.Effect.ID, Outcome: effect.Succeeded, Seen: "found"})
 			succeeded = append(succeeded, e.Effect)
 		default:

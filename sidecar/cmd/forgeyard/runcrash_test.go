@@ -99,7 +99,47 @@ func TestCrash_BlocksAfterAContainerEngineWithoutAFence(t *testing.T) {
 			go func() { _ = http.Serve(engine, http.NotFoundHandler()) }() // it ends with the listener
 			p := startRunBy(t, []string{"env", "DOCKER_HOST=unix://" + path}, s.Socket, []string{"--confine"}, command...)
 			p.end()
-			require.Equal(t, 1, released(t, s).Unknown, p.stderr())
+			receipt := released(t, s)
+			require.Equal(t, 1, receipt.Unknown, p.stderr())
+			isJobFailed := name == "the command"
+			require.False(t, isJobFailed && receipt.SentNoWrite, "the engine may have written")
+		})
+	}
+}
+
+func TestRelease_SaysWhetherTheJobWasInterruptedAndHasWritten(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	self, err := os.Executable()
+	require.NoError(t, err)
+	const call = openConsole + `printf '%s / HTTP/1.1\r\nHost: a\r\n\r\n' $METHOD >&3; cat <&3 >/dev/null; `
+	const step = `"$0" once --operation acme/push --subject shop --key 1 -- `
+	respond := respondWith("HTTP/1.1 204 No Content\r\n\r\n")
+	for _, tt := range []struct {
+		name, script             string
+		serve                    func(*testing.T, net.Conn)
+		interrupted, sentNoWrite bool
+	}{
+		{"a cancel before any call", "exit 143", nil, true, true},
+		{"a cancel after a read", "METHOD=GET; " + call + "exit 143", respond, true, true},
+		{"a cancel after a write", "METHOD=POST; " + call + "exit 143", respond, true, false},
+		{"a cancel after another protocol", startRemoteWork + "exit 143", serveLikeSSH, true, false},
+		{"a crash after a write", "METHOD=POST; " + call + "exit 134", respond, true, false},
+		{"a failure with a leftover", "sleep 600 & exit 1", nil, false, true},
+		{"a step that fails with a leftover", step + `sh -c 'sleep 600 & exit 1'; exit 1`, nil, false, true},
+		{"a step that is cancelled", step + `sh -c 'exit 143'; exit 1`, nil, true, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			s, accept := withConsole(t)
+			p := startRun(t, s.Socket, []string{"--confine"}, "bash", "-c", tt.script, self)
+			if tt.serve != nil {
+				tt.serve(t, accept())
+			}
+			p.end()
+			receipt := released(t, s)
+			require.Equal(t, tt.interrupted, receipt.Interrupted, p.stderr())
+			require.Equal(t, tt.sentNoWrite, receipt.SentNoWrite, p.stderr())
 		})
 	}
 }

@@ -134,7 +134,7 @@ func addCancelOfTimeout(r *pb.LocalReleaseRequest, now time.Time) {
 func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (*pb.ReportCancelResponse, error) {
 	key, _, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
-		err = v.retractCancelledStreams(ctx, key, &pb.LocalReleaseRequest{CancelledAt: r.GetCancelledAt()})
+		err = v.retractCancelledStreams(ctx, key, &pb.LocalReleaseRequest{CancelledAt: r.GetCancelledAt(), EndedFor: r.GetEndedFor()})
 	}
 	if err != nil {
 		return nil, toStatus(err)

@@ -141,7 +141,7 @@ func reportUnrecordedOrdinals(c lease.Case, ch lease.Change, a lease.Answer) (le
 	highest := c.Apply(ch).Scope.Ordinal
 	for _, e := range ch.Evidence {
 		hasSucceeded := e.Observation != nil && e.Observation.Outcome == effect.Succeeded
-		if !hasSucceeded || !e.Effect.IsKilledCommand() {
+		if !hasSucceeded || !e.Effect.IsCommand() {
 			continue
 		}
 		why := describeUnrecordedOrdinal(c, e.Effect, highest)

@@ -1226,8 +1226,8 @@ type Effect struct {
 	RequestDigest  []byte                 `protobuf:"bytes,15,opt,name=request_digest,json=requestDigest,proto3" json:"request_digest,omitempty"`
 	// With the state unknown: no-response, connection (a raw one did not end cleanly), connection-write (an HTTP
 	// write on a raw one got no response), connection-cut (a raw one was cut with its sidecar, or its HTTP write with
-	// its job), sidecar-stop, container or other. A raw connection also has it while it is open. Absent if a release
-	// before 0.5 has recorded the effect.
+	// its job), end-not-seen (a command may still run), sidecar-stop, container or other. A raw connection also has
+	// it while it is open. Absent if a release before 0.5 has recorded the effect.
 	UnknownCause *string `protobuf:"bytes,1000,opt,name=unknown_cause,json=unknownCause,proto3,oneof" json:"unknown_cause,omitempty"`
 	// With the state unknown: scheduled (the sidecar probes for the outcome) or skipped (its route has a probe that
 	// the sidecar cannot send). Absent if the route has none, or a release before 0.5 has recorded the effect.

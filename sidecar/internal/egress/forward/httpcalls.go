@@ -18,10 +18,11 @@ var requestLine = regexp.MustCompile(`^[A-Z-]+ \S+ HTTP/1\.[01]$`)
 
 // httpCalls follows a raw connection for as long as it carries plain HTTP/1. It changes no byte.
 type httpCalls struct {
-	mayHaveRoutes bool // so a GET may be declared a mutation
-	mayGoOn       bool // a write has an open outcome despite its response, as after 202
-	hasRead       bool // the last request was a read
-	hasLeftWrite  bool // the caller has closed while a write had no response
+	mayHaveRoutes   bool // so a GET may be declared a mutation
+	mayGoOn         bool // a write has an open outcome despite its response, as after 202
+	hasRead         bool // the last request was a read
+	hadOtherRequest bool // some request was no read
+	hasLeftWrite    bool // the caller has closed while a write had no response
 
 	// Each lasts for good. The responses to earlier requests are still followed after an unreadable one.
 	hasUnreadableRequest, hasUnreadableResponse bool
@@ -111,6 +112,7 @@ func (h requestHandler) beginMessage(head []byte) (bodyFraming, bool) {
 	call.isWrite = call.isWrite || route.FindMethodOverride(r.Header) != ""
 	call.isRead = !call.isWrite && len(r.Header["Upgrade"]) == 0
 	h.hasRead = call.isRead
+	h.hadOtherRequest = h.hadOtherRequest || !call.isRead
 	h.pending = append(h.pending, call)
 	return bodyFraming{isChunked: len(r.TransferEncoding) > 0, length: r.ContentLength}, true
 }

@@ -138,6 +138,13 @@ func (o *observer) hasAllResponses() bool {
 	return o.calls.hasAllResponses()
 }
 
+// hadOnlyReads counts only the requests that the sidecar could read.
+func (o *observer) hadOnlyReads() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.calls.hadOtherRequest
+}
+
 func (o *observer) isOneWay() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

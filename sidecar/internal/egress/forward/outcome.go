@@ -36,7 +36,7 @@ func (c *connection) judgeSoFar(released gate.Permit) egress.Verdict {
 func (c *connection) decideVerdict(state effect.State, reason string, wasCut bool) egress.Verdict {
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
 	if hasOnlyReadsLeft {
-		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true}
+		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true, HadOnlyReads: c.observer.hadOnlyReads()}
 	}
 	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(), WasRead: c.observer.hasAllResponses()}
 	v.WasStalled = c.wasSSHStalled.Load()

@@ -55,7 +55,7 @@ func (w *Watcher) WatchStep(a *cli.App) {
 	if w.AbortTime > 0 {
 		w.AwaitLateAbort(func() bool { return false })
 	}
-	ReportCancelToOuterHolds(a, OuterSocket(a), w.CancelTimes())
+	w.ReportCancelToOuterHolds(a, OuterSocket(a))
 }
 
 // AwaitLateAbort waits a moment for the SIGTERM of an abort, if the command has failed without a cancel. With

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -16,21 +15,21 @@ import (
 // OuterSocket returns the sidecar of the holds around this process. Call it before cli.App.UseSidecar.
 func OuterSocket(a *cli.App) string { return a.Env(cli.SocketVariable, a.Socket) }
 
-// ReportCancelToOuterHolds passes Watcher.CancelTimes to the holds of the run around this process, and to
+// ReportCancelToOuterHolds passes CancelTimes to the holds of the run around this process, and to
 // those of `forgeyard acquire`. The ended processes may have had connections under them, and their
 // holders have not seen the signals. It prints a failure.
-func ReportCancelToOuterHolds(a *cli.App, outerSocket string, times []time.Time) {
-	if len(times) == 0 {
+func (w *Watcher) ReportCancelToOuterHolds(a *cli.App, outerSocket string) {
+	if len(w.CancelTimes()) == 0 {
 		return
 	}
 	ctx, giveUp := context.WithTimeout(context.Background(), MinOutcomeTimeout)
 	defer giveUp()
-	if err := reportCancelToOuterHolds(ctx, a, outerSocket, times); err != nil {
+	if err := w.reportCancelToOuterHolds(ctx, a, outerSocket); err != nil {
 		a.Say("the sidecar does not know that processes were ended, so their remote work may overlap with the next holder: %v. Check that it has stopped", err)
 	}
 }
 
-func reportCancelToOuterHolds(ctx context.Context, a *cli.App, outerSocket string, times []time.Time) error {
+func (w *Watcher) reportCancelToOuterHolds(ctx context.Context, a *cli.App, outerSocket string) error {
 	keys := listInheritedKeys(a.Process)
 	acquired := UnendedLeases(a.Process)
 	if len(keys) == 0 && len(acquired) == 0 {
@@ -50,8 +49,12 @@ func reportCancelToOuterHolds(ctx context.Context, a *cli.App, outerSocket strin
 			keys = append(keys, h.GetHoldKey())
 		}
 	}
+	report := c.ReportLeftBehind
+	if w.WasCancelled() {
+		report = c.ReportCancel
+	}
 	for _, key := range keys {
-		err = errors.Join(err, c.ReportCancel(ctx, key, times...))
+		err = errors.Join(err, report(ctx, key, w.CancelTimes()...))
 	}
 	return err
 }

@@ -89,6 +89,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 func (r *scopeRun) withEndOfCommand(request *pb.LocalReleaseRequest) {
 	wrap.WithResult(r.result)(request)
 	request.Crashed = r.crashed
+	request.Bypassed = r.hasBypassed
 	request.KilledAt = wire.ToTime(r.killedAt)
 	client.CancelledAt(r.cancelTimes...)(request)
 	switch {

@@ -297,7 +297,11 @@ func (r *scopeRun) keepAfterFailure(ctx context.Context, c *client.Client, h *cl
 // reportEndOfWork tells the sidecar what a release would, for a hold that goes on.
 func (r *scopeRun) reportEndOfWork(ctx context.Context, c *client.Client, h *client.Hold) error {
 	if len(r.cancelTimes) > 0 {
-		if err := c.ReportCancel(ctx, h.Key(), r.cancelTimes...); err != nil {
+		report := c.ReportLeftBehind
+		if r.cancelled {
+			report = c.ReportCancel
+		}
+		if err := report(ctx, h.Key(), r.cancelTimes...); err != nil {
 			return err
 		}
 	}

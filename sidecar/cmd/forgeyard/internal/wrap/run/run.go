@@ -84,6 +84,7 @@ type scopeRun struct {
 	cancelled      bool                    // the last command was told to end while it ran
 	hasTimedOut    bool                    // only a timeout inside the command has done that
 	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
+	hasBypassed    bool                    // it has not succeeded, and may have acted beside the sidecar
 	wasUnconfirmed bool                    // it was told to end, because its lease was about to
 	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
 	killedAt       time.Time               // at which somebody else has killed it; zero: nobody has
@@ -181,6 +182,8 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	unconfirmed, _ := errors.AsType[*wrap.UnconfirmedError](err)
 	superseded, _ := errors.AsType[*client.SupersededError](err)
 	r.wasUnconfirmed = unconfirmed != nil
+	hasSucceeded := err == nil && group.Code() == 0 && !r.cancelled
+	r.hasBypassed = !hasSucceeded && !r.isAllFenced(ctx)
 	if err != nil && unconfirmed == nil && superseded == nil {
 		if !r.killed && !isKilledExitCode(group.Code()) { // else the end of this process tells the sidecar that the outcome is unknown
 			r.releaseHold(ctx, hold, signals)
@@ -192,7 +195,7 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	if isKilledExitCode(code) {
 		hasExitedByItself := err == nil && !r.killed && !r.cancelled
 		keepsFailures := r.flags.keepOnFailure.Time > 0 // the block keeps the state
-		r.crashed = hasExitedByItself && !keepsFailures && r.isAllFenced(ctx)
+		r.crashed = hasExitedByItself && !keepsFailures && !r.hasBypassed
 		if r.recordUnknownOutcome(ctx, at.Client, parts, code) {
 			r.releaseHold(ctx, hold, signals)
 		}
@@ -239,7 +242,8 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	w.Hold.ReportCancel = func(when time.Time) { reportCancelEarly(at.Client, h, when) }
 	w.Watch()
 	isOutermost := r.parent == "" // else a connection of the command may count only for a lease around this run
-	w.AwaitLateAbort(func() bool { return isOutermost && hasSentNothing(at.Client, h) })
+	mayMissCancel := w.AbortTime > 0 && !r.isConfined()
+	w.AwaitLateAbort(func() bool { return isOutermost && !mayMissCancel && hasSentNothing(at.Client, h) })
 	r.drainNetwork(h)
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()
@@ -250,7 +254,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		r.killedAt = w.ExitedAt()
 	}
 	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
-		wrap.ReportCancelToOuterHolds(r.app, r.outerSocket, r.cancelTimes)
+		w.ReportCancelToOuterHolds(r.app, r.outerSocket)
 	}
 	return w.Verdict()
 }
