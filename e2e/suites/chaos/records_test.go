@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -28,6 +29,9 @@ import (
 const (
 	webName    = "web1.shop.test"
 	webAddress = "192.0.2.10"
+
+	// rolloutInterval is the time between two records of a rollout.
+	rolloutInterval = 500 * time.Millisecond
 )
 
 // record is one write of testdata/deploy.sh.
@@ -41,20 +45,21 @@ type record struct {
 
 // recordServer takes every record, whatever its epoch.
 //
-//	80, 443   one record as the body of a request
+//	80, 443   one record as the body of a PUT, or a rollout at /rollouts/JOB
 //	7000      lines, each with an acknowledgement
 //	7001      lines without a response
 type recordServer struct {
 	t   *testing.T
 	log *log.Logger
 
-	mu      sync.Mutex
-	records []record
-	open    int // connections
+	mu       sync.Mutex
+	records  []record
+	open     int               // connections
+	rollouts map[string]string // the scope of each one that runs, by job
 }
 
 func startRecordServer(t *testing.T, events *log.Logger) *recordServer {
-	s := &recordServer{t: t, log: events}
+	s := &recordServer{t: t, log: events, rollouts: map[string]string{}}
 	secure := &tls.Config{Certificates: []tls.Certificate{issueWebCertificate(t)}}
 	go s.serveHTTP(s.listen("80"))
 	go s.serveHTTP(tls.NewListener(s.listen("443"), secure))
@@ -92,7 +97,7 @@ func (s *recordServer) readLines(c *stampedConn, ack string) {
 		if err != nil {
 			return
 		}
-		s.addRecord(line, c.lastArrival())
+		s.addRecord(s.parseRecord(line, c.lastArrival()))
 		if ack != "" {
 			_, _ = io.WriteString(c, ack) // the next read fails too
 		}
@@ -102,7 +107,11 @@ func (s *recordServer) readLines(c *stampedConn, ack string) {
 type stampedConnKey struct{}
 
 func (s *recordServer) serveHTTP(l net.Listener) {
-	server := &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)}
+	routes := http.NewServeMux()
+	routes.HandleFunc("PUT /", s.putRecord)
+	routes.HandleFunc("POST /rollouts/{job}", s.startRollout)
+	routes.HandleFunc("GET /rollouts/{job}", s.reportRollout)
+	server := &http.Server{Handler: routes, ErrorLog: log.New(io.Discard, "", 0)}
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if secure, ok := c.(*tls.Conn); ok {
 			c = secure.NetConn()
@@ -112,19 +121,72 @@ func (s *recordServer) serveHTTP(l net.Listener) {
 	_ = server.Serve(l) // it ends with the listener
 }
 
-// ServeHTTP implements http.Handler.
-func (s *recordServer) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+func (s *recordServer) putRecord(_ http.ResponseWriter, r *http.Request) {
+	s.addRecord(s.readRecord(r))
+}
+
+func (s *recordServer) readRecord(r *http.Request) record {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	s.addRecord(string(body), r.Context().Value(stampedConnKey{}).(*stampedConn).lastArrival())
+	return s.parseRecord(string(body), r.Context().Value(stampedConnKey{}).(*stampedConn).lastArrival())
 }
 
-func (s *recordServer) addRecord(text string, arrived time.Time) {
+// startRollout takes the last record of a job, and responds at once. It then writes all records up to that one.
+func (s *recordServer) startRollout(w http.ResponseWriter, r *http.Request) {
+	last := s.readRecord(r)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rollouts[last.job] = last.scope
+	go s.runRollout(last)
+	w.WriteHeader(http.StatusAccepted)
+}
+
+// runRollout gives each record the time at which it was due, so a slow server does not prolong the rollout.
+func (s *recordServer) runRollout(last record) {
+	r := last
+	for r.number = 1; r.number <= last.number; r.number++ {
+		<-time.After(time.Until(r.arrived))
+		s.addRecord(r)
+		r.arrived = r.arrived.Add(rolloutInterval)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.rollouts, last.job)
+}
+
+func (s *recordServer) reportRollout(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, isRunning := s.rollouts[r.PathValue("job")]; !isRunning {
+		fmt.Fprint(w, "finished")
+	}
+}
+
+// hasRemoteWork reports whether web1 runs a rollout or a command for a scope whose name has the text.
+func (s *recordServer) hasRemoteWork(text string) bool {
+	if hasRemoteCommand(text) {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, scope := range s.rollouts {
+		if strings.Contains(scope, text) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *recordServer) parseRecord(text string, arrived time.Time) record {
 	r := record{arrived: arrived}
 	_, err := fmt.Sscan(text, &r.scope, &r.epoch, &r.job, &r.number)
 	assert.NoError(s.t, err, "the record %q", text)
+	return r
+}
+
+func (s *recordServer) addRecord(r record) {
 	s.log.Printf("record %d of %s under epoch %d of %s", r.number, r.job, r.epoch, r.scope)
 	s.mu.Lock()
 	defer s.mu.Unlock()

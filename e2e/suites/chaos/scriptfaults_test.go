@@ -66,6 +66,7 @@ var faultKinds = []faultKind{
 	{name: "machine-pause", weight: 1, reach: oneRunner, lasts: longOutage, inject: (*injection).pauseMachine},
 	{name: "machine-pause+force", weight: 3, reach: oneRunner, lasts: pastExpiry, inject: withForce((*injection).pauseMachine)},
 	{name: "machine-crash", weight: 1, reach: oneRunner, lasts: shortOutage, inject: (*injection).crashMachine},
+	{name: "machine-loss", weight: 2, reach: oneRunner, lasts: shortOutage, inject: (*injection).replaceMachine},
 	{name: "long-partition", weight: 1, reach: oneRunner, lasts: longOutage, inject: (*injection).partitionRunner},
 	{name: "partition+force", weight: 2, reach: oneRunner, lasts: pastExpiry, inject: withForce((*injection).partitionRunner)},
 	{name: "restore", weight: 1, reach: everyJob, lasts: span{2 * time.Second, 8 * time.Second}, inject: (*injection).restoreAuthority},
@@ -182,6 +183,22 @@ func (in *injection) crashMachine() error {
 	in.letLast()
 	start()
 	return nil
+}
+
+// replaceMachine loses a machine for good, with its disk. Its links go first, so that no server sees a close.
+func (in *injection) replaceMachine() error {
+	r := in.victim.machine
+	r.replacement.Lock()
+	defer r.replacement.Unlock()
+	const unplug = `ip -netns "$0" link delete eth1; ip -netns "$0" link delete eth0; ip netns delete "$0"`
+	if _, err := in.team.run("sh", "-ec", unplug, r.name); err != nil {
+		return err
+	}
+	start := r.sidecar.stop(syscall.SIGKILL)
+	defer start()
+	r.killProcesses()
+	in.letLast()
+	return in.team.installMachine(r)
 }
 
 // partitionRunner leaves the runner its way to web1.

@@ -36,8 +36,11 @@ const (
 	freeJob      jobShape = "free"
 )
 
-// The ways of testdata/deploy.sh. Over ssh, a process on web1 writes the records.
-const sshCommand = "ssh-command"
+// The ways of testdata/deploy.sh. Over ssh and in a rollout, web1 itself writes the records.
+const (
+	sshCommand    = "ssh-command"
+	polledRollout = "rollout"
+)
 
 var (
 	directWays = []string{"tcp", "one-way", "http", "https"}
@@ -56,10 +59,13 @@ type jobSpec struct {
 	records int
 }
 
-// drawJob gives a free scope no ssh, because that policy accepts remote work beside the next job.
-func drawJob(rng *rand.Rand, name, runner, scope string) jobSpec {
+// drawJob gives a free scope no remote work, because that policy accepts it beside the next job.
+func (s scriptSettings) drawJob(rng *rand.Rand, name, runner, scope string) jobSpec {
 	spec := jobSpec{name: name, runner: runner, scope: scope, records: 4 + rng.IntN(9)}
 	ways := slices.Concat(directWays, sshWays)
+	if s.hasRollouts() {
+		ways = append(ways, polledRollout, polledRollout)
+	}
 	switch scope {
 	case prodScope:
 		spec.shape = pick(rng, []jobShape{plainJob, plainJob, nestedJob})
@@ -144,7 +150,7 @@ func (tm *team) startLoad(ctx context.Context) *scriptLoad {
 
 func (l *scriptLoad) runJobs(ctx context.Context, rng *rand.Rand, r *runner, scope string) {
 	for ctx.Err() == nil {
-		exitCode, err := l.runJob(r, drawJob(rng, l.newJobName(), r.name, scope))
+		exitCode, err := l.runJob(r, l.team.settings.drawJob(rng, l.newJobName(), r.name, scope))
 		if !assert.NoError(l.team.t, err) {
 			return
 		}
@@ -163,8 +169,10 @@ func (l *scriptLoad) newJobName() string {
 
 func (l *scriptLoad) runJob(r *runner, spec jobSpec) (exitCode int, _ error) {
 	result := jobResult{jobSpec: spec, asked: time.Now()}
-	args := append([]string{"FORGEYARD_SOCKET=" + r.socket()}, spec.commandLine(l.team.settings.isConfined)...)
+	args := append([]string{"FORGEYARD_SOCKET=" + r.socket()}, spec.commandLine(l.team.settings.isConfined())...)
+	r.replacement.Lock()
 	run, err := cluster.Start(l.team.newCommandOn(r, spec.name, args...))
+	r.replacement.Unlock()
 	if err != nil {
 		return 0, err
 	}

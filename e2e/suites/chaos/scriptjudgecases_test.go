@@ -75,6 +75,21 @@ func TestScriptJudge_FindsHarmWithoutAFault(t *testing.T) {
 	}
 }
 
+func TestScriptJudge_FindsNeedlessChecks(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		block      block
+		isNeedless bool
+	}{
+		"reopened by itself": {block: block{cause: "silent-node"}},
+		"a data loss":        {block: block{followsDataLoss: true, neededOperator: true}},
+		"a lost runner":      {block: block{cause: "silent-node", neededOperator: true}, isNeedless: true},
+	} {
+		needless := scriptHistory{blocks: []*block{&c.block}}.findNeedlessChecks()
+		require.Equal(t, c.isNeedless, len(needless) == 1, name)
+	}
+}
+
 func TestScriptJudge_ExcusesOnlyJobsThatAFaultHasReached(t *testing.T) {
 	t.Parallel()
 	own := jobSpec{name: "a", runner: "runner-1"}

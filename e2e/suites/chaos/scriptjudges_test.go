@@ -75,6 +75,22 @@ func (h scriptHistory) findJobsWithLostRecords() (lost []jobResult) {
 	return lost
 }
 
+// findNeedlessChecks returns the blocks that needed an operator, although the stated time should have ended them.
+// Of the causes that need a check, this load has only the data loss. Its scripts give up no write, start no process
+// that can survive a kill, and use no HTTP provider, declared effect, key or container.
+func (h scriptHistory) findNeedlessChecks() (needless []string) {
+	for _, b := range h.blocks {
+		if b.neededOperator && !b.followsDataLoss {
+			needless = append(needless, h.describeBlock(b))
+		}
+	}
+	return needless
+}
+
+func (h scriptHistory) describeBlock(b *block) string {
+	return fmt.Sprintf("%s (%s) %q %s", b.scope, b.cause, b.reason, h.describeJob(b.job))
+}
+
 // exposure is the worst that a job has met.
 type exposure int
 

@@ -26,13 +26,15 @@ const (
 
 // block is a scope that the operator has found closed.
 type block struct {
-	scope string
-	epoch uint64
-	job   string // that has left it closed; empty after a restore
-	cause string // of the scope, with those of its unknown effects
+	scope  string
+	epoch  uint64
+	job    string // that has left it closed; empty after a restore
+	cause  string // of the scope, with those of its unknown effects
+	reason string // as the operator has last read it
 
-	firstSeen      time.Time
-	neededOperator bool
+	followsDataLoss bool
+	firstSeen       time.Time
+	neededOperator  bool
 }
 
 // teamOperator reopens with the command line what does not reopen by itself, after web1 has ended the work.
@@ -73,7 +75,7 @@ func followsDataLoss(s *pb.ClosedState) bool { return s.GetClosure().GetCause() 
 
 func (o *teamOperator) reopenIfNeeded(s *pb.ClosedState) {
 	b := o.present[s.GetScope()]
-	if time.Since(b.firstSeen) < checkTime || o.mayEndByItself(s, b) || hasRemoteCommand(b.scope) {
+	if time.Since(b.firstSeen) < checkTime || o.mayEndByItself(s, b) || o.team.web.hasRemoteWork(b.scope) {
 		return
 	}
 	if _, err := o.team.run(formatReopen(s)...); err != nil {
@@ -113,7 +115,9 @@ func (o *teamOperator) noteBlocks(scopes []*pb.ClosedState) {
 			o.team.events.Printf("operator: %s is blocked (%s): %s", b.scope, cause, s.GetReason())
 		}
 		b.cause = cause
-		if !followsDataLoss(s) {
+		b.reason = s.GetReason()
+		b.followsDataLoss = followsDataLoss(s)
+		if !b.followsDataLoss {
 			b.job = s.GetClosure().GetLast().GetOrigin().GetBy()
 		}
 	}
@@ -152,7 +156,8 @@ func formatReopen(s *pb.ClosedState) []string {
 func formatCause(c *pb.Closure) string {
 	var causes []string
 	for _, e := range c.GetCalls() {
-		if e.GetProvider() == effect.CommandProvider {
+		isUnseen := e.GetUnknownCause() == string(effect.CauseEndNotSeen)
+		if e.GetProvider() == effect.CommandProvider && !isUnseen {
 			causes = append(causes, "killed-command")
 		} else {
 			causes = append(causes, e.GetUnknownCause())
@@ -171,13 +176,19 @@ func (o *teamOperator) endRecovery() error {
 	if err := o.team.query("status", status); err != nil {
 		return err
 	}
-	if !status.GetRecoveryNeedsOperator() || hasRemoteCommand("acme/") {
+	if !status.GetRecoveryNeedsOperator() || o.team.web.hasRemoteWork("acme/") {
 		return nil
 	}
 	if _, err := o.team.run("forgeyard", "reopen", "--end-recovery", "--seen", "nothing runs on web1"); err != nil {
 		return err
 	}
 	o.team.events.Print("operator: ended the recovery")
-	o.blocks = append(o.blocks, &block{scope: "acme/*", cause: causeDataLoss, neededOperator: true})
+	o.blocks = append(o.blocks, &block{
+		scope:           "acme/*",
+		cause:           causeDataLoss,
+		reason:          "the recovery needed an operator",
+		followsDataLoss: true,
+		neededOperator:  true,
+	})
 	return nil
 }

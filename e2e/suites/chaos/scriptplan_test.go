@@ -24,9 +24,9 @@ type plannedFault struct {
 	kind     faultKind
 	delay    time.Duration // after the fault before it
 	duration time.Duration
-	// awaitsRemoteCommand makes it wait for a job whose remote command has begun. Few would meet one by chance.
-	awaitsRemoteCommand bool
-	seed                uint64 // of its other choices
+	// awaitsRemoteWork makes it wait for a job whose remote work has begun. Few would meet one by chance.
+	awaitsRemoteWork bool
+	seed             uint64 // of its other choices
 }
 
 // faultPlan deals the kinds like cards, so that none stays away for long. The seed alone decides it.
@@ -53,11 +53,11 @@ func (p *faultPlan) next() plannedFault {
 	kind := p.deck[0]
 	p.deck = p.deck[1:]
 	return plannedFault{
-		kind:                kind,
-		delay:               p.drawDuration(span{2 * time.Second, 9 * time.Second}),
-		duration:            p.drawDuration(kind.lasts),
-		awaitsRemoteCommand: kind.reach == oneJob && p.rng.IntN(2) == 0,
-		seed:                p.rng.Uint64(),
+		kind:             kind,
+		delay:            p.drawDuration(span{2 * time.Second, 9 * time.Second}),
+		duration:         p.drawDuration(kind.lasts),
+		awaitsRemoteWork: kind.reach == oneJob && p.rng.IntN(2) == 0,
+		seed:             p.rng.Uint64(),
 	}
 }
 
@@ -124,7 +124,7 @@ func (i *injector) claimVictim(in *injection) bool {
 		if !hasStarted || i.busy[in.machineFor(j)] {
 			continue
 		}
-		if in.awaitsRemoteCommand && !i.hasBegunRemoteCommand(j) {
+		if in.awaitsRemoteWork && !i.hasBegunRemoteWork(j) {
 			continue
 		}
 		in.victim = j
@@ -135,8 +135,9 @@ func (i *injector) claimVictim(in *injection) bool {
 	return false
 }
 
-func (i *injector) hasBegunRemoteCommand(j *runningJob) bool {
-	return j.way == sshCommand && i.team.web.hasRecordOf(j.name)
+func (i *injector) hasBegunRemoteWork(j *runningJob) bool {
+	outlastsJob := j.way == sshCommand || j.way == polledRollout
+	return outlastsJob && i.team.web.hasRecordOf(j.name)
 }
 
 func (f plannedFault) machineFor(victim *runningJob) string {

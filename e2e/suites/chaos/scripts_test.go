@@ -17,10 +17,13 @@ import (
 	"github.com/forgeyard/concurrency/e2e/promise"
 )
 
-// withoutConfine is the value of WITHOUT for the control.
-const withoutConfine = "confine"
+// The values of WITHOUT for the controls. Both leave out reopen_covers, because its time would hide a missing fence.
+const (
+	withoutConfine = "confine"
+	withoutCovers  = "reopen-covers"
+)
 
-// defaultReopenAfter is well above the longest remote command, which sleeps for 3.6 s.
+// defaultReopenAfter is well above the longest remote work, a rollout of 5.5 s.
 const defaultReopenAfter = "12s"
 
 // scriptSettings come from the variables of `make chaos`.
@@ -28,11 +31,24 @@ type scriptSettings struct {
 	seed        uint64
 	length      time.Duration
 	reopenAfter time.Duration // 0: the policy has no such key
-	isConfined  bool
+	without     string
+}
+
+func (s scriptSettings) isConfined() bool { return s.without != withoutConfine }
+
+func (s scriptSettings) isControl() bool {
+	return s.without == withoutConfine || s.without == withoutCovers
+}
+
+func (s scriptSettings) coversInterruptions() bool { return s.reopenAfter > 0 && !s.isControl() }
+
+// hasRollouts is true where the policy keeps the next job away from a rollout, and in the control of that policy.
+func (s scriptSettings) hasRollouts() bool {
+	return s.coversInterruptions() || s.without == withoutCovers
 }
 
 func readScriptSettings(t *testing.T) scriptSettings {
-	s := scriptSettings{isConfined: os.Getenv("WITHOUT") != withoutConfine}
+	s := scriptSettings{without: os.Getenv("WITHOUT")}
 	s.seed, s.length = readSettings(t)
 	var err error
 	s.reopenAfter, err = time.ParseDuration(cmp.Or(os.Getenv("REOPEN_AFTER"), defaultReopenAfter))
@@ -49,7 +65,7 @@ func TestTortureOfScripts(t *testing.T) {
 	plan := newFaultPlan(settings.seed, os.Getenv("ONLY"))
 	require.NotEmpty(t, plan.kinds, "ONLY=%s names no fault", os.Getenv("ONLY"))
 	prepare := func(t *testing.T) {
-		if settings.isConfined {
+		if !settings.isControl() {
 			removeGuard(t)
 		}
 	}
@@ -57,10 +73,11 @@ func TestTortureOfScripts(t *testing.T) {
 		return
 	}
 	h := startTeam(t, settings).runScripts(plan)
-	t.Logf("seed %d for %s, --confine %t, reopen_after %s\n%s", settings.seed, settings.length, settings.isConfined, settings.reopenAfter, h.summarize())
+	t.Logf("seed %d for %s, --confine %t, reopen_after %s, covers interruptions %t\n%s",
+		settings.seed, settings.length, settings.isConfined(), settings.reopenAfter, settings.coversInterruptions(), h.summarize())
 
 	stale, holders := h.findStaleRecords()
-	if !settings.isConfined {
+	if settings.isControl() {
 		require.NotEmpty(t, stale, "the control has found no stale record, so this test may be blind")
 		return
 	}
@@ -69,6 +86,9 @@ func TestTortureOfScripts(t *testing.T) {
 	assert.Empty(t, h.findJobsWithLostRecords(), "jobs have exited with 0 and lost a record")
 	assert.NotEmpty(t, h.faults, "no fault has found a victim")
 	assert.GreaterOrEqual(t, holders, int(settings.length/(10*time.Second)), "too few jobs have written")
+	if settings.coversInterruptions() {
+		assert.Empty(t, h.findNeedlessChecks(), "blocks have needed an operator without a data loss")
+	}
 	if settings.length >= longRun {
 		assert.Empty(t, h.listMissingKinds(plan.kinds), "kinds of faults that did not occur")
 	}
@@ -78,7 +98,7 @@ func TestTortureOfScripts(t *testing.T) {
 	}
 }
 
-// runScripts returns when all jobs, their remote commands and their blocks have ended.
+// runScripts returns when all jobs, their remote work and their blocks have ended.
 func (tm *team) runScripts(plan *faultPlan) (h scriptHistory) {
 	watching, stopWatching := context.WithCancel(tm.t.Context())
 	defer stopWatching()
@@ -94,8 +114,8 @@ func (tm *team) runScripts(plan *faultPlan) (h scriptHistory) {
 	stopLoad()
 	h.jobs = load.finish()
 
-	isQuiet := func() bool { return !hasRemoteCommand("acme/") && tm.web.isIdle() }
-	assert.True(tm.t, poll.Until(teamTimeout, pollInterval, isQuiet), "web1 still has a remote command or a connection")
+	isQuiet := func() bool { return !tm.web.hasRemoteWork("acme/") && tm.web.isIdle() }
+	assert.True(tm.t, poll.Until(teamTimeout, pollInterval, isQuiet), "web1 still has remote work or a connection")
 	h.records = tm.web.listRecords()
 	assert.True(tm.t, poll.Until(teamTimeout, watchInterval, tm.isEveryScopeOpen), "a scope stays blocked")
 	stopWatching()
@@ -176,7 +196,7 @@ func (h scriptHistory) summarizeBlocks() []string {
 	var reopened []string
 	for _, b := range h.blocks {
 		if b.neededOperator {
-			reopened = append(reopened, fmt.Sprintf("  %s (%s) %s", b.scope, b.cause, h.describeJob(b.job)))
+			reopened = append(reopened, "  "+h.describeBlock(b))
 		}
 	}
 	head := fmt.Sprintf("blocks %d, of which %d needed an operator", len(h.blocks), len(reopened))

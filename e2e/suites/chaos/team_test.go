@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -53,10 +52,15 @@ type team struct {
 	runners   []*runner
 }
 
-// runner is a machine with a network and a sidecar of its own. All its processes belong to the user ci.
+// runner is a machine with a network and a sidecar of its own. All its processes belong to the user ci. When it is
+// lost, a new machine gets its addresses and its jobs, and joins as another node.
 type runner struct {
 	name    string
+	number  int
 	sidecar *service
+
+	replacement sync.Mutex // held while no machine is there to start a job
+	machines    int        // that have had this name
 }
 
 func startTeam(t *testing.T, settings scriptSettings) *team {
@@ -68,13 +72,15 @@ func startTeam(t *testing.T, settings scriptSettings) *team {
 	tm.events = log.New(events, "", log.Ltime|log.Lmicroseconds)
 
 	ownnet.CoverFolders(t, "etc")
-	tm.mustRun(slices.Concat([]string{"sh", "testdata/team.sh", bin}, runnerNames)...)
+	tm.mustRun("sh", "testdata/team.sh", bin)
 	tm.web = startRecordServer(t, tm.events)
 	tm.startServer("dnsmasq", "started", "dnsmasq", "--keep-in-foreground", "--pid-file=", "--conf-file=/run/dnsmasq.conf")
 	tm.startServer("sshd", "Server listening", "/usr/sbin/sshd", "-D", "-e", "-f", "/run/sshd.conf")
 	tm.startAuthority()
-	for _, name := range runnerNames {
-		tm.joinRunner(name)
+	// One token serves all machines. It is older than each backup, so no restore loses it.
+	tm.mustRun("sh", "-c", "forgeyard token create --tenant acme --uses 500 --valid-for 3h >/run/join.token")
+	for i, name := range runnerNames {
+		tm.joinRunner(&runner{name: name, number: i + 1})
 	}
 	require.True(t, tm.awaitConnected(), "a runner has not connected")
 	return tm
@@ -96,6 +102,9 @@ func (tm *team) startAuthority() {
 		initialize = append(initialize, "--reopen-after", tm.settings.reopenAfter.String())
 	}
 	tm.mustRun(initialize...)
+	if tm.settings.isControl() {
+		tm.mustRun("sed", "-i", "/reopen_covers:/d", authorityConfig)
+	}
 	tm.authority = tm.startService(tm.newCommand("authority",
 		"FORGEYARD_AUTHORITY_TIMING_MAX_TTL="+teamTTL.String(), "forgeyard-authority", "serve", "-c", authorityConfig))
 	serves := func() bool {
@@ -105,13 +114,27 @@ func (tm *team) startAuthority() {
 	require.True(tm.t, poll.Until(teamTimeout, pollInterval, serves), "the authority does not start")
 }
 
-func (tm *team) joinRunner(name string) {
-	r := &runner{name: name}
-	tm.mustRun("sh", "-ec", `forgeyard token create --tenant acme | forgeyard-sidecar init "$@"`, "sh",
-		"--dir", r.dir(), "--node", name, "--authority", authorityAddress, "--ca-file", authorityDir+"/ca.pem",
-		"--provider", "all=connect://*")
-	tm.mustRun("chown", "-R", "ci:", r.dir())
-	r.sidecar = tm.startService(tm.newCommandOn(r, name,
+// installMachine gives a runner a new network, and the files of a new node.
+func (tm *team) installMachine(r *runner) error {
+	if _, err := tm.run("sh", "testdata/runner.sh", r.name, fmt.Sprint(r.number)); err != nil {
+		return err
+	}
+	r.machines++
+	node := fmt.Sprintf("%s-machine-%d", r.name, r.machines)
+	const install = `rm -rf "$DIR"; forgeyard-sidecar init --dir "$DIR" "$@" </run/join.token; chown -R ci: "$DIR"`
+	var err error
+	poll.Until(teamTimeout, time.Second, func() bool { // the authority may be down
+		_, err = tm.run("DIR="+r.dir(), "sh", "-ec", install, "sh",
+			"--node", node, "--authority", authorityAddress, "--ca-file", authorityDir+"/ca.pem",
+			"--provider", "all=connect://*")
+		return err == nil
+	})
+	return err
+}
+
+func (tm *team) joinRunner(r *runner) {
+	require.NoError(tm.t, tm.installMachine(r))
+	r.sidecar = tm.startService(tm.newCommandOn(r, r.name,
 		"FORGEYARD_SIDECAR_LOCAL_SOCKET="+r.socket(),
 		"FORGEYARD_SIDECAR_SESSION_TTL="+teamTTL.String(),
 		"FORGEYARD_SIDECAR_SESSION_GRACE="+teamGrace.String(),
@@ -130,6 +153,15 @@ func (r *runner) socket() string { return r.dir() + "/sidecar.sock" }
 func (r *runner) mark() string { return "MACHINE=" + r.name }
 
 func (r *runner) listProcesses() []int { return findProcesses("environ", r.mark()) }
+
+// killProcesses also finds a job that is just starting, which has the mark only among its arguments.
+func (r *runner) killProcesses() {
+	poll.Until(teamTimeout, pollInterval, func() bool {
+		pids := append(findProcesses("cmdline", r.mark()), r.listProcesses()...)
+		signalAll(syscall.SIGKILL, pids...)
+		return len(pids) == 0
+	})
+}
 
 func (r *runner) isConnected() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second) // it may be paused

@@ -28,6 +28,16 @@ send_without_ack() { echo "$1" >"/dev/tcp/$server/7001"; }
 
 put() { curl -fsS --cacert /run/web-ca.pem -X PUT -d "$1" "$way://$server/"; }
 
+# The server writes the records of a rollout by itself. No connection is open between two polls.
+roll_out() {
+    local state url="https://$server/rollouts/$job"
+    state=$(curl -fsS --cacert /run/web-ca.pem -d "$scope $epoch $job $count" "$url")
+    while [ "$state" != finished ]; do
+        sleep 1.5
+        state=$(curl -fsS --cacert /run/web-ca.pem "$url")
+    done
+}
+
 echo "started $$ $epoch $EPOCHREALTIME"
 case $way in
 tcp)
@@ -40,5 +50,6 @@ ssh-input) for_each_record echo | ssh "$server" "$0" "$job" copy-input "$count" 
 copy-input) cat >"/dev/tcp/$server/7001" ;;
 # This command prints nothing, so it goes on when its connection has ended.
 ssh-command) ssh "$server" "$0 $job one-way $count $scope $epoch >/dev/null" ;;
+rollout) roll_out ;;
 *) exit 2 ;;
 esac
