@@ -1,2 +1,2 @@
-// Package proctree lists the children of a process, and aborts a tree of processes as Jenkins does.
+// Package proctree lists the children of a process, and aborts a tree of processes as Jenkins or GitLab does.
 package proctree

@@ -25,6 +25,41 @@ func ListChildren(pid int) (children []int) {
 	return children
 }
 
+// ListDescendants returns all processes below one, each parent before its children.
+func ListDescendants(pid int) (all []int) {
+	for _, child := range ListChildren(pid) {
+		all = append(all, child)
+		all = append(all, ListDescendants(child)...)
+	}
+	return all
+}
+
+// AbortAsGitLab cancels a job as GitLab's Docker executor does. root is process 1 of its container. The newest
+// process gets SIGTERM first, and each has six seconds to end.
+func AbortAsGitLab(root int) {
+	pids := append(ListDescendants(root), root)
+	innerIDs := map[int]int{} // the ids of the machine may have wrapped around
+	for _, pid := range pids {
+		innerIDs[pid] = readInnerID(pid)
+	}
+	slices.SortFunc(pids, func(a, b int) int { return innerIDs[b] - innerIDs[a] })
+	for _, pid := range pids {
+		_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
+		poll.Until(6*time.Second, time.Second, func() bool { return syscall.Kill(pid, 0) != nil })
+	}
+}
+
+// readInnerID returns the id of a process in its own namespace, or 0 if it has ended.
+func readInnerID(pid int) (id int) {
+	for line := range strings.Lines(poll.ReadText(fmt.Sprintf("/proc/%d/status", pid))) {
+		if strings.HasPrefix(line, "NSpid:") {
+			ids := strings.Fields(line)
+			id, _ = strconv.Atoi(ids[len(ids)-1]) // the kernel has written it
+		}
+	}
+	return id
+}
+
 // AbortAsJenkins sends SIGTERM to a tree of processes. Children come before their parent, and each has a moment to
 // end. So a script can exit before its `forgeyard run` learns of the abort.
 func AbortAsJenkins(root int) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -19,7 +20,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// This file cancels the scripts of testdata/scripts/release.sh at each of their steps, with a job waiting behind.
+// This file cancels five scripts of testdata/scripts/release.sh at each of their steps, with a job waiting behind.
 
 // reopenAfter is longer than a freeze of the machine, so a job that starts at once cannot seem to have waited.
 const reopenAfter = 8 * time.Second
@@ -75,6 +76,8 @@ type cancelMoment struct {
 	isRemote bool
 	isCtrlC  bool // SIGINT to the process group; otherwise SIGTERM to the run
 }
+
+func (at cancelMoment) String() string { return at.script + "/" + at.step }
 
 // listCancelMoments returns all 45 only in the long form. The scripts take turns, because several runs of Ansible
 // at once would fill the machine.
@@ -169,21 +172,26 @@ func enterTeam(t *testing.T, initFlags ...string) *machine {
 
 // formatUserRun returns the command line of a confined run of the user ci.
 func formatUserRun(arguments string) string {
-	return "env " + strings.Join(asUser().wrapper, " ") + " forgeyard run --confine --wait 2m " + arguments
+	return "env " + strings.Join(asUser().wrapper, " ") + " forgeyard run --confine --wait 5m " + arguments
 }
 
 // cancelAtEach calls check when the job that has waited behind the cancelled one has ended.
 func (m *machine) cancelAtEach(moments []cancelMoment, check func(next *job, at cancelMoment, cancelled time.Time)) {
+	runSideBySide(m.t, endingsAtOnce, moments, func(t *testing.T, at cancelMoment) {
+		next, cancelled := m.cancelBeforeNextJob(t, at)
+		check(next, at, cancelled)
+	})
+}
+
+// runSideBySide runs a subtest for each row, and returns when all have ended.
+func runSideBySide[Row fmt.Stringer](t *testing.T, atOnce int, rows []Row, test func(*testing.T, Row)) {
 	var all sync.WaitGroup
-	slots := make(chan struct{}, endingsAtOnce)
-	for _, at := range moments {
+	slots := make(chan struct{}, atOnce)
+	for _, row := range rows {
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
-			m.t.Run(at.script+"/"+at.step, func(t *testing.T) {
-				next, cancelled := m.cancelBeforeNextJob(t, at)
-				check(next, at, cancelled)
-			})
+			t.Run(row.String(), func(t *testing.T) { test(t, row) })
 		})
 	}
 	all.Wait()
@@ -192,17 +200,9 @@ func (m *machine) cancelAtEach(moments []cancelMoment, check func(next *job, at 
 // cancelBeforeNextJob lets the remote work go on until the end of the test.
 func (m *machine) cancelBeforeNextJob(t *testing.T, at cancelMoment) (next *job, cancelled time.Time) {
 	first := m.newJob(t)
-	scope := string(usualPolicy) + first.name
-	holdFile := filepath.Join(first.folder, "hold-at")
-	require.NoError(t, os.WriteFile(holdFile, []byte(at.step+"\n"), 0o644))
-	t.Cleanup(func() { require.NoError(t, os.Remove(holdFile)) })
-	first.startCommand(formatUserRun(fmt.Sprintf("--scope %s -- env -C %s /srv/scripts/release %s", scope, first.folder, at.script)))
-	first.awaitFile("started")
-	require.False(t, first.hasEnded(), first.Tail())
-
-	next = m.newJob(t)
-	next.startCommand(formatUserRun(fmt.Sprintf("--scope %s -- sh -c 'date +%%s%%N >%s/started'", scope, next.folder)))
-	next.waitUntil("the next job waits", func() bool { return next.countQueued(scope) == 1 })
+	first.holdAt(at.step)
+	first.startCommand(formatUserRun(fmt.Sprintf("--scope %s -- env -C %s /srv/scripts/release %s", first.ownScope(), first.folder, at.script)))
+	next = first.queueNextJob()
 
 	cancelled = time.Now()
 	if at.isCtrlC {
@@ -213,6 +213,27 @@ func (m *machine) cancelBeforeNextJob(t *testing.T, at cancelMoment) (next *job,
 	first.waitUntil("the cancelled job has ended", first.hasEnded)
 	next.waitUntil("the next job has ended", next.hasEnded)
 	return next, cancelled
+}
+
+func (j *job) ownScope() string { return string(usualPolicy) + j.name }
+
+// holdAt makes a step of the job's script last until endStep is called, or the test ends.
+func (j *job) holdAt(step string) (endStep func()) {
+	holdFile := filepath.Join(j.folder, "hold-at")
+	require.NoError(j.t, os.WriteFile(holdFile, []byte(step+"\n"), 0o644))
+	endStep = sync.OnceFunc(func() { assert.NoError(j.t, os.Remove(holdFile)) })
+	j.t.Cleanup(endStep)
+	return endStep
+}
+
+// queueNextJob waits until j has reached the step of holdAt. It returns a job that waits behind j, and is not patient.
+func (j *job) queueNextJob() *job {
+	j.awaitFile("started")
+	require.False(j.t, j.hasEnded(), j.Tail())
+	next := j.newJob(j.t)
+	next.startCommand(formatUserRun(fmt.Sprintf("--scope %s -- sh -c 'date +%%s%%N >%s/started'", j.ownScope(), next.folder)))
+	next.waitUntil("the next job waits", func() bool { return next.countQueued(j.ownScope()) == 1 })
+	return next
 }
 
 func (j *job) countQueued(scope string) int32 {

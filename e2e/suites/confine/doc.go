@@ -25,6 +25,9 @@
 //     (TestCancels_NeedNoOperatorWithReopenAfter). Without it, a cancel during remote work blocks the scope, and an
 //     ordinary failure does not (TestCancels_BlockDuringRemoteWorkWithoutReopenAfter,
 //     TestOrdinaryEndings_OfReleaseScriptsBlockNothing).
+//   - With the policy of `init --reopen-after`, the next job waits out remote work and needs no operator, whatever has
+//     interrupted a deployment on a permanent or a hosted runner (TestInterruptions_NeedNoOperatorAndCauseNoOverlap).
+//     That takes both keys (TestInterruptions_OverlapOrBlockWithOnlyReopenAfter).
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).
@@ -37,4 +40,7 @@
 // # Not guaranteed
 //
 // AppArmor, SELinux, and any kernel but that of the machine. e2e/suites/kernel has AppArmor and Debian's kernel.
+//
+// The stated time for a lost permanent runner whose lease is not that of a confined run
+// (TestLostPermanentRunner_NeedsAnOperatorIfTheActionHoldsTheScope).
 package confine

@@ -200,11 +200,25 @@ func serveEnding(w http.ResponseWriter, r *http.Request) {
 		if poll.ReadText(r.Header.Get(startedFileHeader)) == "" {
 			serveUntilClientLeaves(w, r, nil)
 		}
+	case "/rollout":
+		serveRollout(w, r)
 	case "/download":
 		serveUntilClientLeaves(w, r, make([]byte, 16<<10))
 	default:
 		w.WriteHeader(http.StatusNotFound)
 	}
+}
+
+// serveRollout starts the step "rollout" at a POST, and responds at once. A GET says whether that step has ended.
+func serveRollout(w http.ResponseWriter, r *http.Request) {
+	folder := r.URL.Query().Get("folder")
+	if r.Method != http.MethodPost {
+		fmt.Fprint(w, cmp.Or(poll.ReadText(folder+"/rollout-result"), "running\n"))
+		return
+	}
+	rollout := exec.Command("sh", "-c", `/srv/scripts/step "$0" rollout; echo finished >"$0/rollout-result"`, folder)
+	go func() { _ = rollout.Run() }() // the job waits for its result
+	w.WriteHeader(http.StatusAccepted)
 }
 
 // startedFileHeader is set by testdata/endings.sh.

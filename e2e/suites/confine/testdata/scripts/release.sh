@@ -1,5 +1,5 @@
 #!/bin/bash
-# release NAME: runs one of five deploy scripts with nine steps each, in the job's folder. None knows of Forgeyard.
+# release NAME: runs one of seven deploy scripts in the job's folder. None knows of Forgeyard.
 set -euo pipefail
 
 host=${HOST:-web1}
@@ -110,6 +110,36 @@ git_push() {
     git -C shop push -q --receive-pack="$step upload git-receive-pack" origin HEAD:main
     $step changelog
     call_api announce -d v41
+}
+
+# The test puts the program into the job's folder. The resource is built in, so nothing is downloaded.
+terraform_apply() {
+    cat >main.tf <<END
+resource "terraform_data" "web" {
+  connection {
+    host        = "$host"
+    user        = "deploy"
+    private_key = file("$HOME/.ssh/id_ed25519")
+    script_path = "$target/provision.sh"
+  }
+  provisioner "remote-exec" {
+    inline = ["nohup $step provision >/dev/null 2>&1"]
+  }
+}
+END
+    export CHECKPOINT_DISABLE=1
+    ./terraform init -no-color >/dev/null
+    ./terraform apply -no-color -auto-approve
+}
+
+polled_rollout() {
+    local url="https://api.shop.test:8001/rollout?folder=$PWD"
+    curl -fsS -d v41 "$url"
+    while true; do
+        curl -fsS -o rollout-state "$url"
+        if grep -qx finished rollout-state; then return; fi
+        sleep 10
+    done
 }
 
 "$1"
