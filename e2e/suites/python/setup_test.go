@@ -82,6 +82,11 @@ type stack struct {
 // startStack serves devices with the policy on_unclean_end. The inventory has the board, and a pixel8 for each of phones.
 func startStack(t *testing.T, onUncleanEnd string, phones ...string) *stack {
 	t.Helper()
+	return startStackWithRule(t, map[string]any{"match": "acme/device:*", "why": "test", "on_unclean_end": onUncleanEnd}, phones...)
+}
+
+func startStackWithRule(t *testing.T, rule map[string]any, phones ...string) *stack {
+	t.Helper()
 	if !hasTools() {
 		require.False(t, required, "pytest, xdist, pip, setuptools or wheel is missing: run `make deps`")
 		t.Skip("needs pytest, xdist, pip, setuptools and wheel for " + debianPython + ": `make deps` installs them")
@@ -92,7 +97,6 @@ func startStack(t *testing.T, onUncleanEnd string, phones ...string) *stack {
 	s.python, err = python()
 	require.NoError(t, err)
 	require.NoError(t, os.CopyFS(s.opts.Dir, os.DirFS("testdata")))
-	rule := map[string]any{"match": "acme/device:*", "why": "test", "on_unclean_end": onUncleanEnd}
 	devices := []any{map[string]any{"scope": board, "labels": map[string]any{"model": "imx8", "port": 4001}}}
 	for _, name := range phones {
 		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]any{"model": "pixel8", "serial": name}})

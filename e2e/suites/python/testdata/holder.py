@@ -7,6 +7,7 @@ import concurrent.futures
 import json
 import multiprocessing
 import os
+import signal
 import sys
 import urllib.request
 
@@ -53,6 +54,7 @@ def run_command(held: forgeyard.Hold, command: str) -> None:
 
 
 def main() -> None:
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a test that runs in the background ignores it
     try:
         with forgeyard.hold(**json.loads(sys.argv[1]), on_stop=lambda error: say(f"on_stop {describe(error)}")) as held:
             say(f"held {held.epoch}")
