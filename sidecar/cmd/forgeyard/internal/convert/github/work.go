@@ -21,6 +21,7 @@ var (
 func readWork(workflow, job *yamltree.Node) plan.Work {
 	w := plan.Work{Unknown: job.UnknownKeys(knownJobKeys), Runners: cmp.Or(job.Get("runs-on", "labels"), job.Get("runs-on")).Texts()}
 	w.InContainer = job.Get("container").Exists()
+	w.UnwrappedAdvice = "hold the scope with the Action and fence the step, as docs/guides/pipelines.md shows"
 	w.Deploys = job.Get("environment").Exists()
 	if slices.ContainsFunc(w.Runners, func(label string) bool { return !parseValue(label).IsLiteral() }) {
 		w.Unknown = append(w.Unknown, "runs-on with an expression")

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,6 +18,8 @@ type Work struct {
 	Unwrapped []string // its other steps
 	Unknown   []string // settings that can add work, or change where or whether a step runs
 	Runners   []string // the labels that choose its machine
+
+	UnwrappedAdvice string // how its system can fence those other steps; may be empty
 
 	InContainer bool // its commands run in a container
 	Deploys     bool // it names an environment of its system, and changes that
@@ -38,7 +41,8 @@ func (w Work) differences() []string {
 	addf := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	switch {
 	case len(w.Unwrapped) > 0:
-		addf("has work that no line can wrap, so it runs without the scope: %s; replace it by a command, or use `forgeyard acquire`, which gives it only a lock and no fence", listNames(w.Unwrapped))
+		advice := cmp.Or(w.UnwrappedAdvice, "use `forgeyard acquire`, which gives it only a lock and no fence")
+		addf("has work that no line can wrap, so it runs without the scope: %s; replace it by a command, or %s", listNames(w.Unwrapped), advice)
 	case len(w.Commands) == 0:
 		addf("has no command that a line could wrap")
 	}
