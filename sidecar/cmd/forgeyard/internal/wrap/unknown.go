@@ -42,5 +42,5 @@ func DescribeUnknownOutcomes(scopes string, count int, left []effect.Effect) str
 	if count > 1 {
 		text += fmt.Sprintf(" (1 of %d unknown outcomes)", count)
 	}
-	return text + ". Check at the provider what was applied"
+	return text + ". Check what was applied. `forgeyard explain SCOPE` shows whether this blocks the scope, and until when"
 }

@@ -24,7 +24,7 @@ func TestDescribeUnknownOutcomes_NamesTheWriteOfTheLease(t *testing.T) {
 	t.Parallel()
 	const prod = "acme/environment:prod"
 	left := ReadUnknownEffects(t.Context(), twoLeases{}, prod, "L2")
-	const want = prod + ": POST /rollouts at plans got 202, so it may still be running. Check at the provider what was applied"
+	const want = prod + ": POST /rollouts at plans got 202, so it may still be running. Check what was applied. `forgeyard explain SCOPE` shows whether this blocks the scope, and until when"
 	require.Equal(t, want, DescribeUnknownOutcomes(prod, 1, left))
 	require.Contains(t, DescribeUnknownOutcomes(prod, 3, left), "(1 of 3 unknown outcomes)")
 	require.Contains(t, DescribeUnknownOutcomes(prod, 1, nil), "unknown outcomes: 1")
