@@ -13,6 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
+// A client that dies just before its job needs a manual clock. TestRetractStreams_CutsAWriteOnlyWithItsJob has
+// those cases, and TestUnansweredWrite_IsCutOnlyIfNobodyHadGivenItUp has the kill of a run.
 func TestUnansweredWrite_IsCutOnlyWithItsJob(t *testing.T) {
 	t.Parallel()
 	const cut, givenUp = effect.CauseConnectionCut, effect.CauseConnectionWrite
@@ -23,10 +25,7 @@ func TestUnansweredWrite_IsCutOnlyWithItsJob(t *testing.T) {
 		want   effect.UnknownCause
 	}{
 		"a cancel":                {`kill $run; exec sleep 1000`, cut},
-		"a cancel of the client":  {`kill $$`, cut},
-		"a kill of the client":    {`kill -9 $$`, cut},
 		"a kill of its script":    {`sleep 1000 & kill -9 $$`, cut},
-		"a kill of the run":       {`kill -9 $run $$`, cut},
 		"a failure":               {`exit 28`, givenUp},
 		"a failure of its script": {`sleep 1000 & exit 1`, givenUp},
 		"a later cancel":          {givesUp + `kill $$`, givenUp},
