@@ -23,3 +23,18 @@ func TestHold_ReportsHowItsBlockEnded(t *testing.T) {
 	succeeding.finish()
 	require.Regexp(t, ` succeeded +- +0 +0\n`, s.runForgeyard("leases", "--ended"))
 }
+
+func TestHold_ReportsACancelForItsExceptions(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	const program = "import asyncio, forgeyard, sys\nwith forgeyard.hold(sys.argv[1]): raise "
+	for scope, exception := range map[string]string{
+		"acme/environment:signal": "KeyboardInterrupt",
+		"acme/environment:task":   "asyncio.CancelledError",
+	} {
+		s.startPython(node.Socket, "-c", program+exception, scope).wait()
+		ended := s.runForgeyard("leases", "--ended", "--scope", scope, "-o", "json")
+		require.Regexp(t, `"interruption": *"cancelled"`, ended, exception)
+	}
+}

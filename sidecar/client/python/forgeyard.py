@@ -30,6 +30,7 @@ import shlex
 import signal
 import socket
 import struct
+import sys
 import threading
 import time
 import urllib.parse
@@ -232,6 +233,13 @@ def _read_deadlines(part: _Message) -> tuple[float, float]:
     return hard_deadline, hard_deadline - left + _parse_duration(part.get("uncertain_in", "0s"))
 
 
+def _is_cancel(error: BaseException) -> bool:
+    """Report whether SIGINT, by which GitHub cancels a job too, or the cancel of an asyncio task has raised error."""
+    asyncio = sys.modules.get("asyncio")  # Its import would slow down each program that does not use it.
+    is_task_cancelled = asyncio is not None and isinstance(error, asyncio.CancelledError)
+    return is_task_cancelled or isinstance(error, KeyboardInterrupt)
+
+
 def _describe_result(error: BaseException | None) -> _Message:
     """Return the fields of a release for a block that has ended with this exception, or with none."""
     if isinstance(error, GeneratorExit):  # a generator was closed inside the block, which says nothing about the work
@@ -240,7 +248,7 @@ def _describe_result(error: BaseException | None) -> _Message:
         return {"succeeded": True}
     if isinstance(error, SystemExit) and isinstance(error.code, int):
         return {"result": "failed", "exit_code": error.code % 256}
-    if isinstance(error, KeyboardInterrupt):  # SIGINT, by which GitHub cancels a job too
+    if _is_cancel(error):
         return {"result": "failed", "ended_for": "cancelled"}
     return {"result": "failed"}
 
