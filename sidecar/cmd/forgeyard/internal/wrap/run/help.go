@@ -46,6 +46,7 @@ const acquireHelp = `Acquire scopes and exit, for a job whose steps are separate
 const acquireExamples = `  In a shell script with set -e:
     eval "$(forgeyard acquire --scope acme/environment:prod --wait 30m --for 1h)"
     trap 'forgeyard release' EXIT
+    trap 'export FORGEYARD_CANCELLED_AT=now; exit 143' INT TERM
     forgeyard run --confine --scope acme/environment:prod -- ./plan
     forgeyard run --confine --scope acme/environment:prod -- ./apply
 
