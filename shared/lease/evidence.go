@@ -115,7 +115,9 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	}
 
 	needsReset := p.needsResetAfter(l.EndReason) || l.ResetFailure() != ""
-	needsTime := f.needsTime(p, c.Scope, l) && l.isBlockUnclaimed(c.Scope)
+	// No time begins after a claim. But an operator who has stopped the time of a lost runner relies on its block.
+	mayKeepBlock := l.isBlockUnclaimed(c.Scope) || l.IsOfLostRunner()
+	needsTime := f.needsTime(p, c.Scope, l) && mayKeepBlock
 	leftSomething := l.Unknown > 0 || needsReset || needsTime
 	hasHook := p.ResetHook != NoResetHook
 	if !leftSomething && hasHook {

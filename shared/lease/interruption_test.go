@@ -151,6 +151,16 @@ func TestLostRunner_GetsTheTimeOnlyForRemoteWork(t *testing.T) {
 	}
 }
 
+func TestLostRunner_StaysBlockedAfterAnOperatorHasStoppedTheTime(t *testing.T) {
+	t.Parallel()
+	b := setupCovered(t)
+	b.loseRunner()
+	b.c.Scope.Epoch++
+	b.sendAccount(interrupted)
+	require.Equal(t, lease.Blocked, b.c.Scope.State)
+	require.Equal(t, lease.Blocked, b.waitOutBlock(time.Hour))
+}
+
 func TestLostRunner_GetsNoTimeWithASurvivor(t *testing.T) {
 	t.Parallel()
 	before := setupCovered(t)

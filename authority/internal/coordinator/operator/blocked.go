@@ -57,7 +57,8 @@ type Closure struct {
 func (c Closure) Clean() bool {
 	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
 	needsReset := c.Cause == CauseQuarantine || c.Cause == CauseReset || c.Cause == CauseResetting
-	mayStillRun := len(c.Calls) > 0 || unknown || c.Verdict.Step == StepAwaitTime
+	hasRemoteWork := slices.ContainsFunc(c.Unsettled, lease.Lease.IsReopenScheduled) // also if its time was stopped
+	mayStillRun := len(c.Calls) > 0 || unknown || hasRemoteWork
 	isHeld := c.Present.ID != ""
 	return !mayStillRun && !isHeld && !needsReset
 }

@@ -41,6 +41,18 @@ func TestJudge_ATimedBlockWithoutAnEffectIsNotClean(t *testing.T) {
 	require.False(t, c.Clean(), "a pattern would reopen it while its rollout runs")
 }
 
+func TestJudge_AStoppedTimeLeavesTheScopeToACheck(t *testing.T) {
+	t.Parallel()
+	c := judgeChanged(func(f *ClosureFacts) {
+		f.Policy.ReopenAfter = time.Hour
+		f.Unsettled[0].Accounted = false
+		f.Unsettled[0].Marks = lease.Marks{"block-epoch": "6", "reopens-at": f.Now.Format(time.RFC3339Nano), "lost-runner": "0s"}
+	})
+	require.Equal(t, StepCheckProvider, c.Verdict.Step)
+	require.False(t, c.Clean(), "somebody has seen that its rollout runs")
+	require.NotContains(t, joinAdvice(c), "reopen_after")
+}
+
 func TestJudge_ASilentNodeIsWorthTheWaitOnlyUnderReopenAfter(t *testing.T) {
 	t.Parallel()
 	adviseUnder := func(after time.Duration) string {

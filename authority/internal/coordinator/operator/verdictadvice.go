@@ -83,7 +83,7 @@ func (c Closure) describeAwaitedReports() string {
 }
 
 func (c Closure) describeMissingReport() string {
-	if c.Cause != CauseSilentNode {
+	if c.Cause != CauseSilentNode || c.HasLostItsTime() {
 		return ""
 	}
 	const ifCutOff = "If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. "
