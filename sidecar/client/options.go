@@ -132,7 +132,8 @@ type Ending func(*pb.LocalReleaseRequest)
 func Succeeded() Ending { return func(r *pb.LocalReleaseRequest) { r.Succeeded = true } }
 
 // Failed records in the history of the scope that the work has failed. exitCode is that of a command, or 0
-// if there is none. Without Succeeded or Failed the result is unknown.
+// if there is none. Without Succeeded or Failed the result is unknown. With the code of a signal, such as 143
+// or -1, the job counts as interrupted.
 func Failed(exitCode int) Ending {
 	return func(r *pb.LocalReleaseRequest) {
 		r.Result = string(lease.JobFailed)

@@ -133,15 +133,16 @@ func (n *accounts) handleAccountReply(r *Reply) {
 	c := r.To.Command.Account
 	delete(n.inFlight, c.Lease)
 	report := Report{Lease: c.LeaseRef, Count: c.Unknown, Detail: r.Answer.Detail}
+	awaitsTime := r.Answer.Lease != nil && r.Answer.Lease.IsReopenScheduled()
 	switch {
 	case r.Err != nil:
 		report.What, report.Detail = AccountFailed, r.errorText()
 	case r.Answer.Code == lease.Done && c.Unknown > 0:
 		report.What = AccountUnknown
-		if l, ok := n.owed[c.Lease]; ok {
-			l.Accounted, l.Unknown = true, c.Unknown
-			n.owed[c.Lease] = l
-		}
+		n.markAccounted(c)
+	case r.Answer.Code == lease.Done && awaitsTime: // a data loss can make the authority ask again
+		n.markAccounted(c)
+		return
 	case isDoneOrEnded(r.Answer):
 		report.What = AccountSettled
 		n.forgetLease(c.Lease)
@@ -149,6 +150,13 @@ func (n *accounts) handleAccountReply(r *Reply) {
 		report.What, report.Detail = AccountRefused, r.errorText()
 	}
 	n.addReport(report)
+}
+
+func (n *accounts) markAccounted(c *AccountCommand) {
+	if l, ok := n.owed[c.Lease]; ok {
+		l.Accounted, l.Unknown = true, c.Unknown
+		n.owed[c.Lease] = l
+	}
 }
 
 // onLeaseReleased handles the response to a release. A release does not settle a lease that had

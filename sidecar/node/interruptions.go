@@ -29,7 +29,8 @@ func (n *interruptions) onRelease(h *hold, result lease.JobResult, hasCrashed bo
 	if !h.stage.isHeld() {
 		return
 	}
-	if result.Interruption != "" || hasCrashed {
+	wasEndedByOthers := result.Interruption != "" || isExitOfSignal(result.ExitCode) || h.yieldsToNewerJob(result)
+	if wasEndedByOthers || hasCrashed {
 		n.markJob(h.request)
 		return
 	}
@@ -42,6 +43,21 @@ func (n *interruptions) onRelease(h *hold, result lease.JobResult, hasCrashed bo
 	if !slices.ContainsFunc(others, isBeingCancelled) {
 		n.setInterrupted(h.lease, false)
 	}
+}
+
+// isExitOfSignal reports whether code says that a signal has ended a command. A shell adds 128 to the number of the
+// signal, and Go and Python give a negative code.
+func isExitOfSignal(code int) bool {
+	const shellOffset, lastSignal = 128, 64
+	signal := code - shellOffset
+	return code < 0 || (signal > 0 && signal <= lastSignal)
+}
+
+// yieldsToNewerJob reports whether the job of h was superseded, and ends without a success. That is a cancel,
+// although no signal may have reached the job.
+func (h *hold) yieldsToNewerJob(result lease.JobResult) bool {
+	wasToldToEnd := h.term.SupersededBy != "" && !h.request.hasLeftJob
+	return wasToldToEnd && result.Status != lease.JobSucceeded
 }
 
 // onEndWithoutRelease handles a hold that is lost, or whose caller is gone. A hold that is kept for debugging has

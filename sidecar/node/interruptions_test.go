@@ -18,11 +18,27 @@ func (b *testBed) takeReceipt() lease.Quiescence {
 	return b.takeMessage(isRelease).Command.Release.Quiescence
 }
 
+func (b *testBed) supersede(l lease.Lease) {
+	b.version.Version++
+	b.applyEvent(node.Nudged{Version: b.version})
+	l.SupersededBy = "run:newer"
+	b.deliverSet(l)
+}
+
 func TestInterruption_IsReportedWithTheRelease(t *testing.T) {
 	t.Parallel()
 	type ending func(b *testBed, key ownership.Key, l lease.Lease)
 	release := func(e node.Ending) ending {
 		return func(b *testBed, key ownership.Key, _ lease.Lease) { b.applyEvent(node.Release{Hold: key, Ending: e}) }
+	}
+	exitWith := func(code int) ending {
+		return release(node.Ending{Result: lease.JobResult{Status: lease.JobFailed, ExitCode: code}})
+	}
+	supersedeThen := func(status lease.JobStatus) ending {
+		return func(b *testBed, key ownership.Key, l lease.Lease) {
+			b.supersede(l)
+			b.releaseWithResult(key, status)
+		}
 	}
 	cancelStepThen := func(status lease.JobStatus) ending {
 		return func(b *testBed, key ownership.Key, _ lease.Lease) {
@@ -40,6 +56,14 @@ func TestInterruption_IsReportedWithTheRelease(t *testing.T) {
 		{"a failure", release(node.Ending{Result: lease.JobResult{Status: lease.JobFailed}}), false},
 		{"a cancel", release(cancelledEnding), true},
 		{"a crash", release(node.Ending{Crashed: true}), true},
+		{"the exit code of SIGTERM", exitWith(143), true},
+		{"the exit code of SIGKILL", exitWith(137), true},
+		{"a killed command of a Go program", exitWith(-1), true},
+		{"a failure of git", exitWith(128), false},
+		{"a failure of ssh", exitWith(255), false},
+		{"a superseded job that fails", supersedeThen(lease.JobFailed), true},
+		{"a superseded job without a result", supersedeThen(""), true},
+		{"a superseded job that still succeeds", supersedeThen(lease.JobSucceeded), false},
 		{"a caller that is gone", func(b *testBed, key ownership.Key, _ lease.Lease) { b.applyEvent(node.Abandon{Hold: key}) }, true},
 		{"a lost lease", func(b *testBed, _ ownership.Key, l lease.Lease) { b.forceRelease(l) }, true},
 		{"a failure after a cancelled step", cancelStepThen(lease.JobFailed), true},
@@ -71,6 +95,35 @@ func TestInterruption_SparesAHoldThatIsKeptAfterAFailure(t *testing.T) {
 	b.applyEvent(node.Attach{Hold: run, Binding: node.Binding{Detach: time.Second}})
 	b.advanceClock(time.Second)
 	require.False(t, b.takeReceipt().Interrupted)
+}
+
+func TestInterruption_SparesAKeptHoldThatIsSuperseded(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, l := b.acquireForCommand()
+	b.applyEvent(node.Attach{Hold: run, Binding: node.Binding{Detach: time.Hour}})
+	b.supersede(l)
+	b.releaseWithResult(run, "")
+	require.False(t, b.takeReceipt().Interrupted)
+}
+
+func TestInterruption_KeepsItsCoverDuringTheTime(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.acquireWith()
+	b.applyEvent(node.Abandon{Hold: key})
+	b.applyEvent(b.newReply(b.takeMessage(isRelease), lease.AlreadyEnded, nil))
+	requestAccount := func() node.Message {
+		b.version.Version++
+		b.applyEvent(node.Nudged{Version: b.version})
+		set := node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL, Owed: []lease.Lease{l}}
+		b.applyEvent(node.Reply{To: b.takeMessage(isFetch), Set: set})
+		return b.takeMessage(func(m node.Message) bool { return m.Command != nil && m.Command.Account != nil })
+	}
+	timed := l
+	timed.Marks = lease.Marks{"reopens-at": ""}
+	b.applyEvent(b.newReply(requestAccount(), lease.Done, &timed))
+	require.True(t, requestAccount().Command.Account.Interrupted, "a failover makes the authority ask again")
 }
 
 func TestInterruption_HasNoWriteOnlyIfTheJobWasFenced(t *testing.T) {

@@ -132,7 +132,8 @@ func (j *Job) String() string { return j.plan.Job }
 func (j *Job) Ended() bool { return j.State != Waiting && j.State != Working }
 
 func (j *Job) setFinalState(s State) {
-	if j.State == Working && (s != Done || j.isCancelled) {
+	wasToldToEnd := j.isCancelled || j.superseded && j.plan.Fails
+	if j.State == Working && (s != Done || wasToldToEnd) {
 		j.noteInterruption()
 	}
 	if !j.Ended() {
