@@ -102,7 +102,7 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 		}
 	}
 	t.Run("200 sessions of psql leave the scope free", func(t *testing.T) { m.forSubtest(t).tryManySessions() })
-	t.Run("a timeout around ssh leaves the scope free", func(t *testing.T) { m.forSubtest(t).tryTimeoutAroundSSH() })
+	t.Run("a timeout around ssh blocks the scope", func(t *testing.T) { m.forSubtest(t).tryTimeoutAroundSSH() })
 	t.Run("a cancel leaves the state of OpenTofu whole and unlocked", func(t *testing.T) { m.forSubtest(t).tryCancelledApply() })
 	t.Run("a crash of OpenTofu needs force-unlock", func(t *testing.T) { m.forSubtest(t).tryCrashedApply() })
 	t.Run("the successor of a replaced helm deploys", func(t *testing.T) { m.forSubtest(t).tryReplacedUpgrade() })

@@ -29,14 +29,14 @@ func (m *machine) tryManySessions() {
 	require.Equal(m.t, "free", m.scopeState(migrationScope))
 }
 
-// The guide names this limit. SIGALRM makes timeout act as if its time had passed.
+// SIGALRM makes timeout act as if its time had passed.
 func (m *machine) tryTimeoutAroundSSH() {
 	const version = "release-abandoned-slow"
 	job := m.startJob(shopScope, "exec timeout 1h ./deploy.sh "+version, "--confine")
 	job.waitUntil("the remote command has begun", func() bool { return service{}.isUnderWay(m, version) })
 	signalAll(m, []int{job.scriptPID()}, syscall.SIGALRM)
 	job.requireExit(124)
-	require.Equal(m.t, "free", m.scopeState(shopScope))
+	require.Equal(m.t, "blocked", m.scopeState(shopScope))
 }
 
 // startSlowApply returns when OpenTofu has made one resource, and is making the other.
