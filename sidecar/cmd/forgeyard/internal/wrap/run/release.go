@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -42,6 +43,10 @@ func (r *scopeRun) releaseOptions(err error, code int) []client.Ending {
 	}
 	return out
 }
+
+// deliveryTime is how long a release goes on after a signal. A cancel can reach the run just after its command, and
+// without the release that command would count as killed.
+const deliveryTime = 2 * time.Second
 
 // releaseHold releases the scope and reports unknown outcomes. It waits for the effects
 // that are under way, but not for longer than the lease lives. A keep needs the response of the authority,
@@ -72,7 +77,10 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 			r.reportUnknownOutcomes(ctx, h)
 			return
 		case <-signals:
-			cancelWait()
+			go func() {
+				_ = clock.Wait(ctx, r.clock, deliveryTime) // an error says that the wait has ended already
+				cancelWait()
+			}()
 		case <-timer.C():
 			if left() <= 0 {
 				cancelWait()
@@ -89,7 +97,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 func (r *scopeRun) withEndOfCommand(request *pb.LocalReleaseRequest) {
 	wrap.WithResult(r.result)(request)
 	request.Crashed = r.crashed
-	request.Bypassed = r.hasBypassed
+	request.Bypassed = r.isConfined() && r.hasBypassed
 	request.KilledAt = wire.ToTime(r.killedAt)
 	client.CancelledAt(r.cancelTimes...)(request)
 	switch {
