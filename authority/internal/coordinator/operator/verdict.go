@@ -128,14 +128,14 @@ func (f ClosureFacts) findCause(last lease.Lease) Cause {
 }
 
 func (f ClosureFacts) findStep(c Closure) Step {
+	// Every node counts as silent during the pause. After a restore, no report reopens the scope.
+	mayReportsReopen := len(f.Silent) > 0 && f.Pause > 0 && !c.Verdict.isAfterRestore
 	switch {
 	case c.Cause == CauseQuarantine:
 		return StepEndQuarantine
 	case c.ReopensIn > 0:
 		return StepAwaitTime
-	case len(f.Silent) > 0 && f.Pause > 0: // every node counts as silent during the pause
-		return StepAwaitReports
-	case c.Verdict.dueNode != "":
+	case mayReportsReopen, c.Verdict.dueNode != "":
 		return StepAwaitReports
 	case c.Reset == nil:
 		return StepCheckProvider

@@ -80,6 +80,18 @@ func TestJudge_AfterAFailoverOnlyAnOperatorDoesWithoutAReport(t *testing.T) {
 	require.Equal(t, ActorUser, judgeWith(0).Verdict.Actor)
 }
 
+func TestJudge_ARestoreNeedsAnOperatorAlsoDuringThePause(t *testing.T) {
+	t.Parallel()
+	c := judgeChanged(func(f *ClosureFacts) {
+		f.Rules.DataLoss = &lease.DataLoss{NeedsOperator: true}
+		f.Record.Forgotten = true
+		f.Pause = time.Minute
+		f.Silent = []string{"node-b"}
+	})
+	require.Equal(t, ActorOperator, c.Verdict.Actor)
+	require.Contains(t, Advise(c, true).Command, "--without node-b")
+}
+
 func TestAdvise_WarnsOfLostFreezesOnlyAfterADataLoss(t *testing.T) {
 	t.Parallel()
 	require.NotContains(t, joinAdvice(judgeChanged(func(*ClosureFacts) {})), "freezes")

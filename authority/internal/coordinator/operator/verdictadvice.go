@@ -76,7 +76,7 @@ func (c Closure) describeAwaitedReports() string {
 		return "A report of node " + node + " may reopen it in a moment. Run this command again after that"
 	}
 	text := fmt.Sprintf("The nodes report their unfinished requests in %s", coordinator.RoundForDisplay(c.Verdict.pause))
-	if c.Cause == CauseHistoryCut && !c.Verdict.isAfterRestore {
+	if c.Cause == CauseHistoryCut {
 		text += ", and a scope without any then reopens by itself"
 	}
 	return text + ". Run this command again after that"
