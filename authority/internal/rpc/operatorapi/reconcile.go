@@ -113,7 +113,13 @@ func (s *ConcurrencyService) readEvidence(ctx context.Context, p access.Person, 
 		return nil, err
 	}
 	closure, err := operator.JudgeEvidence(ctx, s.Coordinator, operator.ViewOf(p), left)
-	return rpc.ToEvidence(left, closure, s.Coordinator.StoreNow()), err
+	if err != nil {
+		return nil, err
+	}
+	evidence := rpc.ToEvidence(left, closure, s.Coordinator.StoreNow())
+	evidence.Verdict = evidence.GetScope().GetClosure().GetVerdict()
+	evidence.Scope.Closure = nil // in this API, only ListBlocked has ever set it
+	return evidence, nil
 }
 
 // ReconcileScope implements the service. The answer comes with the evidence.

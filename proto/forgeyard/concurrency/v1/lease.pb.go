@@ -1472,6 +1472,7 @@ type Evidence struct {
 	// Of a closed scope: the effects that have succeeded or failed, the newest first. They show how far a job
 	// got, and cannot be resolved. Those of earlier jobs are included, and some are in effects too.
 	Finished      []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
+	Verdict       *Verdict          `protobuf:"bytes,1001,opt,name=verdict,proto3" json:"verdict,omitempty"` // How a closed scope gets open again. Only the operator API sets it, since 0.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1562,6 +1563,13 @@ func (x *Evidence) GetFinished() []*ReportedEffect {
 	return nil
 }
 
+func (x *Evidence) GetVerdict() *Verdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
 // ClosedState is the stored state of a scope.
 type ClosedState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1572,7 +1580,7 @@ type ClosedState struct {
 	// True if the store has lost a part of the scope's history, so that unknown holders may have
 	// acted.
 	Forgotten bool `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
-	// Only ListBlocked and the calls for evidence set it, for a closed scope. Before 0.7, only ListBlocked did.
+	// ListBlocked sets it. Since 0.7, so does the evidence of a closed scope that a sidecar returns.
 	Closure *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"`
 	// True if the caller may not reopen the scope. Only ListBlocked and the calls for evidence set it.
 	ReopenDenied bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
@@ -2222,7 +2230,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
-	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xa6\x03\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xe4\x03\n" +
 	"\bEvidence\x12;\n" +
 	"\x05scope\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ClosedStateR\x05scope\x127\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06holder\x12=\n" +
@@ -2231,7 +2239,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12!\n" +
 	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\x12\x1b\n" +
 	"\tmay_check\x18\a \x01(\bR\bmayCheck\x12E\n" +
-	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\"\xe6\x02\n" +
+	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\x12<\n" +
+	"\averdict\x18\xe9\a \x01(\v2!.forgeyard.concurrency.v1.VerdictR\averdict\"\xe6\x02\n" +
 	"\vClosedState\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -2367,23 +2376,24 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	4,  // 41: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
 	17, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
 	17, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	15, // 44: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	14, // 45: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
-	21, // 46: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
-	20, // 47: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 48: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 49: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 50: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	16, // 51: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
-	10, // 52: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	20, // 53: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 54: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	20, // 55: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	16, // 44: forgeyard.concurrency.v1.Evidence.verdict:type_name -> forgeyard.concurrency.v1.Verdict
+	15, // 45: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	14, // 46: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
+	21, // 47: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
+	20, // 48: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 49: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 50: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 51: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	16, // 52: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
+	10, // 53: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	20, // 54: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 55: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	20, // 56: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }

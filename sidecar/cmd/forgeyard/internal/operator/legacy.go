@@ -39,6 +39,15 @@ func readVerdict(s *pb.ClosedState) *pb.Verdict {
 	return guess
 }
 
+// readEvidenceVerdict is readVerdict for evidence, which comes from the operator API or from a sidecar.
+func readEvidenceVerdict(e *pb.Evidence) *pb.Verdict {
+	if e.GetVerdict() != nil {
+		return e.GetVerdict()
+	}
+	addGuessedClosure(e)
+	return readVerdict(e.GetScope())
+}
+
 // formatCommandLine joins a task and its command. Caller 0.6: its scripts find that line in lower case.
 func formatCommandLine(v *pb.Verdict) string {
 	return strings.ToLower(v.GetTask()) + " " + v.GetCommand()

@@ -29,8 +29,7 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 				}
 				return a.Print(r, func(g *show.Grid) {
 					writeEvidence(g, r.GetEvidence())
-					addGuessedClosure(r.GetEvidence())
-					writeVerdict(g, readVerdict(r.GetEvidence().GetScope()))
+					writeVerdict(g, readEvidenceVerdict(r.GetEvidence()))
 				})
 			})
 		}}
