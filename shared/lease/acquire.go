@@ -32,8 +32,9 @@ type AcquireRequest struct {
 	// Beside says that a lease for Work takes no unit, whatever Units says. Its job then runs in parallel
 	// with the holders of the scope.
 	Beside bool
-	// Expected is the epoch that the caller has read. The request is refused if the scope was held again
-	// since. Nil: any epoch will do, which an optimistic scope does not accept for Work.
+	// Expected is the epoch that the caller has read. The request is refused if the scope was acquired
+	// since. A release does not raise the epoch, so the caller must read it while nobody else holds the scope.
+	// Nil: any epoch will do, which an optimistic scope does not accept for Work.
 	Expected *epoch.Epoch
 
 	// Lineage names the operation that the request belongs to, over several holders. The request continues a
@@ -196,16 +197,19 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 		return refuse(NotKept, "the scope is not kept for %s, so others may have changed it", r.Lineage)
 	case r.Expected == nil && p.Requirement == Optimistic && r.Purpose == Work:
 		return refuse(InvalidRequest,
-			"expected_version is missing: an optimistic scope needs the epoch that you have read; the present one is %d",
+			"expected_version is missing: an optimistic scope needs the epoch that you have read while it was free; the present one is %d",
 			c.Scope.Epoch)
 	case r.Expected != nil && *r.Expected > c.Scope.Epoch:
 		return refuse(VersionConflict,
 			"expected_version %d: the scope has never had this epoch; the present one is %d",
 			*r.Expected, c.Scope.Epoch)
 	case r.Expected != nil && !c.isUnchangedSince(*r.Expected, r):
-		return refuse(VersionConflict,
-			"expected_version %d: the scope was held again after you read this epoch; the present one is %d",
-			*r.Expected, c.Scope.Epoch)
+		format := "expected_version %d: the scope was held again after you read this epoch; the present one is %d"
+		if p.Requirement == Optimistic {
+			// A retry with the present epoch alone would pass, and lose the other job's change.
+			format += ". Read the epoch and your data again when `forgeyard explain` shows that the scope is free"
+		}
+		return refuse(VersionConflict, format, *r.Expected, c.Scope.Epoch)
 	case r.isOutdated(c.Scope) && !r.Rollback:
 		return refuse(Outdated,
 			"ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none, "+

@@ -12,7 +12,7 @@ import (
 type Rule struct {
 	Match        string             `config:"match"`                     // `tenant/kind:name`, with `*` for any characters; required
 	Why          string             `config:"why"`                       // reason for the rule, shown to users
-	Requirement  lease.Requirement  `config:"requirement"`               // how many jobs may hold the scope. `none`: any number. `optimistic`: any number, each with the current epoch. `exclusive`: one. `capacity`: as many as it has units
+	Requirement  lease.Requirement  `config:"requirement"`               // how many jobs may hold the scope. `none`: any number. `optimistic`: any number, each with the current epoch, which it must read while the scope is free. `exclusive`: one. `capacity`: as many as it has units
 	Capacity     int                `config:"capacity"`                  // number of units, 1 to 10,000. It implies `requirement: capacity`
 	MaxParallel  int                `config:"max_parallel"`              // another name for `capacity`
 	MinTTL       time.Duration      `config:"min_ttl"`                   // minimum `session.ttl` of a holder's sidecar

@@ -81,8 +81,9 @@ func With(s scope.Scope, units int, its ...Option) Option {
 // Units sets the number of units, for a scope with a capacity. The default is one.
 func Units(n int) Option { return func(o *options) { o.request.Units = int32(n) } }
 
-// IfUnchanged makes the authority refuse the request if the scope was held since the
-// caller read this epoch.
+// IfUnchanged makes the authority refuse the request if the scope was acquired after this epoch.
+// Pass the epoch of your own last lease, or one from an [Evidence] with IsFree, and read your data after it.
+// The epoch of another holder is accepted too, although that holder may have written since you read it.
 func IfUnchanged(seen epoch.Epoch) Option {
 	return func(o *options) { o.request.ExpectedVersion = (*uint64)(&seen) }
 }

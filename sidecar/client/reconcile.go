@@ -20,6 +20,9 @@ type Evidence struct {
 	// These fields are set only for a closed scope, and not by a sidecar or an authority before 0.6.
 	Finished  []lease.Evidence // effects that have succeeded or failed, which cannot be resolved
 	Checklist *lease.Checklist // which effects Reopen needs an outcome for
+
+	// IsFree is true if the scope is open and has no holder. Only then is Record.Epoch safe for [IfUnchanged].
+	IsFree bool
 }
 
 // Evidence returns the evidence about a scope from the authority. Errors: ErrUnreachable,
@@ -42,6 +45,7 @@ func fromEvidence(m *pb.Evidence) (Evidence, error) {
 	if out.Record, err = wire.FromClosed(m.GetScope()); err != nil {
 		return out, err
 	}
+	out.IsFree = out.Record.State == lease.Open && m.GetHolder() == nil
 	for _, u := range m.GetUnsettled() {
 		l, err := wire.FromLease(u)
 		if err != nil {

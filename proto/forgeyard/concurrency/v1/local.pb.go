@@ -290,24 +290,27 @@ func (*TakeOfflineResponse) Descriptor() ([]byte, []int) {
 }
 
 type HoldRequest struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	Scope           string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	Holder          *Holder                `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                                                  // default: controller, pid and executable of the caller
-	Wait            *durationpb.Duration   `protobuf:"bytes,3,opt,name=wait,proto3" json:"wait,omitempty"`                                                      // absent or 0: answer at once when busy
-	CommandId       string                 `protobuf:"bytes,4,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`                           // ULID; a retry attaches to the same request, or is told that its hold has ended
-	Pid             int32                  `protobuf:"varint,5,opt,name=pid,proto3" json:"pid,omitempty"`                                                       // Acquire: bind to this process of the same user; 0: the caller's
-	Detach          *durationpb.Duration   `protobuf:"bytes,6,opt,name=detach,proto3" json:"detach,omitempty"`                                                  // Acquire: bind to nothing but this time
-	HoldKey         string                 `protobuf:"bytes,7,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`                                 // Hold: re-attach after a restart of the sidecar
-	Purpose         string                 `protobuf:"bytes,8,opt,name=purpose,proto3" json:"purpose,omitempty"`                                                // work, the default, or reconcile
-	Reservation     string                 `protobuf:"bytes,30,opt,name=reservation,proto3" json:"reservation,omitempty"`                                       // of the scope, by id; it becomes the lease
-	OverrideFreeze  string                 `protobuf:"bytes,31,opt,name=override_freeze,json=overrideFreeze,proto3" json:"override_freeze,omitempty"`           // why no freeze holds for it, for the audit log; empty: they do
-	Units           int32                  `protobuf:"varint,9,opt,name=units,proto3" json:"units,omitempty"`                                                   // of a scope with a capacity; 0 is 1
-	ExpectedVersion *uint64                `protobuf:"varint,10,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"` // the epoch that the caller has read
-	More            []*HoldAsk             `protobuf:"bytes,11,rep,name=more,proto3" json:"more,omitempty"`                                                     // granted together with scope, or nothing is
-	Mode            string                 `protobuf:"bytes,12,opt,name=mode,proto3" json:"mode,omitempty"`                                                     // queue, cancel-previous, reject-new, allow-parallel, latest; empty: the policy's
-	Priority        int32                  `protobuf:"varint,13,opt,name=priority,proto3" json:"priority,omitempty"`                                            // 0 to 63, higher goes first
-	Ordinal         uint64                 `protobuf:"varint,14,opt,name=ordinal,proto3" json:"ordinal,omitempty"`                                              // refused when a higher one has succeeded; 0: none
-	Operation       string                 `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"`                                           // deploy, rollback, ...: some are never superseded
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Scope          string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	Holder         *Holder                `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                                        // default: controller, pid and executable of the caller
+	Wait           *durationpb.Duration   `protobuf:"bytes,3,opt,name=wait,proto3" json:"wait,omitempty"`                                            // absent or 0: answer at once when busy
+	CommandId      string                 `protobuf:"bytes,4,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`                 // ULID; a retry attaches to the same request, or is told that its hold has ended
+	Pid            int32                  `protobuf:"varint,5,opt,name=pid,proto3" json:"pid,omitempty"`                                             // Acquire: bind to this process of the same user; 0: the caller's
+	Detach         *durationpb.Duration   `protobuf:"bytes,6,opt,name=detach,proto3" json:"detach,omitempty"`                                        // Acquire: bind to nothing but this time
+	HoldKey        string                 `protobuf:"bytes,7,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`                       // Hold: re-attach after a restart of the sidecar
+	Purpose        string                 `protobuf:"bytes,8,opt,name=purpose,proto3" json:"purpose,omitempty"`                                      // work, the default, or reconcile
+	Reservation    string                 `protobuf:"bytes,30,opt,name=reservation,proto3" json:"reservation,omitempty"`                             // of the scope, by id; it becomes the lease
+	OverrideFreeze string                 `protobuf:"bytes,31,opt,name=override_freeze,json=overrideFreeze,proto3" json:"override_freeze,omitempty"` // why no freeze holds for it, for the audit log; empty: they do
+	Units          int32                  `protobuf:"varint,9,opt,name=units,proto3" json:"units,omitempty"`                                         // of a scope with a capacity; 0 is 1
+	// The request is refused if the scope was acquired after this epoch. Pass the epoch of your own last
+	// lease, or one from evidence that shows the scope open and without a holder, and read your data after it.
+	// The epoch of another holder is accepted too, although that holder may have written since you read it.
+	ExpectedVersion *uint64    `protobuf:"varint,10,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
+	More            []*HoldAsk `protobuf:"bytes,11,rep,name=more,proto3" json:"more,omitempty"`           // granted together with scope, or nothing is
+	Mode            string     `protobuf:"bytes,12,opt,name=mode,proto3" json:"mode,omitempty"`           // queue, cancel-previous, reject-new, allow-parallel, latest; empty: the policy's
+	Priority        int32      `protobuf:"varint,13,opt,name=priority,proto3" json:"priority,omitempty"`  // 0 to 63, higher goes first
+	Ordinal         uint64     `protobuf:"varint,14,opt,name=ordinal,proto3" json:"ordinal,omitempty"`    // refused when a higher one has succeeded; 0: none
+	Operation       string     `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"` // deploy, rollback, ...: some are never superseded
 	// The operation that this belongs to, over several holds. An equal name shares no lease: such a
 	// request waits on this node, and is refused on another. A descendant of the holder's process shares
 	// it. So does a part, named build-7/test, if the hold of build-7 is of the same process, or is
@@ -649,7 +652,7 @@ type HoldAsk struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Scope           string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	Units           int32                  `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
-	ExpectedVersion *uint64                `protobuf:"varint,3,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
+	ExpectedVersion *uint64                `protobuf:"varint,3,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"` // As in HoldRequest.
 	Reservation     string                 `protobuf:"bytes,4,opt,name=reservation,proto3" json:"reservation,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -2260,7 +2260,7 @@ type Acquire struct {
 	LeaseId         string                 `protobuf:"bytes,4,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`                                // fresh ULID, chosen by the sidecar
 	Request         string                 `protobuf:"bytes,5,opt,name=request,proto3" json:"request,omitempty"`                                               // ULID; the same one asks nothing twice. Empty: lease_id
 	Units           int32                  `protobuf:"varint,6,opt,name=units,proto3" json:"units,omitempty"`                                                  // of a scope with a capacity; 0 is 1
-	ExpectedVersion *uint64                `protobuf:"varint,7,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"` // the epoch that the caller has read
+	ExpectedVersion *uint64                `protobuf:"varint,7,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"` // As in HoldRequest.
 	More            []*Ask                 `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`                                                     // granted together with scope, or nothing is
 	// How long it may wait in the authority's queue; 0: it is answered at once. The
 	// grant comes with the session's set, and has to be claimed like any other.

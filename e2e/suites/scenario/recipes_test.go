@@ -1,0 +1,147 @@
+package scenario_test
+
+import (
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/places"
+)
+
+const policiesPage = "operate/policies.md"
+
+// readCodeBlock returns the first code block of a page of the manual that contains text.
+func readCodeBlock(t *testing.T, page, text string) string {
+	t.Helper()
+	blocks := regexp.MustCompile("(?ms)^```\\w+\n(.*?)^```$")
+	for _, block := range blocks.FindAllStringSubmatch(poll.ReadText("../../../docs/"+page), -1) {
+		if strings.Contains(block[1], text) {
+			return block[1]
+		}
+	}
+	t.Fatalf("%s has no code block with %q", page, text)
+	return ""
+}
+
+// recipeBench has two runners, which run recipes of the manual in one working directory.
+type recipeBench struct {
+	*bench
+	runners []*cluster.Sidecar
+	work    string
+}
+
+// startRecipeBench uses the rules and the operations that the manual prints for its recipes.
+func startRecipeBench(t *testing.T) *recipeBench {
+	t.Helper()
+	exectest.NeedNamespaces(t)
+	var config struct{ Policy map[string]any }
+	for _, key := range []string{"requirement:", "operations:"} {
+		require.NoError(t, yaml.Unmarshal([]byte(readCodeBlock(t, policiesPage, key)), &config))
+	}
+	b := &recipeBench{bench: startWith(t, "sqlite", config.Policy), work: t.TempDir()}
+	all := map[string]any{"name": "all", "url": "connect://*"}
+	for _, node := range []string{"node-a", "node-b"} {
+		b.runners = append(b.runners, b.startSidecar(cluster.SidecarConfig{
+			Node:    node,
+			Session: longSession(),
+			More:    map[string]any{"providers": []any{all}},
+		}))
+	}
+	return b
+}
+
+func (b *recipeBench) writeFile(name, text string) {
+	b.t.Helper()
+	path := filepath.Join(b.work, name)
+	require.NoError(b.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	exectest.Write(b.t, path, []byte(text))
+}
+
+// recipeCaller is a shell that runs a recipe. A `cat` in it pauses until the test calls requireExit.
+type recipeCaller struct {
+	*cluster.Process
+	t       *testing.T
+	input   io.Closer
+	timeout time.Duration
+}
+
+func (b *recipeBench) startCaller(runner int, script string, variables ...string) *recipeCaller {
+	b.t.Helper()
+	stdin, input, err := os.Pipe()
+	require.NoError(b.t, err)
+	defer stdin.Close()
+	env := []string{
+		"PATH=" + b.opts.Bin + ":" + os.Getenv("PATH"),
+		"HOME=" + b.work,
+		"no_proxy=127.0.0.1",
+		places.ConfigVariable + "=",
+		places.SocketVariable + "=" + b.runners[runner].Socket,
+	}
+	process, err := cluster.Start(cluster.Command{
+		Name: "caller",
+		Path: "sh",
+		Args: []string{"-c", script},
+		Env:  append(env, variables...),
+		Dir:  b.t.TempDir(),
+		Prepare: func(cmd *exec.Cmd) {
+			cmd.Dir = b.work
+			cmd.Stdin = stdin
+		},
+	})
+	require.NoError(b.t, err)
+	b.t.Cleanup(func() {
+		input.Close()
+		_ = process.Kill() // It has usually ended.
+	})
+	return &recipeCaller{Process: process, t: b.t, input: input, timeout: waitTimeout}
+}
+
+func (c *recipeCaller) waitForText(text string) *recipeCaller {
+	c.t.Helper()
+	isPrinted := poll.Until(c.timeout, 20*time.Millisecond, func() bool { return strings.Contains(poll.ReadText(c.Log), text) })
+	require.True(c.t, isPrinted, "the caller does not print %q:\n%s", text, c.Tail())
+	return c
+}
+
+// requireExit lets the caller finish, and returns its output.
+func (c *recipeCaller) requireExit(want int) string {
+	c.t.Helper()
+	require.NoError(c.t, c.input.Close())
+	select {
+	case <-c.Gone():
+	case <-time.After(c.timeout):
+		c.t.Fatalf("the caller does not end:\n%s", c.Tail())
+	}
+	code := 0
+	if exit, ok := errors.AsType[*exec.ExitError](c.Err()); ok {
+		code = exit.ExitCode()
+	}
+	require.Equal(c.t, want, code, c.Tail())
+	return poll.ReadText(c.Log)
+}
+
+func TestAccountRecipe_GivesEachJobItsOwnAccount(t *testing.T) {
+	t.Parallel()
+	b := startRecipeBench(t)
+	recipe := readCodeBlock(t, policiesPage, "./ui-tests")
+	b.writeFile("ui-tests", "#!/bin/sh\necho \"logged in as $1.\"; cat; exit ${CODE:-0}\n")
+
+	first := b.startCaller(0, recipe).waitForText("logged in as qa-0.")
+	failing := b.startCaller(1, recipe, "CODE=1").waitForText("logged in as qa-1.")
+	third := b.startCaller(0, recipe).waitForText("waiting")
+	failing.requireExit(1)
+	require.Contains(t, third.requireExit(0), "logged in as qa-1.")
+	first.requireExit(0)
+}
