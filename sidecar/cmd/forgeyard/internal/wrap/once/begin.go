@@ -123,7 +123,7 @@ func toBeginExitError(socket string, err error) error {
 	case errors.As(err, &unknown), errors.As(err, &refused) && refused.Reason == string(idempotency.KeysUnseen):
 		code = cli.ExitBlocked
 	case errors.As(err, &conflict):
-		code, text = cli.ExitRefused, text+". Use another --key, or the same --request if this is a retry"
+		code, text = cli.ExitRefused, text+". Use the same --request if this is a retry, and another --key only for other work, such as the next version"
 	case errors.As(err, &refused):
 		code = cli.ExitRefused
 	}

@@ -6,16 +6,18 @@ const onceHelp = `Run a command for the first caller of a request, and give all 
 and its exit code. Use it if a pipeline can be started again, or if two machines can
 start the same release.
 
-Two requests are the same if operation, subject and key are. This is not a lock: if the
-command must not overlap with other requests, put ` + "`forgeyard run`" + ` around it.`
+Two requests are the same if operation, subject and key are. So the key of a release is its
+version, and not the number of a pipeline. The outcome is kept for 24 hours, or as the policy
+says. This is not a lock: if the command must not overlap with other requests, put
+` + "`forgeyard run`" + ` around it.`
 
 const onceExamples = `  Publish a release once, and have its address in any case. "Retry job" repeats a failure:
-    address=$(forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" --wait 10m --retry-failed -- \
-      sh -c './publish shop 1.4 >&2; echo registry/shop:1.4 >"$FORGEYARD_RESULT"')
+    address=$(forgeyard once --operation acme/release.publish --subject shop --key v1.4 --request "$COMMIT" --wait 10m --retry-failed -- \
+      sh -c './publish shop 1.4 >&2 && echo registry/shop:1.4 >"$FORGEYARD_RESULT"')
 
   The same inside a run, which keeps other releases of the channel away:
     forgeyard run --confine --scope acme/release-channel:stable --wait 30m -- \
-      forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" -- ./publish shop 1.4`
+      forgeyard once --operation acme/release.publish --subject shop --key v1.4 --request "$COMMIT" -- ./publish shop 1.4`
 
 const onceHelpEnd = `The command can write its result into the file that $FORGEYARD_RESULT names. The last
 line counts. It is printed on standard output after the command has succeeded, and for

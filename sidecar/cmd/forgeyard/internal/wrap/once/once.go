@@ -61,8 +61,8 @@ func NewCommand(a *cli.App) *cobra.Command {
 func (f *onceFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	set.StringVar(&f.operation, "operation", "", "operation, as `tenant/name`: acme/release.publish (required)")
-	set.StringVar(&f.key.Subject, "subject", "", "`what` the operation acts on: shop-1.4 (required)")
-	set.Func("key", "`name` of the request; a retry must use the same one (required)", wrap.KeyFlagSetter(&f.key.Key))
+	set.StringVar(&f.key.Subject, "subject", "", "`what` the operation acts on: shop (required)")
+	set.Func("key", "`name` of the request, the same in every retry and pipeline: v1.4 (required)", wrap.KeyFlagSetter(&f.key.Key))
 	set.StringVar(&f.request, "request", "", "`text` that identifies the request; the same key with another text is refused (default: the command with its arguments)")
 	set.Var(&f.wait, "wait", "how long to wait for the outcome while another process executes the request (default: not at all)")
 	set.BoolVar(&f.retry, "retry-failed", false, "run the command again if it has failed before; never after a success or an unknown outcome")

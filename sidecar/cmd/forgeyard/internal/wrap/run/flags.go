@@ -86,7 +86,8 @@ func (f *runFlags) addScopeFlags(set *pflag.FlagSet) {
 	set.Func("any", "instead of --scope: any free device with these `labels`, such as model=pixel8,os!=13 or os in (14,15); once for each device", f.addSelector)
 	set.Func("units", "`number` of units of the preceding --scope, if it has a capacity (default 1)", f.setUnits)
 	set.Func("reservation", "`id` of the reservation to use for the preceding --scope", f.setReservation)
-	set.Func("expected-version", "last known `epoch` of the preceding --scope; the run is refused if the scope was held since", f.setExpectedEpoch)
+	set.Func("expected-version", "`epoch` of the preceding --scope, read while it was free, or that of your own last lease; "+
+		"the run is refused if the scope was acquired since", f.setExpectedEpoch)
 }
 
 func (f *runFlags) addWaitFlags(set *pflag.FlagSet) {
