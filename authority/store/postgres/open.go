@@ -30,7 +30,7 @@ const (
 
 // Config says where the database is.
 type Config struct {
-	URL      string        // as libpq understands it
+	URL      string        // pgx parses it, and lacks some keys of libpq, such as keepalives and hostaddr
 	MaxConns int           // 0: the pool's default
 	MaxTTL   time.Duration // longest ttl of a session; Due distrusts a deadline that is further ahead
 	// MaxPause is how long a replica may be paused in the middle of a transaction before the
