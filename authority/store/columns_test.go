@@ -12,22 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/store/internal/fieldtest"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
-
-// listRejectedChanges returns the fields of old that lease.Validate does not allow to take their value in other.
-func listRejectedChanges(old, other lease.Lease) (paths []string) {
-	c := lease.Case{Scope: lease.Record{Scope: old.Scope, State: lease.Blocked, Epoch: max(old.Epoch, other.Epoch)}, Leases: []lease.Lease{old}}
-	for path, value := range listFields(&other) {
-		changed := old
-		listFields(&changed)[path].Set(value)
-		if _, err := lease.Validate(c, lease.Change{Leases: []lease.Lease{changed}}); err != nil {
-			paths = append(paths, path)
-		}
-	}
-	return paths
-}
 
 // isWrittenByUpdate reports whether the rows of two leases differ, and only in columns that an update writes.
 func isWrittenByUpdate(old, changed lease.Lease) (written bool) {
@@ -46,12 +34,12 @@ func isWrittenByUpdate(old, changed lease.Lease) (written bool) {
 
 func TestValidate_AcceptsExactlyTheChangesThatAnUpdateWrites(t *testing.T) {
 	t.Parallel()
-	old, other := fillPair[lease.Lease](0)
-	prepareLeases(&old, &other)
-	rejected := listRejectedChanges(old, other)
-	for path, value := range listFields(&other) {
+	old, other := fieldtest.FillPair[lease.Lease](0)
+	fieldtest.PrepareLeases(&old, &other)
+	rejected := fieldtest.ListRejectedChanges(old, other)
+	for path, value := range fieldtest.ListFields(&other) {
 		changed := old
-		listFields(&changed)[path].Set(value)
+		fieldtest.ListFields(&changed)[path].Set(value)
 		accepted := !slices.Contains(rejected, path)
 		require.Equal(t, isWrittenByUpdate(old, changed), accepted, "whether Validate accepts a change of %s", path)
 	}
@@ -104,8 +92,8 @@ func requireFunctionMatches[R, W any](t *testing.T, function string, table sqlre
 
 // readNewestDefinition returns a function as the last migration that has it defines it, on one line.
 func readNewestDefinition(t *testing.T, function string) (definition string) {
-	for _, file := range must(filepath.Glob("postgres/migrations/*.sql")) {
-		if _, rest, found := strings.Cut(string(must(os.ReadFile(file))), "FUNCTION "+function+"("); found {
+	for _, file := range fieldtest.Must(filepath.Glob("postgres/migrations/*.sql")) {
+		if _, rest, found := strings.Cut(string(fieldtest.Must(os.ReadFile(file))), "FUNCTION "+function+"("); found {
 			definition, _, _ = strings.Cut(rest, "END $$")
 		}
 	}

@@ -26,4 +26,8 @@
 //
 // Not guaranteed: fairness between batches, or that a read outside Transact is newer than the
 // last commit.
+//
+// Most tests are those of the stores:
+//
+//	go test ./authority/store/...
 package store

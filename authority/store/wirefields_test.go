@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forgeyard/concurrency/authority/store/internal/fieldtest"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -20,33 +21,33 @@ type wireRecord[T any, M proto.Message] struct {
 	prepare func(*T) // makes a filled record valid; nil: it is
 	to      func(T) M
 	from    func(M) (T, error)
-	notSent reasons
+	notSent fieldtest.Reasons
 }
 
 func (r wireRecord[T, M]) run(t *testing.T) {
-	dropped := droppedFields{}
-	for variant := range variants {
-		first, second := fillPair[T](variant)
+	dropped := fieldtest.DroppedFields{}
+	for variant := range fieldtest.Variants {
+		first, second := fieldtest.FillPair[T](variant)
 		for _, sent := range []T{first, second} {
 			if r.prepare != nil {
 				r.prepare(&sent)
 			}
 			message := r.to(sent)
 			received := message.ProtoReflect().New().Interface().(M)
-			require.NoError(t, proto.Unmarshal(must(proto.Marshal(message)), received))
+			require.NoError(t, proto.Unmarshal(fieldtest.Must(proto.Marshal(message)), received))
 			got, err := r.from(received)
 			require.NoError(t, err)
-			addDropped(dropped, sent, got)
+			fieldtest.AddDropped(dropped, sent, got)
 		}
 	}
-	dropped.requireOnly(t, r.notSent, "wire")
+	dropped.RequireOnly(t, r.notSent, "wire")
 }
 
-func checkWire[T any, M proto.Message](t *testing.T, name string, to func(T) M, from func(M) (T, error), prepare func(*T), notSent reasons) {
+func checkWire[T any, M proto.Message](t *testing.T, name string, to func(T) M, from func(M) (T, error), prepare func(*T), notSent fieldtest.Reasons) {
 	t.Run(name, wireRecord[T, M]{prepare: prepare, to: to, from: from, notSent: notSent}.run)
 }
 
-var leaseNotSent = reasons{
+var leaseNotSent = fieldtest.Reasons{
 	"DrainUntil":     "only the authority waits for a drain",
 	"DrainVersion":   "only the authority waits for a drain",
 	"Ordinal":        "the node knows it from its request, and sends it beside a lost grant",
@@ -60,18 +61,18 @@ func TestWire_CarriesEveryField(t *testing.T) {
 	now := time.Unix(1, 0)
 	checkWire(t, "lease", func(l lease.Lease) *pb.Lease { return wire.ToLease(l, now) }, wire.FromLease, prepareLeaseForWire, leaseNotSent)
 	checkWire(t, "scope", wire.ToClosed, wire.FromClosed, nil,
-		withReason("the message only says why a scope is closed", "ForgottenAt", "Ordinal", "OrdinalEpoch", "Lowering", "Listing", "Queued", "DueAt", "UncheckedEnd"))
+		fieldtest.WithReason("the message only says why a scope is closed", "ForgottenAt", "Ordinal", "OrdinalEpoch", "Lowering", "Listing", "Queued", "DueAt", "UncheckedEnd"))
 	prepareEffect := func(e *lease.Evidence) { e.Effect.State = effect.Unknown } // no other one has a cause
-	checkWire(t, "effect", wire.ToReported, wire.FromReported, prepareEffect, journalOnly)
+	checkWire(t, "effect", wire.ToReported, wire.FromReported, prepareEffect, fieldtest.JournalOnly())
 	checkWire(t, "use", wire.ToUse, wire.FromUse, nil, nil)
 	checkWire(t, "idempotency key", wire.ToKeyAnswer, wire.FromKeyAnswer, nil,
-		reasons{"Record.Session": "only the authority checks who owns an attempt"})
+		fieldtest.Reasons{"Record.Session": "only the authority checks who owns an attempt"})
 	checkWire(t, "health report",
 		func(r nodehealth.Report) *pb.HealthReport { return wire.ToHealthReport(&r) },
 		func(m *pb.HealthReport) (nodehealth.Report, error) { return wire.FromHealthReport(m), nil },
-		nil, reasons{"Address": "the authority takes it from the connection"})
+		nil, fieldtest.Reasons{"Address": "the authority takes it from the connection"})
 
-	answerNotSent := withReason("only clients of the operator API read it, from the message", "Reservation", "Taken")
+	answerNotSent := fieldtest.WithReason("only clients of the operator API read it, from the message", "Reservation", "Taken")
 	answerNotSent["Session"] = "the response to a registration is a message of its own"
 	for path, why := range leaseNotSent {
 		answerNotSent["Lease."+path], answerNotSent["More."+path] = why, why
@@ -91,10 +92,10 @@ func TestWire_ShowsEveryFieldOfAReservation(t *testing.T) {
 }
 
 func requireEachFieldShows[T any](t *testing.T, to func(T) proto.Message) {
-	first, second := fillPair[T](0)
-	for path, value := range listFields(&second) {
+	first, second := fieldtest.FillPair[T](0)
+	for path, value := range fieldtest.ListFields(&second) {
 		changed := first
-		listFields(&changed)[path].Set(value)
+		fieldtest.ListFields(&changed)[path].Set(value)
 		require.False(t, proto.Equal(to(first), to(changed)), "the message lacks %s", path)
 	}
 }

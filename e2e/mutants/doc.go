@@ -35,6 +35,8 @@
 //
 // places_test.go has the choice between a team and a dev authority.
 //
+// stores_test.go has the faults of a store that the conformance suite must find.
+//
 // checklist_test.go has the guards of a reopening that leaves out effects.
 //
 // leaders_test.go has the guards that keep the work of a controller from a later hold.

@@ -49,6 +49,7 @@ func everyMutant() []mutant {
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(), interruptionGuards(),
 		placeGuards(),
+		storeGuards(),
 		endingGuards(),
 		lateWriterGuards(),
 		checklistGuards(),

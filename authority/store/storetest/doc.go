@@ -9,5 +9,5 @@
 // stores of this module.
 //
 // A store in another module can run the suite too (docs/internals/stores.md). The package is released and
-// stays compatible.
+// its API stays compatible. The suite requires every stored field of its own release.
 package storetest

@@ -21,6 +21,10 @@ import (
 // MaxTTL is what a harness opens its store with.
 const MaxTTL = time.Minute
 
+// clockTolerance is by how much a short duration may differ between the clock of a store and that of the test.
+// Only durations are compared, because the database may run on another machine.
+const clockTolerance = 20 * time.Millisecond
+
 // DB is one set of records of an implementation.
 type DB interface {
 	// Open opens the records once more: as another replica where the
@@ -48,7 +52,7 @@ func Cases() []Case {
 		evidenceCases(), setCases(), sweepCases(), tokenCases(), nodeCases(), readCases(), faultCases(), reservationCases(),
 		queueCases(), waitingCases(), idempotencyCases(), usageCases(), listCases(), healthCases(), auditCases(), refusalCases(), orderCases(),
 		summaryCases(), siteCases(), replicationCases(), servedTimeCases(), clockStepCases(), webhookCases(), dataLossCases(),
-		resetHookCases(), leaseMarkCases(), trendCases(),
+		resetHookCases(), leaseMarkCases(), trendCases(), fieldCases(), behindCases(),
 	} {
 		all = append(all, part...)
 	}
@@ -205,6 +209,7 @@ func (b *Bench) claimLease(t testing.TB, l lease.Lease, s lease.Session) lease.L
 
 // runContendingTransactions starts first, and then second once first is inside its transaction.
 // first commits only when second is seen to wait for a lock. Tests check what second has loaded.
+// Whatever the lock is, second must have read the clock after its wait.
 func (b *Bench) runContendingTransactions(t *testing.T, firstBatch, secondBatch store.Batch, first, second func(store.Loaded) (store.Changes, error)) {
 	t.Helper()
 	other := b.DB.Open(t)
@@ -212,10 +217,12 @@ func (b *Bench) runContendingTransactions(t *testing.T, firstBatch, secondBatch 
 	inside, release := make(chan struct{}), make(chan struct{})
 	errs := make(chan error, 2)
 	entered := false
+	var firstNow, secondNow time.Time
 	go func() {
 		errs <- b.Store.Transact(context.Background(), firstBatch, func(l store.Loaded) (store.Changes, error) {
 			if !entered { // a retry does not stop again
 				entered = true
+				firstNow = l.Now
 				close(inside)
 				<-release
 			}
@@ -223,20 +230,26 @@ func (b *Bench) runContendingTransactions(t *testing.T, firstBatch, secondBatch 
 		})
 	}()
 	<-inside
+	lockedAt := time.Now()
 	var done atomic.Bool
 	go func() {
 		errs <- other.Transact(context.Background(), secondBatch, func(l store.Loaded) (store.Changes, error) {
 			if !done.Load() {
 				t.Error("the second transaction decided while the first was open")
 			}
+			secondNow = l.Now
 			return second(l)
 		})
 	}()
 	pollUntil(t, "the second transaction waits", func() bool { return b.DB.Waiting(t) > before })
+	waitingAt := time.Now()
+	pollUntil(t, "the wait is long enough to measure", func() bool { return time.Since(waitingAt) > 2*clockTolerance })
+	held := time.Since(lockedAt)
 	done.Store(true)
 	close(release)
 	require.NoError(t, <-errs)
 	require.NoError(t, <-errs)
+	require.Greater(t, secondNow.Sub(firstNow), held-clockTolerance, "the second transaction read the clock before it had its locks")
 }
 
 // pollUntil is the only place of the suite that polls: a database gives no signal when a

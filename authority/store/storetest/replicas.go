@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,6 +25,7 @@ func generationCases() []Case {
 		{"generation/FC98 the pause after a cut lasts until a replica ends it", testPauseLastsUntilEndPause},
 		{"generation/FC98 the longest time that any replica allowed counts after a cut", testLongestTTLCountsAfterDataLoss},
 		{"generation/FC94 a raise waits for a granting transaction, the next grant has it", testGenerationRaiseWaitsForGrant},
+		{"generation/a transaction that has waited for a raise reads the new one", testWaitingTransactionSeesNewGeneration},
 		{"generation/an incarnation that was never enlisted is missing", testUnregisteredReplicaIsMissing},
 		{"identity/every transaction and heartbeat shows it", testTransactionLoadsIdentity},
 	}
@@ -159,6 +161,42 @@ func testGenerationRaiseWaitsForGrant(t *testing.T, b *Bench) {
 	require.Greater(t, st.Generation, first.Epoch.Generation(), "the grant came before the raise")
 	next := b.acquireAndClaim(t, scopeNamed(t, "next"), s)
 	require.Equal(t, st.Generation, next.Epoch.Generation())
+}
+
+func testWaitingTransactionSeesNewGeneration(t *testing.T, b *Bench) {
+	held := b.acquireAndClaim(t, scopeNamed(t, "held"), b.openSession(t, "n1", MaxTTL))
+	other := b.DB.Open(t)
+	before := b.DB.Waiting(t)
+	inside, release := make(chan struct{}), make(chan struct{})
+	enter := sync.OnceFunc(func() { close(inside) })
+	raise := store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test"}
+	raise.Forget = func(store.Loaded, string) (store.Changes, error) {
+		enter()
+		<-release
+		return store.Changes{}, nil
+	}
+	errs := make(chan error, 2)
+	go func() {
+		_, err := b.Store.Enlist(context.Background(), raise)
+		errs <- err
+	}()
+	select {
+	case <-inside:
+	case err := <-errs:
+		t.Fatalf("Enlist returned %v without a call of Forget", err)
+	}
+	var seen epoch.Generation
+	go func() {
+		errs <- other.Transact(context.Background(), batchOn(held.Scope), func(l store.Loaded) (store.Changes, error) {
+			seen = l.Generation
+			return store.Changes{}, nil
+		})
+	}()
+	pollUntil(t, "the transaction waits", func() bool { return b.DB.Waiting(t) > before })
+	close(release)
+	require.NoError(t, <-errs)
+	require.NoError(t, <-errs)
+	require.Greater(t, seen, b.Start.Generation)
 }
 
 func testUnregisteredReplicaIsMissing(t *testing.T, b *Bench) {

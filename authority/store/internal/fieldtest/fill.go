@@ -1,4 +1,4 @@
-package store_test
+package fieldtest
 
 import (
 	"fmt"
@@ -15,13 +15,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// variants is the number of pairs of filled records that a test needs. Each boolean is true in some
+// Variants is the number of pairs of filled records that a test needs. Each boolean is true in some
 // first record, and any two of up to 32 booleans differ in one, so a swap of two shows.
-const variants = 10
+const Variants = 10
 
-// fillPair returns two records in which every field is set. No field has the same value in both, and
+// FillPair returns two records in which every field is set. No field has the same value in both, and
 // none but a boolean has that of another field or variant.
-func fillPair[T any](variant int) (first, second T) {
+func FillPair[T any](variant int) (first, second T) {
 	for i, record := range []*T{&first, &second} {
 		f := filler{next: 1000 * (2*variant + i + 1), bit: variant / 2, invert: i != variant%2}
 		f.fill(reflect.ValueOf(record).Elem())
@@ -45,9 +45,9 @@ func (f *filler) fillKnownType(v reflect.Value) any {
 	case time.Duration:
 		return time.Duration(f.next) * time.Millisecond
 	case scope.Scope:
-		return must(scope.Parse(fmt.Sprint("acme/environment:e", f.next)))
+		return Must(scope.Parse(fmt.Sprint("acme/environment:e", f.next)))
 	case device.Labels:
-		return must(device.NewLabels(map[string]string{"rack": fmt.Sprint(f.next)}))
+		return Must(device.NewLabels(map[string]string{"rack": fmt.Sprint(f.next)}))
 	}
 	return nil
 }
@@ -106,15 +106,16 @@ func (f *filler) fillComposite(v reflect.Value) {
 	}
 }
 
-func must[T any](v T, err error) T {
+// Must panics on an error.
+func Must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
 	}
 	return v
 }
 
-// listFields returns the innermost fields of a record by their paths, such as "Holder.ID". They can be set.
-func listFields[T any](record *T) map[string]reflect.Value {
+// ListFields returns the innermost fields of a record by their paths, such as "Holder.ID". They can be set.
+func ListFields[T any](record *T) map[string]reflect.Value {
 	fields := map[string]reflect.Value{}
 	addFields(fields, "", reflect.ValueOf(record).Elem())
 	return fields
@@ -136,11 +137,20 @@ func addFields(fields map[string]reflect.Value, path string, v reflect.Value) {
 	}
 }
 
-// reasons has the paths of fields, each with why it is special. A path covers the fields below it.
-type reasons map[string]string
+// Reasons has the paths of fields, each with why it is special. A path covers the fields below it.
+type Reasons map[string]string
+
+// WithReason gives several fields the same reason.
+func WithReason(why string, paths ...string) Reasons {
+	r := Reasons{}
+	for _, path := range paths {
+		r[path] = why
+	}
+	return r
+}
 
 // findCover returns the entry that covers a field, or the path of the field itself.
-func (r reasons) findCover(path string) string {
+func (r Reasons) findCover(path string) string {
 	for entry := range r {
 		if strings.HasPrefix(path, entry+".") {
 			return entry
@@ -149,20 +159,21 @@ func (r reasons) findCover(path string) string {
 	return path
 }
 
-// droppedFields collects the paths of the fields that did not arrive.
-type droppedFields map[string]bool
+// DroppedFields collects the paths of the fields that did not arrive.
+type DroppedFields map[string]bool
 
-func addDropped[T any](dropped droppedFields, sent, got T) {
-	arrived := listFields(&got)
-	for path, want := range listFields(&sent) {
+// AddDropped adds the fields of sent that have another value in got.
+func AddDropped[T any](dropped DroppedFields, sent, got T) {
+	arrived := ListFields(&got)
+	for path, want := range ListFields(&sent) {
 		if have, found := arrived[path]; !found || !reflect.DeepEqual(want.Interface(), have.Interface()) {
 			dropped[path] = true
 		}
 	}
 }
 
-// requireOnly fails if another field was dropped than those listed, and if a listed one has arrived.
-func (d droppedFields) requireOnly(t *testing.T, listed reasons, step string) {
+// RequireOnly fails if another field was dropped than those listed, and if a listed one has arrived.
+func (d DroppedFields) RequireOnly(t *testing.T, listed Reasons, step string) {
 	t.Helper()
 	covers := map[string]bool{}
 	for path := range d {
@@ -170,4 +181,16 @@ func (d droppedFields) requireOnly(t *testing.T, listed reasons, step string) {
 	}
 	require.Equal(t, slices.Sorted(maps.Keys(listed)), slices.Sorted(maps.Keys(covers)),
 		"these fields differ after the %s; carry a new field, or list it with a reason", step)
+}
+
+// requireAtMost fails if another field was dropped than those listed.
+func (d DroppedFields) requireAtMost(t *testing.T, listed Reasons, step string) {
+	t.Helper()
+	var lost []string
+	for _, path := range slices.Sorted(maps.Keys(d)) {
+		if _, isListed := listed[listed.findCover(path)]; !isListed {
+			lost = append(lost, path)
+		}
+	}
+	require.Empty(t, lost, "these fields differ after the %s; a store must keep them", step)
 }

@@ -1,121 +1,40 @@
-package store_test
+package fieldtest
 
 import (
-	"maps"
-	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/memory"
-	"github.com/forgeyard/concurrency/authority/store/postgres"
-	"github.com/forgeyard/concurrency/authority/store/sqlite"
-	"github.com/forgeyard/concurrency/authority/store/storetest"
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// These cases are not in package storetest: a store that was written for an earlier release lacks the
-// fields that came later, and must still pass that suite.
-func TestStores_KeepEveryField(t *testing.T) {
-	t.Parallel()
-	for name, open := range map[string]func(*testing.T) (store.Store, error){
-		"memory": openMemory, "sqlite": openSQLite, "postgres": openPostgres,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, err := open(t)
-			require.NoError(t, err)
-			t.Cleanup(func() { s.Close() })
-			_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
-			require.NoError(t, err)
-			b := bench{t, s}
-			t.Run("scope", b.scopes().run)
-			t.Run("session", b.sessions().run)
-			t.Run("lease", b.leases().run)
-			t.Run("effect", b.effects().run)
-			t.Run("waiter", b.waiters().run)
-			t.Run("reservation", b.reservations().run)
-			t.Run("idempotency key", b.keys().run)
-			t.Run("audit line", b.auditLines().run)
-			t.Run("refusal", b.refusals().run)
-			t.Run("join token", b.joinTokens().run)
-		})
+type namedKind struct {
+	name string
+	recordKind
+}
+
+func listKinds(t *testing.T, s store.Store) []namedKind {
+	b := bench{t, s}
+	return []namedKind{
+		{"scope", b.scopes()},
+		{"session", b.sessions()},
+		{"lease", b.leases()},
+		{"effect", b.effects()},
+		{"waiter", b.waiters()},
+		{"reservation", b.reservations()},
+		{"idempotency key", b.keys()},
+		{"audit line", b.auditLines()},
+		{"refusal", b.refusals()},
+		{"join token", b.joinTokens()},
 	}
-}
-
-func openMemory(*testing.T) (store.Store, error) {
-	return memory.New(memory.Config{Now: time.Now}).Open(memory.Options{MaxTTL: storetest.MaxTTL}), nil
-}
-
-func openSQLite(t *testing.T) (store.Store, error) {
-	return sqlitetest.Open(t.Context(), sqlite.Config{
-		Path: filepath.Join(t.TempDir(), "authority.db"), MemoryPath: filepath.Join(t.TempDir(), "memory.json"),
-		Clock: clock.System(), MaxTTL: storetest.MaxTTL,
-	})
-}
-
-func openPostgres(t *testing.T) (store.Store, error) {
-	url := pgtest.Database(t)
-	require.NoError(t, postgres.Migrate(t.Context(), url))
-	return postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 4, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute})
-}
-
-// storedRecord describes how a store writes and reads one kind of record.
-type storedRecord[T any] struct {
-	// prepare makes the filled records valid, and gives the second one the key of the first.
-	prepare    func(first, second *T)
-	write      func(T) error
-	read       func(T) (T, error)
-	insertOnly bool
-	notStored  reasons
-	notUpdated reasons
-}
-
-func (r storedRecord[T]) run(t *testing.T) {
-	byInsert, byUpdate := droppedFields{}, droppedFields{}
-	roundTrip := func(dropped droppedFields, sent T) {
-		require.NoError(t, r.write(sent))
-		got, err := r.read(sent)
-		require.NoError(t, err)
-		addDropped(dropped, sent, got)
-	}
-	for variant := range variants {
-		first, second := fillPair[T](variant)
-		r.prepare(&first, &second)
-		roundTrip(byInsert, first)
-		if r.insertOnly {
-			roundTrip(byInsert, second)
-		} else {
-			roundTrip(byUpdate, second)
-		}
-	}
-	byInsert.requireOnly(t, r.notStored, "insert")
-	if !r.insertOnly {
-		both := reasons{}
-		maps.Copy(both, r.notStored)
-		maps.Copy(both, r.notUpdated)
-		byUpdate.requireOnly(t, both, "update")
-	}
-}
-
-func withReason(why string, paths ...string) reasons {
-	r := reasons{}
-	for _, path := range paths {
-		r[path] = why
-	}
-	return r
 }
 
 type bench struct {
@@ -158,6 +77,10 @@ func (b bench) scopes() storedRecord[lease.Record] {
 			v, err := b.store.Scope(b.t.Context(), r.Scope)
 			return v.Record, err
 		},
+		load: func(r lease.Record) (lease.Record, error) {
+			l, err := b.load(batchOf(r.Scope))
+			return l.Scopes[r.Scope.ID()], err
+		},
 	}
 }
 
@@ -174,7 +97,7 @@ func (b bench) sessions() storedRecord[lease.Session] {
 			l, err := b.load(store.Batch{Sessions: []string{s.ID}})
 			return l.Sessions[s.ID], err
 		},
-		notUpdated: withReason("set by the registration", "Node", "Tenants", "BootID", "LockFile", "TTL", "Registered"),
+		notUpdated: WithReason("set by the registration", "Node", "Tenants", "BootID", "LockFile", "TTL", "Registered"),
 	}
 }
 
@@ -186,10 +109,10 @@ func (b bench) writeLease(l lease.Lease) error {
 func (b bench) leases() storedRecord[lease.Lease] {
 	return storedRecord[lease.Lease]{
 		prepare: func(first, second *lease.Lease) {
-			prepareLeases(first, second)
+			PrepareLeases(first, second)
 			second.ID = first.ID
-			was, is := listFields(first), listFields(second)
-			for _, path := range listRejectedChanges(*first, *second) {
+			was, is := ListFields(first), ListFields(second)
+			for _, path := range ListRejectedChanges(*first, *second) {
 				is[path].Set(was[path])
 			}
 		},
@@ -199,19 +122,37 @@ func (b bench) leases() storedRecord[lease.Lease] {
 			stored.Labels, stored.OnUncleanEnd = "", "" // the store in memory keeps them
 			return stored, err
 		},
-		notStored: reasons{"Labels": "each response takes them from the inventory", "OnUncleanEnd": "each response takes it from the policy"},
+		load: func(l lease.Lease) (lease.Lease, error) {
+			loaded, err := b.load(batchOf(l.Scope))
+			return onlyRow(loaded.Leases[l.Scope.ID()], err)
+		},
+		notStored: Reasons{"Labels": "each response takes them from the inventory", "OnUncleanEnd": "each response takes it from the policy"},
 	}
 }
 
-func prepareLeases(first, second *lease.Lease) {
+// ListRejectedChanges returns the fields of old that lease.Validate does not allow to take their value in other.
+func ListRejectedChanges(old, other lease.Lease) (paths []string) {
+	c := lease.Case{Scope: lease.Record{Scope: old.Scope, State: lease.Blocked, Epoch: max(old.Epoch, other.Epoch)}, Leases: []lease.Lease{old}}
+	for path, value := range ListFields(&other) {
+		changed := old
+		ListFields(&changed)[path].Set(value)
+		if _, err := lease.Validate(c, lease.Change{Leases: []lease.Lease{changed}}); err != nil {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// PrepareLeases makes two filled leases valid.
+func PrepareLeases(first, second *lease.Lease) {
 	first.State, second.State = lease.Live, lease.Draining
 	first.Purpose, second.Purpose = lease.Work, lease.Clean
 }
 
 func (b bench) effects() storedRecord[lease.Evidence] {
-	notUpdated := withReason("set when the effect starts",
+	notUpdated := WithReason("set when the effect starts",
 		"Effect.Provider", "Effect.Operation", "Effect.Safety", "Effect.Key", "Effect.Digest", "Effect.StartedAt")
-	notStored := maps.Clone(journalOnly)
+	notStored := JournalOnly()
 	notStored["ReportedAt"] = "the store takes it from its clock"
 	return storedRecord[lease.Evidence]{
 		prepare: func(first, second *lease.Evidence) {
@@ -221,24 +162,46 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 			is.Scope, is.Epoch = was.Scope, was.Epoch
 			second.Node = first.Node
 			require.NoError(b.t, b.writeLease(lease.Lease{
-				ID: was.Lease, Scope: was.Scope, Epoch: was.Epoch, Node: first.Node, Purpose: lease.Work, State: lease.Live,
+				ID:        was.Lease,
+				Scope:     was.Scope,
+				Epoch:     was.Epoch,
+				Node:      first.Node,
+				Purpose:   lease.Work,
+				State:     lease.Ended,
+				EndedAt:   was.StartedAt,
+				Unsettled: true,
 			}))
 		},
 		write: func(e lease.Evidence) error {
 			return b.write(batchOf(e.Effect.Scope), store.Changes{Evidence: []lease.Evidence{e}})
 		},
-		read: func(e lease.Evidence) (lease.Evidence, error) {
-			return onlyRow(b.store.Effects(b.t.Context(), e.Effect.Scope, 2))
-		},
+		read:       b.readEffect,
+		load:       b.loadEffect,
 		notStored:  notStored,
 		notUpdated: notUpdated,
 	}
 }
 
-var journalOnly = withReason("only the journal of its sidecar decides by it",
-	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf",
-	"Effect.OnlyReads", "Effect.JudgedBy", "Effect.SavedProbe", "Effect.WriteLeftAt",
-	"Effect.Container", "Effect.EngineSocket")
+func (b bench) readEffect(e lease.Evidence) (lease.Evidence, error) {
+	return onlyRow(b.store.Effects(b.t.Context(), e.Effect.Scope, 2))
+}
+
+func (b bench) loadEffect(e lease.Evidence) (lease.Evidence, error) {
+	// A transaction loads no effect that has an outcome.
+	if e.Effect.State == effect.Reconciled {
+		return b.readEffect(e)
+	}
+	l, err := b.load(batchOf(e.Effect.Scope))
+	return onlyRow(l.Evidence[e.Effect.Scope.ID()], err)
+}
+
+// JournalOnly returns the fields of an effect that never reach the authority.
+func JournalOnly() Reasons {
+	return WithReason("only the journal of its sidecar decides by it",
+		"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf",
+		"Effect.OnlyReads", "Effect.JudgedBy", "Effect.SavedProbe", "Effect.WriteLeftAt",
+		"Effect.Container", "Effect.EngineSocket")
+}
 
 func (b bench) waiters() storedRecord[waitqueue.Waiter] {
 	batch := func(w waitqueue.Waiter) store.Batch { return store.Batch{Scopes: w.Scopes(), Waiters: []string{w.ID}} }
@@ -260,7 +223,7 @@ func (b bench) waiters() storedRecord[waitqueue.Waiter] {
 }
 
 func (b bench) reservations() storedRecord[reservation.Reservation] {
-	batch := func(r reservation.Reservation) store.Batch { return batchOf(must(scope.Parse(r.On))) }
+	batch := func(r reservation.Reservation) store.Batch { return batchOf(Must(scope.Parse(r.On))) }
 	return storedRecord[reservation.Reservation]{
 		prepare: func(first, second *reservation.Reservation) {
 			first.Kind, second.Kind = reservation.Units, reservation.Drain
@@ -275,7 +238,7 @@ func (b bench) reservations() storedRecord[reservation.Reservation] {
 			l, err := b.load(batch(r))
 			return onlyRow(l.Promises[batch(r).Scopes[0].ID()], err)
 		},
-		notUpdated: withReason("set when it is made", "Kind", "Except", "Owner", "Why", "Cause", "Units", "Hard", "StartsAt"),
+		notUpdated: WithReason("set when it is made", "Kind", "Except", "Owner", "Why", "Cause", "Units", "Hard", "StartsAt"),
 	}
 }
 
@@ -329,6 +292,6 @@ func (b bench) joinTokens() storedRecord[store.JoinToken] {
 			return onlyRow(slices.DeleteFunc(all, func(other store.JoinToken) bool { return other.Hash != token.Hash }), err)
 		},
 		insertOnly: true,
-		notStored:  reasons{"Uses": "the store takes it from UsesLeft", "MadeAt": "the store takes it from its clock"},
+		notStored:  Reasons{"Uses": "the store takes it from UsesLeft", "MadeAt": "the store takes it from its clock"},
 	}
 }
