@@ -21,6 +21,7 @@ const guideSection = "\n## A controller with replicas and shards\n"
 type Guide struct {
 	Program string         // path of the executable
 	Policy  map[string]any // for cluster.Serving
+	Schema  string         // the SQL that creates its table
 }
 
 // BuildGuide builds the controller into dir. The working directory must be in the checkout.
@@ -37,15 +38,16 @@ func BuildGuide(ctx context.Context, dir string) (Guide, error) {
 	_, section, _ := strings.Cut(string(page), guideSection)
 	programs := archtest.CodeBlocks(section, "go")
 	configs := archtest.CodeBlocks(section, "yaml")
-	if len(programs) == 0 || len(configs) == 0 {
-		return Guide{}, fmt.Errorf("the Go guide lacks a program or a policy under %q", guideSection)
+	schemas := archtest.CodeBlocks(section, "sql")
+	if len(programs) == 0 || len(configs) == 0 || len(schemas) == 0 {
+		return Guide{}, fmt.Errorf("the Go guide lacks a program, a policy or a schema under %q", guideSection)
 	}
 	var config struct{ Policy map[string]any }
 	if err := yaml.Unmarshal([]byte(configs[0]), &config); err != nil {
 		return Guide{}, fmt.Errorf("read the policy of the Go guide: %w", err)
 	}
 
-	guide := Guide{Program: filepath.Join(dir, "controller"), Policy: config.Policy}
+	guide := Guide{Program: filepath.Join(dir, "controller"), Policy: config.Policy, Schema: schemas[0]}
 	source := guide.Program + ".go"
 	if err := os.WriteFile(source, []byte(programs[0]), 0o600); err != nil {
 		return Guide{}, err
@@ -63,6 +65,8 @@ type Forgeyard struct {
 	Options   cluster.Options
 	Authority *cluster.Authority
 	Program   string // of the Guide
+	// DatabaseURL is passed to each replica at its start. Without it, the replica writes only to the provider.
+	DatabaseURL string
 
 	sidecars [Replicas]*cluster.Sidecar
 }
@@ -78,7 +82,7 @@ func (f *Forgeyard) StartReplica(ctx context.Context, replica int, providerURL s
 		Name: fmt.Sprint("controller-", replica),
 		Path: f.Program,
 		Args: []string{"-replica", strconv.Itoa(replica)},
-		Env:  []string{"FORGEYARD_SOCKET=" + f.Socket(replica)},
+		Env:  []string{"FORGEYARD_SOCKET=" + f.Socket(replica), "DATABASE_URL=" + f.DatabaseURL},
 		Dir:  f.Options.Dir,
 	})
 }

@@ -25,7 +25,15 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-// startSystem starts an authority with the policy of the guide, followed by more rules.
+// A takeover must be faster than these limits.
+const (
+	machineStall = 5 * time.Second
+	afterExit    = 14 * time.Second // less than any expiry takes
+	afterSilence = 20*time.Second + machineStall
+)
+
+// startSystem starts an authority with the policy of the guide, followed by more rules. The replicas
+// get a database with the guard and the table of the guide.
 func startSystem(t *testing.T, moreRules ...any) *shards.Forgeyard {
 	bin, err := cluster.Programs(t.TempDir())
 	require.NoError(t, err)
@@ -41,6 +49,7 @@ func startSystem(t *testing.T, moreRules ...any) *shards.Forgeyard {
 	require.NoError(t, err)
 	t.Cleanup(func() { authority.Kill() })
 	system := &shards.Forgeyard{Options: opts, Authority: authority, Program: guide.Program}
+	system.DatabaseURL = createDatabase(t, guide.Schema)
 	t.Cleanup(system.Close)
 	return system
 }
@@ -53,11 +62,6 @@ func startController(t *testing.T, system *shards.Forgeyard) *shards.Controller 
 }
 
 func TestGuideController_StandbysTakeOver(t *testing.T) {
-	const (
-		machineStall = 5 * time.Second
-		afterExit    = 14 * time.Second // less than any expiry takes
-		afterSilence = 20*time.Second + machineStall
-	)
 	r, err := startController(t, startSystem(t)).RunFaults(t.Context())
 	require.NoError(t, err)
 	t.Logf("%+v", r)
@@ -141,9 +145,7 @@ func TestGuideController_NextPassSettlesAnUnknownWrite(t *testing.T) {
 
 	// The second process gets a shard only if the first one has not left it blocked.
 	for process := 1; process <= 2; process++ {
-		replica, err := system.StartReplica(t.Context(), 0, server.URL)
-		require.NoError(t, err)
-		t.Cleanup(func() { replica.Kill() })
+		replica := startReplica(t, system, 0, server.URL)
 		hasHealed := poll.Until(waitTimeout, pollInterval, func() bool { return plans.countHealed() >= process*shards.Count })
 		require.True(t, hasHealed, replica.Tail())
 		require.NoError(t, replica.Terminate(t.Context()))
