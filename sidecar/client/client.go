@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -137,15 +138,16 @@ func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*H
 
 // acquireThroughRestart retries a request that has come between two processes of the sidecar.
 func (c *Client) acquireThroughRestart(ctx, values context.Context, s scope.Scope, opts []Option) (*Hold, error) {
-	for {
-		h, err := c.acquire(ctx, values, s, opts)
-		if !c.isBetweenProcesses(err) {
-			return h, err
-		}
+	arrivedAt := c.clock.Boot()
+	h, err := c.acquire(ctx, values, s, opts)
+	for c.isBetweenProcesses(err) {
 		if clock.Wait(ctx, c.clock, maxPause) != nil {
 			return nil, toCallError(ctx, status.Convert(err).Err())
 		}
+		keepArrival := func(o *options) { addWaited(o.request, c.clock.Boot().Sub(arrivedAt)) }
+		h, err = c.acquire(ctx, values, s, append(slices.Clip(opts), keepArrival))
 	}
+	return h, err
 }
 
 func (c *Client) isBetweenProcesses(err error) bool {

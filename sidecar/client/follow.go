@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -140,16 +141,23 @@ func (h *Hold) buildReconnectRequest() (r *pb.HoldRequest, waits bool) {
 	if h.owned {
 		return &pb.HoldRequest{HoldKey: h.last.GetHoldKey(), Client: h.request.GetClient()}, false
 	}
+	elapsed := h.c.clock.Boot().Sub(h.startedAt)
 	if h.last.GetCause() == nextprocess.Cause { // no sidecar has taken it, so its wait has not begun
-		h.startedAt = h.c.clock.Boot()
-		return h.request, true
+		h.heldBackFor = elapsed
 	}
 	r = proto.CloneOf(h.request)
-	wait := r.GetWait().AsDuration()
-	waited := min(h.c.clock.Boot().Sub(h.startedAt), wait)
-	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(r.GetWaited().AsDuration()+waited)
+	if wait := r.GetWait().AsDuration(); wait > 0 {
+		used := elapsed - h.heldBackFor
+		r.Wait = durationpb.New(max(wait-used, time.Millisecond))
+	}
+	addWaited(r, elapsed)
 	r.FormerRequest = h.queuedAs
 	return r, true
+}
+
+// addWaited lets a request that is sent again keep its time of arrival.
+func addWaited(r *pb.HoldRequest, d time.Duration) {
+	r.Waited = durationpb.New(min(r.GetWaited().AsDuration()+d, lease.MaxWait))
 }
 
 // reconnect opens a new event stream. It returns nil if the hold has ended.

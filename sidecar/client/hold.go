@@ -55,6 +55,10 @@ type Hold struct {
 	readyOnce sync.Once
 	doneOnce  sync.Once
 
+	// heldBackFor is how long a stopping sidecar has kept the request waiting. That time counts for its queue
+	// position, but does not use up its wait. It is guarded by mu.
+	heldBackFor time.Duration
+
 	// With Grace, also under mu:
 	followsRelease  bool            // the stream is reopened while Release waits
 	latestWork      *pb.WorkRequest // of the last call that has changed the work
