@@ -319,6 +319,7 @@ func (s *Sidecar) newLocalAPI(up environment.Uplink) *localapi.Server {
 		ServeJob:      s.serveJob,
 		KeptReleases:  s.keptReleases,
 		IsStopping:    s.entrance.IsStopping,
+		ArrivalsFile:  filepath.Join(s.cfg.DataDir, "arrivals.json"),
 		PreparePorts:  s.ports.Prepare,
 		CountAdmitted: s.gate.CountAdmitted,
 		Term:          s.gate.Term,

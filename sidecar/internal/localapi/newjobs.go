@@ -22,24 +22,52 @@ const busyCallerInterval = 10 * time.Second
 // errNewJob ends a request that was held back. The clients send it to the next process.
 var errNewJob = fmt.Errorf("%w, and has not taken the request; send it again when the sidecar is back", keeper.ErrStopped)
 
-// holdBackNewJob returns nil for a request that this process has to serve. During a stop it blocks a new job until
-// the process ends, because that job could keep the sidecar busy. send tells the caller why it waits, and may be nil.
-func (s *Server) holdBackNewJob(ctx context.Context, r node.Request, send func(*pb.HoldEvent) error) error {
-	if !s.cfg.IsStopping() {
-		return nil
-	}
-	holds, err := s.listHeld(ctx)
-	if err != nil || !isNewJob(r, holds) {
-		return err
-	}
-	s.hasHeldBack.Store(true)
-	s.cfg.Log.Info("a new job waits for the next process", zap.Stringer("scope", r.Scope), zap.Stringer("holder", r.Holder))
-	if send != nil {
-		if err := send(newStoppingEvent(r)); err != nil {
+// awaitAdmission returns nil when this process has to serve r, which was parsed from sent. r.Waited then includes
+// the time for which this process or the previous one has held it back (I9). send tells the caller why it waits,
+// and may be nil.
+func (s *Server) awaitAdmission(ctx context.Context, peer Peer, sent *pb.HoldRequest, r *node.Request, send func(*pb.HoldEvent) error) error {
+	r.Waited = max(r.Waited, s.arrivals.takeFormerWait(peer, sent, s.cfg.Clock.Now()))
+	if s.cfg.IsStopping() {
+		if err := s.holdBackNewJob(ctx, newArrivalKey(peer, sent), r, send); err != nil {
 			return err
 		}
 	}
-	return s.awaitEndOfProcess(ctx, r)
+	// Such a request has no position to keep, and the authority would count its wait against the recall of a delegation.
+	neverQueues := r.Wait == 0 || r.Mode == lease.ModeRejectNew
+	if neverQueues {
+		r.Waited = 0
+	}
+	return nil
+}
+
+// holdBackNewJob blocks a new job until the process ends, because that job could keep the sidecar busy.
+func (s *Server) holdBackNewJob(ctx context.Context, key arrivalKey, r *node.Request, send func(*pb.HoldEvent) error) error {
+	arrivedAt := s.cfg.Clock.Now().Add(-r.Waited)
+	holds, err := s.listHeld(ctx)
+	if err != nil || !isNewJob(*r, holds) {
+		return err
+	}
+	s.hasHeldBack.Store(true)
+	s.arrivals.addRequest(key, arrivedAt)
+	s.cfg.Log.Info("a new job waits for the next process", zap.Stringer("scope", r.Scope), zap.Stringer("holder", r.Holder))
+	if send != nil {
+		err = send(newStoppingEvent(*r))
+	}
+	if err == nil {
+		err = s.awaitEndOfProcess(ctx, *r)
+	}
+	if s.root.Err() == nil { // its caller has left, or this process serves it
+		s.arrivals.removeRequest(key)
+	}
+	r.Waited = max(r.Waited, s.cfg.Clock.Now().Sub(arrivedAt))
+	return err
+}
+
+// warnOfLostArrivals does nothing for a nil error.
+func (s *Server) warnOfLostArrivals(err error) {
+	if err != nil {
+		s.cfg.Log.Warn("jobs on HTTP that came during the stop lose their queue position", zap.String("file", s.cfg.ArrivalsFile), zap.Error(err))
+	}
 }
 
 func newStoppingEvent(r node.Request) *pb.HoldEvent {

@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -64,22 +65,27 @@ func TestStop_HoldsBackANewJobUntilTheProcessEnds(t *testing.T) {
 		s := &Server{cfg: Config{Keeper: keeperWithHolds{hold: busy}, Clock: c, Log: zap.NewNop(), IsStopping: func() bool { return true }}}
 		var endProcess func()
 		s.root, endProcess = context.WithCancel(t.Context())
-		start := func(caller node.Binding) <-chan error {
+		start := func(r *node.Request) <-chan error {
 			result := make(chan error, 1)
-			go func() { result <- s.holdBackNewJob(t.Context(), node.Request{Callers: []node.Binding{caller}}, nil) }()
+			go func() {
+				result <- s.awaitAdmission(t.Context(), Peer{PID: r.Callers[0].PID}, &pb.HoldRequest{}, r, nil)
+			}()
 			synctest.Wait()
 			require.Empty(t, result)
 			return result
 		}
-		ofStranger := start(node.Binding{PID: 30})
-		ofBusyProgram := start(busy.Process)
+		ofStranger := start(&node.Request{Callers: []node.Binding{{PID: 30}}})
+		second := &node.Request{Callers: []node.Binding{busy.Process}, Wait: time.Minute}
+		ofBusyProgram := start(second)
 
 		c.Advance(busyCallerInterval)
 		require.NoError(t, <-ofBusyProgram, "the stop waits for that program")
+		require.Equal(t, busyCallerInterval, second.Waited)
 		synctest.Wait()
 		require.Empty(t, ofStranger)
 		endProcess()
 		require.Equal(t, codes.Unavailable, grpcCode(<-ofStranger))
+		require.Len(t, s.arrivals.heldBack, 1, "only the stranger comes back")
 	})
 }
 
@@ -89,4 +95,17 @@ func TestIsResentWithoutWait(t *testing.T) {
 	require.True(t, isResentWithoutWait(&pb.HoldRequest{Wait: least, Waited: durationpb.New(0)}))
 	require.False(t, isResentWithoutWait(&pb.HoldRequest{Wait: least, Waited: durationpb.New(time.Minute)}))
 	require.False(t, isResentWithoutWait(&pb.HoldRequest{Wait: least}))
+}
+
+func TestAwaitAdmission_DropsTheEarlierWaitOfARequestThatNeverQueues(t *testing.T) {
+	t.Parallel()
+	s := &Server{cfg: Config{Clock: clocktest.New(time.Unix(1, 0)), IsStopping: func() bool { return false }}}
+	admit := func(mode lease.Mode, wait time.Duration) time.Duration {
+		r := node.Request{Wait: wait, Manner: node.Manner{Mode: mode, Waited: time.Minute}}
+		require.NoError(t, s.awaitAdmission(t.Context(), Peer{}, &pb.HoldRequest{}, &r, nil))
+		return r.Waited
+	}
+	require.Equal(t, time.Minute, admit(lease.ModeQueue, time.Hour))
+	require.Zero(t, admit(lease.ModeQueue, 0))
+	require.Zero(t, admit(lease.ModeRejectNew, time.Hour))
 }

@@ -121,6 +121,7 @@ type Config struct {
 
 	KeptReleases *KeptReleases
 	IsStopping   func() bool // new jobs have to wait for the next process
+	ArrivalsFile string      // tells the next process when those jobs arrived
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
@@ -145,6 +146,7 @@ type Server struct {
 	root     context.Context // ends with Serve: watches of processes live as long
 	hint     broadcast
 	acquires acquireCalls
+	arrivals arrivals
 
 	namespace   uint64      // of the network of this process
 	hasHeldBack atomic.Bool // a new job has had to wait for the next process
@@ -208,6 +210,7 @@ func dirOf(path string) string {
 // Serve handles requests until ctx ends.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	s.root = ctx
+	s.warnOfLostArrivals(s.arrivals.takeFile(s.cfg.ArrivalsFile))
 	err := s.watchRestored(ctx)
 	if ctx.Err() != nil {
 		return nil
@@ -246,6 +249,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	case <-ctx.Done():
 	}
 	s.closeServer(srv)
+	s.warnOfLostArrivals(s.arrivals.writeFile(s.cfg.ArrivalsFile, s.cfg.Clock.Now()))
 	<-failed
 	return nil
 }

@@ -105,7 +105,7 @@ func (v *service) startOrReattach(
 	}
 	req.Binding = node.Binding{Stream: true, Client: r.GetClient()}
 	req.Claims = r.GetClaims()
-	if err := v.s.holdBackNewJob(ctx, req, send); err != nil {
+	if err := v.s.awaitAdmission(ctx, peer, r, &req, send); err != nil {
 		return ownership.Key{}, nil, nil, err
 	}
 	return v.startTracedRequest(ctx, req)
@@ -162,7 +162,7 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 	if req.Binding, err = parseBinding(peer, r); err != nil {
 		return nil, err
 	}
-	if err := v.s.holdBackNewJob(ctx, req, nil); err != nil {
+	if err := v.s.awaitAdmission(ctx, peer, r, &req, nil); err != nil {
 		return nil, err
 	}
 	leave := v.s.acquires.join(peer.UID, req.CommandID)
