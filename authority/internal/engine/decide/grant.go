@@ -277,10 +277,9 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 	asks := w.LeaseAsks()
 	steps := make([]validatedChange, len(asks))
 	answers := make([]lease.Answer, len(asks))
-	waited := s.measureWait(f, w)
 	for i, a := range asks {
 		var refused *lease.Answer
-		steps[i], refused = s.planGrant(f, a.Scope, holder, w.Request(a), waited)
+		steps[i], refused = s.planGrant(f, holder, w, a)
 		if refused != nil {
 			s.refuseWaiter(f, w, *refused)
 			return
@@ -301,10 +300,11 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 }
 
 // planGrant computes the grant of one scope without applying it, or returns the refusal.
-func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session, r lease.AcquireRequest, waited time.Duration) (validatedChange, *lease.Answer) {
+func (s *txState) planGrant(f lease.Facts, holder lease.Session, w waitqueue.Waiter, ask waitqueue.Ask) (validatedChange, *lease.Answer) {
+	sc := ask.Scope
 	c := s.buildCase(Action{Scope: sc})
 	c.Sessions[holder.ID] = holder
-	ch, a := f.Grant(s.policyOf(sc), c, holder, r)
+	ch, a := f.Grant(s.policyOf(sc), c, holder, w.Request(ask))
 	if a.Code != lease.Acquired {
 		return validatedChange{}, &a
 	}
@@ -319,7 +319,8 @@ func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session,
 	s.addListing(f, &ch, a.Lease)
 	s.addUnlistedMarks(f, &ch, a.Lease)
 	addParallelMark(s.policyOf(sc), &ch, a.Lease)
-	addWaitedMark(waited, &ch, a.Lease)
+	addWaitedMark(s.measureWait(f, w), &ch, a.Lease)
+	addCancelsBeforeMark(w, &ch, a.Lease)
 	return s.validateChange(sc, c, ch, a)
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -87,10 +88,43 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 				return nil, s.notSupersedableRefusal(f, l)
 			case isOlderThanOrdinal(w, l.Ordinal):
 				return nil, outdatedRefusal(w, l.Holder, l.Ordinal, "running")
+			case wouldHaveCancelled(l, w):
+				detail := fmt.Sprintf("by %s, which asked later and is running already", l.Holder)
+				return nil, &lease.Answer{Code: lease.Rejected, Reason: lease.ReplacedByNewer, Detail: detail}
 			}
 		}
 	}
 	return waiting, nil
+}
+
+// markCancelsBefore is on a lease that was requested in mode cancel-previous. It says when its job first asked.
+const markCancelsBefore lease.Mark = "cancels-before"
+
+func addCancelsBeforeMark(w waitqueue.Waiter, ch *lease.Change, granted *lease.Lease) {
+	if w.Mode != lease.ModeCancelPrevious {
+		return
+	}
+	addGrantMark(ch, granted, markCancelsBefore, w.FirstAskedAt().UTC().Format(time.RFC3339Nano))
+}
+
+// wouldHaveCancelled reports whether the job of l would have replaced w, had the two arrived in order. A sidecar
+// that stops can hold w back for minutes.
+func wouldHaveCancelled(l lease.Lease, w waitqueue.Waiter) bool {
+	askedAt, err := time.Parse(time.RFC3339Nano, l.Marks[markCancelsBefore])
+	if err != nil { // its job has another mode
+		return false
+	}
+	if askedAt.After(w.EnqueuedAt) { // the clock was set back, so every new request would look older
+		return false
+	}
+	running := waitqueue.Waiter{
+		Node:    l.Node,
+		Holder:  l.Holder,
+		Lineage: l.Lineage,
+		Ordinal: l.Ordinal,
+		AskedAt: askedAt,
+	}
+	return w.Supersedable && w.IsOlderThan(running)
 }
 
 // checkMissedCancel refuses a request that arrives after one in mode cancel-previous, but whose earlier wait

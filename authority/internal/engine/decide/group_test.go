@@ -53,12 +53,12 @@ func TestFC37_ASupersededHolderStopsBeforeTheNextIsGranted(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, w.waiters[last].State)
 }
 
-// newWorldWithRunningJob has the sessions a and b. A job of a holds the group, in the mode cancel-previous.
+// newWorldWithRunningJob has the sessions a and b. A job of a holds the group, and any request may supersede it.
 func newWorldWithRunningJob() (*world, scope.Scope) {
 	w := newWorld()
 	group := w.addScopeOfKind(scope.WorkflowGroup, "group", 1)
 	w.openSessions("a", "b")
-	_, running := w.submitWaiting("a", withCancelPrevious, group)
+	_, running := w.submitWaiting("a", func(v *waitqueue.Waiter) { v.Supersedable = true }, group)
 	w.claimLease(*running.Lease)
 	return w, group
 }
@@ -396,4 +396,54 @@ func TestANewerRequestReplacesASetInAllOfItsQueues(t *testing.T) {
 	require.Equal(t, lease.ReplacedByNewer, w.waiters[set].Reason)
 	require.Equal(t, held.Epoch, w.scopeRecord(other).Epoch, "what was not locked at first is not written over (I2)")
 	require.Zero(t, w.scopeRecord(other).Queued)
+}
+
+func TestI9_ALateRequestCancelsNoNewerJobThatRuns(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		waited       time.Duration
+		clockStep    time.Duration
+		ordinal      uint64
+		isProtected  bool
+		holderQueues bool
+		isReplaced   bool
+	}{
+		"it asked earlier":              {waited: time.Minute, isReplaced: true},
+		"it asked later":                {waited: time.Millisecond},
+		"the clock was set back":        {waited: time.Millisecond, clockStep: -2 * time.Second},
+		"it has a higher ordinal":       {waited: time.Minute, ordinal: 8},
+		"it is not supersedable":        {waited: time.Minute, isProtected: true},
+		"the holder has the mode queue": {waited: time.Minute, holderQueues: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld()
+			group := w.addScopeOfKind(scope.WorkflowGroup, "group", 1)
+			w.openSessions("a", "b")
+			_, running := w.submitWaiting("a", func(v *waitqueue.Waiter) {
+				withCancelPrevious(v)
+				v.Ordinal = 7
+				if tc.holderQueues {
+					v.Mode = lease.ModeQueue
+				}
+			}, group)
+			w.claimLease(*running.Lease)
+			w.now = w.now.Add(time.Second + tc.clockStep)
+
+			late := waitqueue.Waiter{
+				ID:           "late",
+				Session:      "b",
+				Node:         "node-b",
+				Purpose:      lease.Work,
+				Mode:         lease.ModeCancelPrevious,
+				Supersedable: !tc.isProtected,
+				Ordinal:      tc.ordinal,
+				Holder:       lease.Holder{Kind: lease.HolderRun, ID: "late"},
+				Asks:         []waitqueue.Ask{{Scope: group, Units: 1, Lease: "L-late"}},
+			}
+			a := w.runActions(decide.Submit(decide.Submission{Waiter: late, Nonce: "nonce-b", Wait: time.Hour, Waited: tc.waited}))[0]
+			require.Equal(t, tc.isReplaced, a.Reason == lease.ReplacedByNewer, a.Detail)
+			require.Equal(t, tc.isReplaced, w.leasesOf(group)[0].SupersededBy == "")
+		})
+	}
 }

@@ -64,8 +64,13 @@ func addParallelMark(p lease.Policy, ch *lease.Change, granted *lease.Lease) {
 	if p.Mode != lease.ModeAllowParallel || granted.Purpose != lease.Work || !granted.Exclusive {
 		return
 	}
+	addGrantMark(ch, granted, markParallel, "")
+}
+
+// addGrantMark is markGrant for a mark that only this package reads.
+func addGrantMark(ch *lease.Change, granted *lease.Lease, mark lease.Mark, value string) {
 	markGrant(ch, granted, func(l lease.Lease) lease.Lease {
-		marks := lease.Marks{markParallel: ""}
+		marks := lease.Marks{mark: value}
 		maps.Copy(marks, l.Marks)
 		l.Marks = marks
 		return l
