@@ -101,8 +101,9 @@ func (n *suspension) onWorkChanged(h *hold) {
 	}
 }
 
-// notePolicy records the policy that the authority has named for the lease of h. Without a grace, a fetched
-// set of leases names no policy, so the policy from the grant stays.
+// notePolicy records the policy that the authority has named for the lease of h.
+//
+// Peer 0.6: its sets name no policy to a node without a grace, so the policy from the grant stays.
 func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
 	hasGrace := n.cfg.Grace > 0
 	if !hasGrace && policy == "" {
