@@ -23,8 +23,15 @@ func (s *Sidecar) serveUntilDrained(ctx context.Context) error {
 		defer end()
 		if s.isServing.Load() {
 			stop := drain.Stop{
-				Limit: limit, Gate: s.gate, Pending: &s.pending, Entrance: s.entrance,
-				CloseIdleConnections: s.proxy.CloseIdleConnections, StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log,
+				Limit:                limit,
+				Gate:                 s.gate,
+				Pending:              &s.pending,
+				Entrance:             s.entrance,
+				Clock:                s.clock,
+				Log:                  s.log,
+				FindHold:             s.keeper.Held,
+				CloseIdleConnections: s.proxy.CloseIdleConnections,
+				StopKeepAlives:       s.proxy.StopKeepAlives,
 			}
 			stop.Await(life)
 			s.announceNextProcess()

@@ -45,7 +45,7 @@ func TestPrograms_HaveDistinctNames(t *testing.T) {
 // everyMutant has a guard once for each test that must find it.
 func everyMutant() []mutant {
 	return slices.Concat(
-		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(),
+		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(), stopRules(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(), interruptionGuards(),
 		placeGuards(),

@@ -33,6 +33,9 @@ type Request struct {
 	// ConfinedBy is a hold of the confined run in whose job the caller works; zero: none.
 	ConfinedBy ownership.Key
 	Manner
+	// IsController says that the caller has declared itself a controller. The kind of Holder does not show that,
+	// because the default holder has it too.
+	IsController bool
 }
 
 // Ask is a scope request: one scope of a Request.
@@ -138,6 +141,8 @@ type Held struct {
 	Survivors string
 	// Process is the process for which it is held. It is zero if that is unknown, and for a detached hold.
 	Process Binding
+	// IsController is that of its Request.
+	IsController bool
 }
 
 // Notice is what the caller of a hold is told. For the first hold of a request for several scopes, More has

@@ -337,6 +337,8 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		Link:      r.Origin.Link,
 		By:        r.Origin.By,
 		Survivors: n.survivors.nameRemainingProcesses(h),
+
+		IsController: r.IsController,
 	}, true
 }
 

@@ -149,6 +149,7 @@ func (n restart) restoreRequest(c HoldRecord) *request {
 		Callers: []Binding{c.Caller}, Job: c.Job, Grace: c.Grace,
 		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
 	}}
+	r.IsController = c.IsController
 	r.callerChain = strings.Fields(c.Callers)
 	if job := c.StoredJob; job != nil {
 		r.lostLeases, r.hasLeftJob = slices.Clone(job.Lost), job.HasLeft

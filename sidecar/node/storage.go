@@ -146,6 +146,8 @@ type HoldRecord struct {
 	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none. Data 0.3: it is always nil
 
 	WorkEnded bool `json:"work_ended,omitempty"` // the node has seen the end of its caller's work
+
+	IsController bool `json:"controller,omitempty"` // of its request. Data 0.6: it is always false
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.
@@ -383,6 +385,7 @@ func (h *hold) toRecord() HoldRecord {
 		Options:         h.options,
 		SharerSucceeded: h.sharerSucceeded,
 		Job:             r.Job,
+		IsController:    r.IsController,
 		StoredJob:       r.toStoredJob(),
 		Grace:           r.Grace,
 		WaitingRelease:  h.waitingRelease,

@@ -57,6 +57,7 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if out.Holder, err = parseHolder(peer, r.GetHolder()); err != nil {
 		return out, err
 	}
+	out.IsController = r.GetHolder().GetKind() == string(lease.HolderController)
 	if out.Manner, err = parseOptions(r); err != nil {
 		return out, err
 	}

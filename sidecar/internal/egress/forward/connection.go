@@ -337,7 +337,9 @@ func (c *connection) copyUntilDelivered() error {
 		source = &attachReader{socketConn: source, link: c}
 	}
 	caller := observedCaller{cleanCloseConn{source}, c.observer}
-	provider := observedProvider{providerMarker{c.provider, c}, c.observer}
+	tracked, untrack := c.f.trackActivity(c.provider, c.dest, c.permit)
+	defer untrack()
+	provider := observedProvider{providerMarker{tracked, c}, c.observer}
 	written, err := egress.CopyDuplex(c.ctx, caller, provider, c.provider, c.guard, c.resetBothSides)
 	c.written = written
 	err = cmp.Or(err, c.observer.hangUpError())

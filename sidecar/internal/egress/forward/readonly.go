@@ -33,7 +33,9 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 		up.Close()
 		c.Close()
 	})
-	copyBothWays(cleanCloseConn{c}, up, cancel)
+	tracked, untrack := f.trackActivity(up, w, nil)
+	defer untrack()
+	copyBothWays(cleanCloseConn{c}, tracked, cancel)
 }
 
 // copyBothWays returns when both halves have ended. It calls cut if the provider breaks the connection.

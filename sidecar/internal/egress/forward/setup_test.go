@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -44,6 +45,7 @@ type bench struct {
 	hold    node.Entry
 	stop    func()
 	stale   *stale.Counter
+	pending *egress.Pending
 
 	gateWaits chan struct{} // a connection has begun to wait for its hold
 }
@@ -104,8 +106,10 @@ func setupWithTimeouts(t *testing.T, url string) *bench {
 func (b *bench) start(p forward.Provider) {
 	var err error
 	b.stale = stale.NewCounter()
+	b.pending = &egress.Pending{}
 	b.forward, err = forward.New(forward.Config{
-		Stale: b.stale, Interrupted: b.journal.ListInterrupted(),
+		Pending: b.pending,
+		Stale:   b.stale, Interrupted: b.journal.ListInterrupted(),
 		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: skippingClock{b.clock, b.skipped},
 		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
 	})

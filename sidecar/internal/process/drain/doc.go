@@ -14,6 +14,9 @@
 //   - A later connection stays in the queue of its socket (TestEntrance_LeavesLaterConnectionsToTheNextProcess).
 //   - It also waits for a connection without a permit, and for a request that waits for its hold
 //     (TestAwait_WaitsForWorkWithoutAPermit).
+//   - It does not wait for a raw connection of a controller under the policy free, nor for a quiet one to a
+//     borrowed device (TestAwait_SkipsOnlyEndlessConnections). Their other calls still count
+//     (TestAwait_WaitsForAWriteBesideAnEndlessConnection).
 //   - A write that comes on an idle connection in the instant of the stop is finished, or finds that connection
 //     closed and is not sent (TestAwait_FinishesAWriteOnAnIdleConnection).
 //   - The wait ends at its timeout, or when it is cut short (TestAwait_EndsAtItsTimeoutOrWhenCutShort).

@@ -2,7 +2,6 @@ package drain
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -26,6 +26,7 @@ const (
 	// grantTime is how long a stop waits for grants. An authority that is away must not delay it.
 	grantTime         = 2 * time.Second
 	grantPollInterval = 10 * time.Millisecond
+	workPollInterval  = 50 * time.Millisecond
 )
 
 // Limit says how long a stop may wait.
@@ -57,6 +58,8 @@ type Stop struct {
 	Entrance *Entrance
 	Clock    clock.Clock
 	Log      *zap.Logger
+	// FindHold is Held of the keeper. It is called only for the holds of raw connections.
+	FindHold func(context.Context, ownership.Key) (node.Held, error)
 	// CloseIdleConnections closes the connections between two requests, and accepts further ones. It may be nil.
 	CloseIdleConnections func()
 	// StopKeepAlives lets no further request begin on an open connection. It returns when none runs, or with
@@ -74,8 +77,12 @@ func (s Stop) Await(ctx context.Context) {
 	w.pauseWhenIdle(ctx)
 	w.shutEntrance(ctx)
 	w.awaitGrants(ctx)
-	if busy := s.findWork(); ctx.Err() != nil && len(busy.ends) > 0 {
-		s.Log.Warn("the sidecar stops, and cuts what is still in flight", busy.toLogFields()...)
+	left := s.findWork(ctx)
+	if ctx.Err() != nil && !left.isEmpty() {
+		s.Log.Warn("the sidecar stops, and cuts what is still in flight", left.toLogFields()...)
+	}
+	if left.endless > 0 {
+		s.Log.Info("the sidecar closes the connections of controllers and loans, which have to reconnect", zap.Int("connections", left.endless))
 	}
 }
 
@@ -112,7 +119,7 @@ func (w *waiter) startTimers(ctx context.Context, cancel func()) time.Duration {
 
 // pauseWhenIdle returns with the Entrance paused and nothing in flight, or when ctx has ended.
 func (w *waiter) pauseWhenIdle(ctx context.Context) {
-	w.logIfBusy("the sidecar serves until nothing is in flight, and new jobs wait for the next process; a second signal stops it at once")
+	w.logIfBusy(ctx, "the sidecar serves until nothing is in flight, and new jobs wait for the next process; a second signal stops it at once")
 	for {
 		isIdle := w.awaitIdle(ctx, w.lastSeconds)
 		w.sleep(ctx, w.Entrance.pause())
@@ -131,7 +138,7 @@ func (w *waiter) pauseWhenIdle(ctx context.Context) {
 }
 
 func (w *waiter) finishLastCalls(ctx context.Context) {
-	w.logIfBusy("the time for the stop is nearly over, so new writes wait for the next process")
+	w.logIfBusy(ctx, "the time for the stop is nearly over, so new writes wait for the next process")
 	if w.CloseIdleConnections != nil {
 		w.CloseIdleConnections()
 	}
@@ -145,14 +152,14 @@ func (w *waiter) shutEntrance(ctx context.Context) {
 		return
 	}
 	w.sleep(ctx, w.Entrance.shutListeners())
-	w.logIfBusy(finishing)
+	w.logIfBusy(ctx, finishing)
 	if !w.awaitIdle(ctx, nil) || w.StopKeepAlives == nil {
 		return
 	}
 	admission, stop := context.WithTimeout(ctx, admissionTime) // a watch never ends, and is no reason to wait
 	defer stop()
 	w.StopKeepAlives(admission)
-	w.logIfBusy(finishing)
+	w.logIfBusy(ctx, finishing)
 	w.awaitIdle(ctx, nil)
 }
 
@@ -180,8 +187,8 @@ func (w *waiter) sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (w *waiter) logIfBusy(message string) {
-	if busy := w.findWork(); len(busy.ends) > 0 {
+func (w *waiter) logIfBusy(ctx context.Context, message string) {
+	if busy := w.findWork(ctx); !busy.isEmpty() {
 		w.Log.Info(message, append(busy.toLogFields(), zap.Duration("at_most", w.begin()))...)
 	}
 }
@@ -198,45 +205,34 @@ func (w *waiter) becomesIdleWithin(ctx context.Context, d time.Duration) bool {
 
 // awaitIdle blocks until nothing is in flight. It returns false if ctx ends first, or if giveUp is closed.
 func (w *waiter) awaitIdle(ctx context.Context, giveUp <-chan struct{}) bool {
-	for busy := w.findWork(); len(busy.ends) > 0; busy = w.findWork() {
+	for busy := w.findWork(ctx); !busy.isEmpty(); busy = w.findWork(ctx) {
 		w.begin()
-		for _, end := range busy.ends {
-			select {
-			case <-end:
-			case <-giveUp:
-				return false
-			case <-ctx.Done():
-				return false
-			}
+		if !w.awaitEnds(ctx, giveUp, w.watchEnds(busy)) {
+			return false
 		}
 	}
 	return ctx.Err() == nil
 }
 
-// work is what a stop would cut at one moment.
-type work struct {
-	scopes            []string
-	inFlight, pending int64
-	ends              []<-chan struct{} // empty: there is none
-}
-
-// findWork reads the pending work first, because that has its permit before it ends.
-func (s Stop) findWork() work {
-	var w work
-	if count, idle := s.Pending.Watch(); count > 0 {
-		w.pending, w.ends = count, append(w.ends, idle)
-	}
-	for key, h := range s.Gate.View().Holds {
-		if calls := h.InFlight.Load(); calls > 0 {
-			w.scopes = append(w.scopes, h.Term.Scope.String())
-			w.inFlight += calls
-			w.ends = append(w.ends, s.Gate.Idle(key))
+// awaitEnds blocks until all ends are closed, or only endless connections are left. These keep an end from closing,
+// so it also polls. It returns false if ctx ends first, or if giveUp is closed.
+func (w *waiter) awaitEnds(ctx context.Context, giveUp <-chan struct{}, ends []<-chan struct{}) bool {
+	poll := w.Clock.NewTimer(workPollInterval)
+	defer poll.Stop()
+	for len(ends) > 0 {
+		select {
+		case <-ends[0]:
+			ends = ends[1:]
+		case <-poll.C():
+			if w.findWork(ctx).isEmpty() {
+				return true
+			}
+			poll.Reset(workPollInterval)
+		case <-giveUp:
+			return false
+		case <-ctx.Done():
+			return false
 		}
 	}
-	return w
-}
-
-func (w work) toLogFields() []zap.Field {
-	scopes := slices.Compact(slices.Sorted(slices.Values(w.scopes)))
-	return []zap.Field{zap.Strings("scopes", scopes), zap.Int64("in_flight", w.inFlight), zap.Int64("open_or_waiting", w.pending)}
+	return true
 }

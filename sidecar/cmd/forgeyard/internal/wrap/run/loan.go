@@ -4,7 +4,6 @@ package run
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"regexp"
@@ -19,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/loanid"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -66,8 +66,7 @@ func isSimpleCommandOf(program, line string) bool {
 func (r *scopeRun) loanSuffix() string {
 	origin, _ := r.flags.from.resolveOrigin(r.app.Process) // newRun has checked it
 	who := []string{fmt.Sprint(os.Getuid()), r.request.holder.String(), r.request.lineage, origin.Link, origin.By}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", who, r.request.scopeNames(), r.request.selectors))
-	return fmt.Sprintf("/loan-%x", sum[:12])
+	return loanid.NewSuffix(fmt.Sprintf("%q %q %q", who, r.request.scopeNames(), r.request.selectors))
 }
 
 // continueLoan returns the run that extends the earlier loan of the same command, or r if there is none. That
