@@ -11,6 +11,8 @@
 //     marks in a file this is also true after a restart.
 //   - A lease of several slots is compared in each of them. It is refused as soon as one slot was
 //     granted again, and never because of a lease of other slots.
+//   - A write of a job with several leases is compared under each. One stale token refuses it, and then
+//     none is stored (TestTokens_OneStaleTokenRefusesTheWrite).
 //   - Two leases with one token are refused and reported. A sound authority never grants them
 //     (I2).
 //   - A higher token is durable before its write begins.
@@ -25,5 +27,6 @@
 //
 //   - That the token is genuine. A client that reaches the service without the sidecar can send
 //     any token. Prevent such access, or accept signed tokens only (package signed).
+//   - Order in the scope of a further token that a Check rejects. That token is ignored.
 //   - Protection of a write that continues in the background after its handler has returned.
 package guard

@@ -1,8 +1,10 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -50,28 +52,20 @@ func (g *Guard) DoAll(ctx context.Context, keys []Key, offered Mark, write func(
 // *ConflictError, ErrNoToken without a key, an error of the marks, or ctx's error while
 // it waits.
 func (g *Guard) Hold(ctx context.Context, keys []Key, offered Mark) (held context.Context, leave func(), err error) {
-	if len(keys) == 0 {
-		return nil, nil, ErrNoToken
+	return g.HoldTokens(ctx, []Token{{Keys: keys, Mark: offered}})
+}
+
+// HoldTokens is Hold for a write that counts for several leases. One stale token refuses the write,
+// and then none is stored.
+func (g *Guard) HoldTokens(ctx context.Context, tokens []Token) (held context.Context, leave func(), err error) {
+	offered, err := indexMarks(tokens)
+	if err != nil {
+		return nil, nil, err
 	}
-	held, end := context.WithCancelCause(ctx)
-	w := &writer{epoch: offered.Epoch, overtaken: func() { end(ErrOvertaken) }}
-	keys = slices.Clone(keys)
-	slices.SortFunc(keys, Key.compare) // one order for all: two leases never wait for each other
-	keys = slices.Compact(keys)
-	var taken []func()
-	leave = func() {
-		for _, unlock := range slices.Backward(taken) {
-			unlock()
-		}
-		end(nil)
-	}
-	for _, k := range keys {
-		unlock, err := g.lockKey(ctx, k, w)
-		if err != nil {
-			leave()
-			return nil, nil, err
-		}
-		taken = append(taken, unlock)
+	keys := slices.SortedFunc(maps.Keys(offered), Key.compare) // one order for all, so that two writes never deadlock
+	held, leave, err = g.lockKeys(ctx, keys, offered)
+	if err != nil {
+		return nil, nil, err
 	}
 	if err := g.checkAndRaiseMarks(keys, offered); err != nil {
 		leave()
@@ -80,27 +74,47 @@ func (g *Guard) Hold(ctx context.Context, keys []Key, offered Mark) (held contex
 	return held, leave, nil
 }
 
-// checkAndRaiseMarks checks every key before it stores anything.
-func (g *Guard) checkAndRaiseMarks(keys []Key, offered Mark) error {
-	var higher []Key
+// indexMarks fails like Judge if a key has two different marks, because only one of them can be valid.
+func indexMarks(tokens []Token) (map[Key]Mark, error) {
+	marks := map[Key]Mark{}
+	for _, t := range tokens {
+		for _, k := range t.Keys {
+			if other, isListed := marks[k]; isListed && other != t.Mark {
+				_, ofThis := Judge(k, other, t.Mark)
+				_, ofOther := Judge(k, t.Mark, other)
+				return nil, cmp.Or(ofThis, ofOther)
+			}
+			marks[k] = t.Mark
+		}
+	}
+	if len(marks) == 0 {
+		return nil, ErrNoToken
+	}
+	return marks, nil
+}
+
+// checkAndRaiseMarks checks every key before it stores anything. If it can store only some marks, those stay:
+// they refuse only holders that are stale anyway.
+func (g *Guard) checkAndRaiseMarks(keys []Key, offered map[Key]Mark) error {
+	higher := map[Mark][]Key{}
 	for _, k := range keys {
 		seen, err := g.marks.Load(k)
 		if err != nil {
 			return fmt.Errorf("load mark of %s: %w", k, err)
 		}
-		up, err := Judge(k, seen, offered)
+		m := offered[k]
+		isHigher, err := Judge(k, seen, m)
 		if err != nil {
 			return err
 		}
-		if up {
-			higher = append(higher, k)
+		if isHigher {
+			higher[m] = append(higher[m], k)
 		}
 	}
-	if len(higher) == 0 {
-		return nil
-	}
-	if err := g.marks.Store(higher, offered); err != nil {
-		return fmt.Errorf("store mark of %s: %w", higher[0], err)
+	for m, raised := range higher {
+		if err := g.marks.Store(raised, m); err != nil {
+			return fmt.Errorf("store mark of %s: %w", raised[0], err)
+		}
 	}
 	return nil
 }

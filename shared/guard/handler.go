@@ -31,7 +31,7 @@ const (
 )
 
 // Handler lets safe methods (RFC 9110 section 9.2.1) pass and every other
-// request only in the order of its token: 412 for a stale or conflicting one,
+// request only in the order of its tokens: 412 for a stale or conflicting one,
 // 428 without a token, 400 for a malformed one, 403 for one that a check
 // rejects, 500 when the marks cannot be kept. Report, when not nil, is called with
 // every *ConflictError.
@@ -46,12 +46,12 @@ func Handler(g *Guard, next http.Handler, report func(error), checks ...Check) h
 			next.ServeHTTP(w, r)
 			return
 		}
-		keys, m, err := Believe(r.Header, checks...)
+		tokens, err := ReadTokens(r.Header, checks...)
 		if err != nil {
 			Refuse(w, err)
 			return
 		}
-		held, leave, err := g.Hold(r.Context(), keys, m)
+		held, leave, err := g.HoldTokens(r.Context(), tokens)
 		if err == nil {
 			defer leave()
 			r = r.WithContext(held)
@@ -113,22 +113,21 @@ func (u *trackedBody) Read(b []byte) (int, error) {
 }
 
 // Check is a further check of the token of a write, for example whether it is signed
-// (signed.Verifier). Its error is the reason not to trust it.
+// (signed.Verifier). Its error is the reason not to trust it. It is called for each token of
+// the write, and the fencing headers in h are those of that token.
 type Check func(h http.Header, keys []Key, m Mark) error
 
-// Believe parses and verifies a token: it calls FromHeader, and then the checks. It fails with
-// ErrUntrusted too.
+// Believe parses and verifies the first token of a write: it calls FromHeader, and then the checks.
+// It fails with ErrUntrusted too. A guard needs all tokens, which ReadTokens returns.
 func Believe(h http.Header, checks ...Check) ([]Key, Mark, error) {
-	keys, m, err := FromHeader(h)
+	first, err := parseFirstOffer(h)
 	if err != nil {
 		return nil, Mark{}, err
 	}
-	for _, check := range checks {
-		if err := check(h, keys, m); err != nil {
-			return nil, Mark{}, fmt.Errorf("%w: %w", ErrUntrusted, err)
-		}
+	if err := first.checkTrusted(h, checks); err != nil {
+		return nil, Mark{}, err
 	}
-	return keys, m, nil
+	return first.Keys, first.Mark, nil
 }
 
 // HeaderError says which fencing header is wrong. It is an ErrMalformed.
@@ -159,23 +158,13 @@ func SetHeader(h http.Header, keys []Key, m Mark) {
 // The authority gives ids of 26. install.sql has the same limit.
 const maxLease = 200
 
-// FromHeader reads the keys of a request, one for each slot of its lease, and its
-// mark. It fails with ErrNoToken or *HeaderError.
+// FromHeader reads the keys of a request, one for each slot of its first lease, and its
+// mark. It fails with ErrNoToken or *HeaderError. ReadTokens also reads the further leases.
 func FromHeader(h http.Header) ([]Key, Mark, error) {
-	one := func(name string) (string, error) {
-		switch v := h.Values(name); len(v) {
-		case 0:
-			return "", &HeaderError{Name: name, Problem: "is missing"}
-		case 1:
-			return v[0], nil
-		default:
-			return "", &HeaderError{Name: name, Problem: fmt.Sprintf("is given %d times, must be given once", len(v))}
-		}
-	}
 	if len(h.Values(HeaderToken)) == 0 {
 		return nil, Mark{}, ErrNoToken
 	}
-	token, err := one(HeaderToken)
+	token, err := readSingleValue(h, HeaderToken)
 	if err != nil {
 		return nil, Mark{}, err
 	}
@@ -183,7 +172,7 @@ func FromHeader(h http.Header) ([]Key, Mark, error) {
 	if err != nil || e == 0 {
 		return nil, Mark{}, &HeaderError{Name: HeaderToken, Problem: fmt.Sprintf("%.30q: must be a decimal number from 1", token)}
 	}
-	name, err := one(HeaderScope)
+	name, err := readSingleValue(h, HeaderScope)
 	if err != nil {
 		return nil, Mark{}, err
 	}
@@ -191,7 +180,7 @@ func FromHeader(h http.Header) ([]Key, Mark, error) {
 	if err != nil {
 		return nil, Mark{}, &HeaderError{Name: HeaderScope, Problem: err.Error()}
 	}
-	lease, err := one(HeaderLease)
+	lease, err := readSingleValue(h, HeaderLease)
 	switch {
 	case err != nil:
 	case lease == "":
@@ -204,6 +193,17 @@ func FromHeader(h http.Header) ([]Key, Mark, error) {
 	}
 	keys, err := parseSlotKeys(s, h.Values(HeaderSlot))
 	return keys, Mark{Epoch: e, Lease: lease}, err
+}
+
+func readSingleValue(h http.Header, name string) (string, error) {
+	switch v := h.Values(name); len(v) {
+	case 0:
+		return "", &HeaderError{Name: name, Problem: "is missing"}
+	case 1:
+		return v[0], nil
+	default:
+		return "", &HeaderError{Name: name, Problem: fmt.Sprintf("is given %d times, must be given once", len(v))}
+	}
 }
 
 // maxSlots is how many one scope can have: policy.MaxCapacity.

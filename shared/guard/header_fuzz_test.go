@@ -19,6 +19,7 @@ func FuzzFromHeader(f *testing.F) {
 		"Fencing-Token: 42\r\nFencing-Scope: acme/runner-fleet:big\r\nFencing-Lease: L1\r\nFencing-Slot: 0,3",
 		"Fencing-Token: 42\r\nFencing-Token: 43\r\nFencing-Scope: acme/environment:prod\r\nFencing-Lease: L1",
 		"Fencing-Token: +42\r\nFencing-Scope: acme/environment:prod\r\nFencing-Lease: L1\r\nFencing-Slot: 3,0",
+		"Fencing-Token: 42\r\nFencing-Scope: acme/environment:prod\r\nFencing-Lease: L1\r\nFencing-Further: acme/custom:a;7;L2;0,3;x acme/custom:b;8;L3;;",
 	} {
 		f.Add(block)
 	}
@@ -27,12 +28,15 @@ func FuzzFromHeader(f *testing.F) {
 		if err != nil {
 			return
 		}
+		tokens, _ := guard.ReadTokens(http.Header(in)) // an error comes without tokens
+		for _, token := range tokens {
+			if len(token.Keys) == 0 || token.Mark.Epoch == 0 || token.Mark.Lease == "" {
+				t.Fatalf("%q: %v is no token", block, token)
+			}
+		}
 		keys, mark, err := guard.FromHeader(http.Header(in))
 		if err != nil {
 			return
-		}
-		if len(keys) == 0 || mark.Epoch == 0 || mark.Lease == "" {
-			t.Fatalf("%q: %v %v is no token", block, keys, mark)
 		}
 		for i, k := range keys {
 			if k.Scope != keys[0].Scope || i > 0 && k.Slot <= keys[i-1].Slot {

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,10 +16,39 @@ type keyLock struct {
 	holder  *writer       // who has it
 }
 
-// writer is a write under one lease that runs or waits.
+// writer is a write under one key that runs or waits.
 type writer struct {
 	epoch     epoch.Epoch
-	overtaken func()
+	overtaken func(newer epoch.Epoch)
+}
+
+// lockKeys locks the keys in their order, and returns what Hold does. A write that is overtaken under one key
+// stops waiting for the others, or the newer holder would wait for the writes of a scope that it does not have.
+func (g *Guard) lockKeys(ctx context.Context, keys []Key, offered map[Key]Mark) (held context.Context, leave func(), err error) {
+	held, end := context.WithCancelCause(ctx)
+	waiting, stopWaiting := context.WithCancelCause(ctx)
+	defer stopWaiting(nil)
+	var taken []func()
+	leave = func() {
+		for _, unlock := range slices.Backward(taken) {
+			unlock()
+		}
+		end(nil)
+	}
+	for _, k := range keys {
+		w := &writer{epoch: offered[k].Epoch}
+		w.overtaken = func(newer epoch.Epoch) {
+			stopWaiting(&StaleError{Key: k, Seen: newer, Offered: w.epoch})
+			end(ErrOvertaken)
+		}
+		unlock, err := g.lockKey(waiting, k, w)
+		if err != nil {
+			leave()
+			return nil, nil, err
+		}
+		taken = append(taken, unlock)
+	}
+	return held, leave, nil
 }
 
 // lockKey blocks until w is the only writer under one key. If an older holder is writing, its
@@ -35,6 +65,9 @@ func (g *Guard) lockKey(ctx context.Context, k Key, w *writer) (unlock func(), e
 		}, nil
 	case <-ctx.Done():
 		g.removeWriter(k, t, w)
+		if cause := context.Cause(ctx); errors.Is(cause, ErrStale) {
+			return nil, cause
+		}
 		return nil, fmt.Errorf("wait for %s: %w", k, ctx.Err())
 	}
 }
@@ -62,8 +95,14 @@ func (g *Guard) setLockHolder(t *keyLock, w *writer) {
 
 // cancelOutdatedWriter cancels the present writer when a newer holder waits.
 func (t *keyLock) cancelOutdatedWriter() {
-	if t.holder != nil && slices.ContainsFunc(t.writers, func(w *writer) bool { return w.epoch > t.holder.epoch }) {
-		t.holder.overtaken()
+	if t.holder == nil {
+		return
+	}
+	for _, w := range t.writers {
+		if w.epoch > t.holder.epoch {
+			t.holder.overtaken(w.epoch)
+			return
+		}
 	}
 }
 

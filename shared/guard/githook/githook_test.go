@@ -140,3 +140,30 @@ func TestEveryBranchCanBePushedUnderTheScopeThatTheRefusalNames(t *testing.T) {
 	_, err := githook.ParseRules([]string{"refs/heads/a=b=acme/merge-target:a#b", "refs/heads/x#*=acme/merge-target:a#*"})
 	require.ErrorContains(t, err, "belongs to another ref already")
 }
+
+func TestPush_JudgesOnlyTheTokensOfItsRefsAndStoresAllOrNone(t *testing.T) {
+	t.Parallel()
+	marks := filepath.Join(t.TempDir(), "marks.db")
+	push := func(ofMain, ofDev int, branches ...string) error {
+		var updates strings.Builder
+		for _, branch := range branches {
+			fmt.Fprintln(&updates, "0000 1111 refs/heads/"+branch)
+		}
+		return githook.Push{
+			Rules:   rules(t, "refs/heads/*=acme/custom:*"),
+			Marks:   marks,
+			Updates: strings.NewReader(updates.String()),
+			Environ: []string{
+				"HTTP_FENCING_SCOPE=acme/custom:main",
+				fmt.Sprint("HTTP_FENCING_TOKEN=", ofMain),
+				"HTTP_FENCING_LEASE=A",
+				fmt.Sprintf("HTTP_FENCING_FURTHER=acme/custom:dev;%d;B;;", ofDev),
+			},
+		}.Check(t.Context())
+	}
+	require.NoError(t, push(5, 5, "main", "dev"))
+	require.ErrorIs(t, push(9, 4, "main", "dev"), guard.ErrStale)
+	require.ErrorIs(t, push(4, 9, "main", "dev"), guard.ErrStale)
+	require.NoError(t, push(5, 1, "main"))
+	require.NoError(t, push(1, 5, "dev"))
+}

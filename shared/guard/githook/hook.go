@@ -36,22 +36,23 @@ func (p Push) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var ofRefs []guard.Token
 	for s, ref := range needed {
 		if _, ok := tokens[s]; !ok {
 			return fmt.Errorf("%w of %s, which %s needs; push through the sidecar of the holder, or without a sidecar add -o fence=scope,token,lease", guard.ErrNoToken, s, ref)
 		}
+		ofRefs = append(ofRefs, tokens[s]...)
 	}
 	marks, err := guard.OpenWithin(p.Marks, marksLockTimeout)
 	if err != nil {
 		return err
 	}
 	defer marks.Close()
-	g := guard.New(marks)
-	for s := range needed {
-		if err := g.DoAll(ctx, tokens[s].keys, tokens[s].mark, func() error { return nil }); err != nil {
-			return err
-		}
+	_, leave, err := guard.New(marks).HoldTokens(ctx, ofRefs)
+	if err != nil {
+		return err
 	}
+	leave()
 	return nil
 }
 

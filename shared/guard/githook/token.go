@@ -2,6 +2,7 @@ package githook
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,12 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
-
-// pushToken is one token that came with a push.
-type pushToken struct {
-	keys []guard.Key
-	mark guard.Mark
-}
 
 // environment of a hook.
 type environment map[string]string
@@ -28,9 +23,9 @@ func parseEnvironment(lines []string) environment {
 	return env
 }
 
-// parseTokens returns the tokens of a push. If a sidecar has set one, only that counts: the client
-// could not choose it.
-func (env environment) parseTokens() (map[scope.Scope]pushToken, error) {
+// parseTokens returns the tokens of a push. If a sidecar has set any, only those count: the client
+// could not choose them.
+func (env environment) parseTokens() (map[scope.Scope][]guard.Token, error) {
 	all := []http.Header{}
 	if env["HTTP_FENCING_TOKEN"] != "" {
 		all = append(all, env.tokenHeaderFromCGI())
@@ -41,21 +36,30 @@ func (env environment) parseTokens() (map[scope.Scope]pushToken, error) {
 		}
 		all = append(env.tokenHeadersFromRunEnv(), options...) // an option is given for this push, so it wins
 	}
-	out := map[scope.Scope]pushToken{}
+	out := map[scope.Scope][]guard.Token{}
 	for _, h := range all {
-		keys, m, err := guard.FromHeader(h)
+		tokens, err := guard.ReadTokens(h)
 		if err != nil {
 			return nil, err
 		}
-		out[keys[0].Scope] = pushToken{keys, m}
+		maps.Copy(out, groupByScope(tokens))
 	}
 	return out, nil
+}
+
+func groupByScope(tokens []guard.Token) map[scope.Scope][]guard.Token {
+	groups := map[scope.Scope][]guard.Token{}
+	for _, t := range tokens {
+		s := t.Keys[0].Scope
+		groups[s] = append(groups[s], t)
+	}
+	return groups
 }
 
 // tokenHeaderFromCGI reads the headers as CGI passes them on (RFC 3875, 4.1.18).
 func (env environment) tokenHeaderFromCGI() http.Header {
 	h := http.Header{}
-	for _, name := range []string{guard.HeaderToken, guard.HeaderScope, guard.HeaderLease, guard.HeaderSlot} {
+	for _, name := range []string{guard.HeaderToken, guard.HeaderScope, guard.HeaderLease, guard.HeaderSlot, guard.HeaderFurther} {
 		if v := env["HTTP_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))]; v != "" {
 			h.Set(name, v)
 		}

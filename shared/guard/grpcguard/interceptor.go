@@ -47,11 +47,11 @@ func (i *Interceptor) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 	return f.refused // a handler that took a refusal for the end has not succeeded
 }
 
-// admitCall holds the slots that the call is under, as guard.Hold does.
+// admitCall holds the slots that the call is under, as Guard.HoldTokens does.
 func (i *Interceptor) admitCall(ctx context.Context) (held context.Context, leave func(), err error) {
-	keys, m, err := guard.Believe(incomingMetadataToHeader(ctx), i.Checks...)
+	tokens, err := guard.ReadTokens(incomingMetadataToHeader(ctx), i.Checks...)
 	if err == nil {
-		held, leave, err = i.Guard.Hold(ctx, keys, m)
+		held, leave, err = i.Guard.HoldTokens(ctx, tokens)
 	}
 	if err == nil {
 		return held, leave, nil

@@ -103,14 +103,12 @@ func (b *Backend) serveState(w http.ResponseWriter, s scope.Scope) {
 // handleWriteRequest reads the whole request before it takes the one transaction that can
 // write. An outdated token is refused before that, without the upload.
 func (b *Backend) handleWriteRequest(w http.ResponseWriter, r *http.Request, s scope.Scope) error {
-	keys, m, err := guard.Believe(r.Header, b.checks...)
+	tokens, err := guard.ReadScopeTokens(r.Header, s, b.checks...)
 	if err != nil {
 		return err
 	}
-	if keys[0].Scope != s {
-		return fmt.Errorf("%w of %s: this one is of %s", guard.ErrNoToken, s, keys[0].Scope)
-	}
-	if err := b.checkTokenNotStale(keys, m); err != nil {
+	err = b.db.View(func(tx *bbolt.Tx) error { return checkEachKey(tx, tokens, guard.CompareTx) })
+	if err != nil {
 		return err
 	}
 	body, err := readBody(w, r)
@@ -119,12 +117,10 @@ func (b *Backend) handleWriteRequest(w http.ResponseWriter, r *http.Request, s s
 	}
 	var refused *refusedError
 	err = b.db.Update(func(tx *bbolt.Tx) error {
-		for _, k := range keys {
-			if err := guard.CheckTx(tx, k, m); err != nil {
-				return err
-			}
+		if err := checkEachKey(tx, tokens, guard.CheckTx); err != nil {
+			return err
 		}
-		err := stateTx{tx, []byte(s.String()), m}.applyRequest(r.Method, r.URL.Query().Get("ID"), body)
+		err := stateTx{tx, []byte(s.String()), tokens[0].Mark}.applyRequest(r.Method, r.URL.Query().Get("ID"), body)
 		if errors.As(err, &refused) {
 			return nil // nothing was changed, but the token was seen: that stays
 		}
@@ -136,16 +132,15 @@ func (b *Backend) handleWriteRequest(w http.ResponseWriter, r *http.Request, s s
 	return err
 }
 
-// checkTokenNotStale refuses an outdated token. It changes nothing.
-func (b *Backend) checkTokenNotStale(keys []guard.Key, m guard.Mark) error {
-	return b.db.View(func(tx *bbolt.Tx) error {
-		for _, k := range keys {
-			if err := guard.CompareTx(tx, k, m); err != nil {
+func checkEachKey(tx *bbolt.Tx, tokens []guard.Token, check func(*bbolt.Tx, guard.Key, guard.Mark) error) error {
+	for _, t := range tokens {
+		for _, k := range t.Keys {
+			if err := check(tx, k, t.Mark); err != nil {
 				return err
 			}
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // readBody reads a state, or what Terraform sends about a lock.

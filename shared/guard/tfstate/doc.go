@@ -2,7 +2,7 @@
 // paused cannot overwrite the state of a later run, and a lock that it left behind opens by itself.
 //
 // A state belongs to one scope, which is its path: /acme/infra-env:prod. Tokens travel in the
-// headers that a sidecar sets.
+// headers that a sidecar sets. Those of other scopes are ignored.
 //
 // # Guarantees
 //
