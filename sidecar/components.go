@@ -321,6 +321,7 @@ func (s *Sidecar) newLocalAPI(up environment.Uplink) *localapi.Server {
 		IsStopping:    s.entrance.IsStopping,
 		ArrivalsFile:  filepath.Join(s.cfg.DataDir, "arrivals.json"),
 		PreparePorts:  s.ports.Prepare,
+		TokenWarning:  s.proxy.TokenWarning,
 		CountAdmitted: s.gate.CountAdmitted,
 		Term:          s.gate.Term,
 		AwaitVerdict:  s.gate.AwaitVerdict,

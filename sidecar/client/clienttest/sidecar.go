@@ -136,6 +136,7 @@ func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 		ListenForJob: func(ownership.Key, joblisten.Offer) error { return errors.ErrUnsupported },
 		ServeJob:     func(*jobnet.Stream, uint32, jobnet.ConnectRequest) {},
 		PreparePorts: func(context.Context, ownership.Term, int) string { return "" },
+		TokenWarning: func([]ownership.Key) string { return "" },
 		IsStopping:   func() bool { return false },
 		// Only the command shows these.
 		Providers: func() []string { return nil },

@@ -146,7 +146,7 @@ func (p *Permit) loadLeases() (Call, []gate.Permit) {
 	return p.call, p.leases
 }
 
-// Leases returns the permit of each lease. The first one gives the call its fencing token.
+// Leases returns the permit of each lease. The first one is that of the named hold, if it may use the provider.
 func (p *Permit) Leases() []gate.Permit {
 	_, leases := p.loadLeases()
 	return leases

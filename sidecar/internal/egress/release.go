@@ -131,7 +131,7 @@ func (p *Permit) outlastReleasesLocked() {
 	})
 }
 
-// outlastRelease first waits for a quick response. The request stays with the lease that gives it its token, and
+// outlastRelease first waits for a quick response. The request stays with its first lease, and
 // with each lease if the caller has left: it may be the work of the part of the job that has ended.
 func (p *Permit) outlastRelease(call Call, lease gate.Permit) {
 	_ = clock.Wait(call.Request, call.Clock, quietTimeout) // the context has the error

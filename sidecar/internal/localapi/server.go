@@ -114,6 +114,8 @@ type Config struct {
 
 	// PreparePorts is called before a caller learns of a grant, and returns a warning for it or "".
 	PreparePorts func(ctx context.Context, t ownership.Term, callerPID int) string
+	// TokenWarning returns a warning if a guard may not get all tokens of the job with these new holds, or "".
+	TokenWarning func(granted []ownership.Key) string
 	// ListenForJob listens on a socket of a job in another network namespace, as long as its hold is known.
 	ListenForJob func(ownership.Key, joblisten.Offer) error
 	// ServeJob serves a request of the run of a confined job. uid is its user.

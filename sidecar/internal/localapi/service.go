@@ -193,21 +193,27 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 }
 
 // prepareGrant blocks until the ports of the granted devices are ready for the caller. It returns the notice with
-// the warnings about them.
+// the warnings about them, and about the tokens of the job.
 func (s *Server) prepareGrant(ctx context.Context, n node.Notice, callerPID int) node.Notice {
+	var granted []ownership.Key
 	prepare := func(t *ownership.Term) {
-		aboutPorts := s.cfg.PreparePorts(ctx, *t, callerPID)
-		if aboutPorts != "" && t.Grant.Warning != "" {
-			t.Grant.Warning += "; "
-		}
-		t.Grant.Warning += aboutPorts
+		addWarning(&t.Grant, s.cfg.PreparePorts(ctx, *t, callerPID))
+		granted = append(granted, t.Key)
 	}
 	prepare(&n.Term)
 	n.More = slices.Clone(n.More) // other watchers have the same list
 	for i := range n.More {
 		prepare(&n.More[i])
 	}
+	addWarning(&n.Grant, s.cfg.TokenWarning(granted))
 	return n
+}
+
+func addWarning(g *ownership.Grant, warning string) {
+	if warning != "" && g.Warning != "" {
+		g.Warning += "; "
+	}
+	g.Warning += warning
 }
 
 // awaitGrantOrEnd blocks until the request is granted, has ended, or ctx is done. It returns the

@@ -66,6 +66,9 @@
 //   - If the policy of the scope requires it, the authority records the effect under a live
 //     lease before the first byte is sent. Nothing is sent when it refuses or does not answer
 //     (TestI4_NothingLeavesThatTheAuthorityDidNotConfirm).
+//   - A write carries the token of each of its leases, and none that its caller has set
+//     (TestTokens_AWriteCarriesEachOfItsJob). If they do not fit, it carries only the first one
+//     (TestTokens_TheJobIsWarnedBeforeAnyIsLeftOut).
 //   - A provider that requires signed tokens gets no request without one
 //     (TestWithoutTheSignedTokenNothingIsSent), and none with an expired one
 //     (TestASignedTokenIsRenewedInTimeAndNeverShownTooLate).

@@ -10,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // The headers that a fenced call carries.
@@ -83,16 +82,9 @@ func passthroughHeaders(in http.Header) http.Header {
 
 // addFencingHeaders returns the headers for a fenced request. The fencing headers are set last, so
 // that no header of the caller can remove them.
-func addFencingHeaders(in http.Header, t ownership.Term, effectID string, known route.Token) http.Header {
+func addFencingHeaders(in http.Header, tokens fencingTokens, effectID string, known route.Token) http.Header {
 	h := passthroughHeaders(in)
-	h.Set(HeaderScope, t.Scope.String())
-	h.Set(HeaderLease, t.Lease)
-	if t.Grant.Fence != ownership.FenceNone { // with FenceNone, several holders write at once, and no token orders them
-		h.Set(HeaderToken, t.Epoch.String())
-	}
-	if t.Grant.Fence == ownership.FenceSlot {
-		h.Set(HeaderSlot, string(t.Grant.Slots))
-	}
+	tokens.setHeaders(h)
 	for _, name := range []string{HeaderKey, known.Header} {
 		name = http.CanonicalHeaderKey(name)
 		if name == "" { // the provider has no header of its own for the token

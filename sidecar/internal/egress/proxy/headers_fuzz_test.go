@@ -22,6 +22,7 @@ func FuzzHeaders(f *testing.F) {
 	for _, block := range []string{
 		"Connection: close, Fencing-Token\r\nFencing-Token: 7", "Fencing_Token: 7\r\nfencingtoken: 8", "Idempotency_Key: a\r\nIdempotency-Key: b",
 		"Connection: Idempotency-Key, X\r\nIdempotency-Key: \"k\"\r\nX: 1", "Te: trailers\r\nKeep-Alive: 1\r\nExpect: 100-continue", "Idempotency-Key: ",
+		"Fencing-Further: a\r\nfencing_further: b",
 	} {
 		f.Add(block)
 	}
@@ -35,7 +36,7 @@ func FuzzHeaders(f *testing.F) {
 		if err != nil || checkWellFormed(r, op) != nil {
 			return
 		}
-		out := addFencingHeaders(r.Header, term, "01JF8Z6M0000000000000EFFECT", route.Token{})
+		out := addFencingHeaders(r.Header, fencingTokens{first: term}, "01JF8Z6M0000000000000EFFECT", route.Token{})
 		folded := map[string][]string{}
 		for name, values := range out {
 			if isHopByHop(name) {
@@ -47,6 +48,9 @@ func FuzzHeaders(f *testing.F) {
 			if got := folded[name]; len(got) != 1 || got[0] != want {
 				t.Fatalf("%q: the provider finds %s %q", block, name, got)
 			}
+		}
+		if got := folded["fencingfurther"]; len(got) > 0 {
+			t.Fatalf("%q: the provider finds the further tokens %q", block, got)
 		}
 		if got := folded["idempotencykey"]; len(got) != 1 || strings.Trim(got[0], `" `) == "" {
 			t.Fatalf("%q: the provider finds the keys %q", block, got)

@@ -88,7 +88,7 @@ func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit *egr
 	}
 	refused := permit.Check()
 	if refused == nil {
-		s.token, refused = p.signedToken(s.call, permit)
+		s.tokens, refused = p.collectTokens(s.call, permit)
 	}
 	if refused != nil {
 		permit.Done()

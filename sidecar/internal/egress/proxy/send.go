@@ -21,7 +21,7 @@ type mutation struct {
 	p        *Proxy
 	call     call
 	life     *egress.RunningEffect
-	token    string // signed by the authority, for a provider that requires that
+	tokens   fencingTokens
 	content  *body
 	incoming *http.Request // as the caller sent it
 
@@ -188,10 +188,7 @@ func (s *mutation) buildRequest(r *http.Request) *http.Request {
 	if s.call.upstream.isSignedRequest(r.Header, r.URL.RawQuery) {
 		header = passthroughHeaders(r.Header)
 	} else {
-		header = addFencingHeaders(r.Header, s.life.Permit.Term(), s.life.Effect.ID, s.call.op.Token)
-		if s.token != "" {
-			header.Set(HeaderSignature, s.token)
-		}
+		header = addFencingHeaders(r.Header, s.tokens, s.life.Effect.ID, s.call.op.Token)
 	}
 	header = s.call.disableCompressionIfInspected(header, r.URL.RawQuery)
 	req := s.call.newUpstreamRequest(s.ctx, r, header)

@@ -21,11 +21,10 @@ type TokenSigner interface {
 	Vouch(ctx context.Context, t ownership.Term) (token string, valid time.Duration, err error)
 }
 
-// signedToken returns the signed token for a call, or "" for a provider that wants
+// signedToken returns the signed token of a lease, or "" for a provider that wants
 // none. Without one nothing is sent: the provider would refuse it.
-func (p *Proxy) signedToken(c call, permit *egress.Permit) (string, *gate.Refusal) {
-	t := permit.Term()
-	if !c.upstream.provider.FencingSignature || t.Grant.Fence == ownership.FenceNone {
+func (p *Proxy) signedToken(c call, t ownership.Term) (string, *gate.Refusal) {
+	if !c.upstream.provider.FencingSignature {
 		return "", nil
 	}
 	token, err := p.tokens.getOrFetch(t)

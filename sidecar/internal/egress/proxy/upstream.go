@@ -14,6 +14,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -43,6 +44,9 @@ type upstream struct {
 	unused             unusedConns // that predial has made
 	idle               pool
 	used               transportSet // those that may have idle connections of their own
+
+	// hasOmittedTokens is set when the log has said that the tokens of a write did not fit.
+	hasOmittedTokens atomic.Bool
 }
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
