@@ -12,5 +12,6 @@
 // were lost. One story runs with every pair of authority, sidecar and the command `forgeyard`. The
 // command contains the Go client of its version, so it stands for Go programs too. Other tests go
 // back to the old programs, fail over in the middle of an upgrade, and make sites of installations.
-// The tests TestMove_ move the embedded store of every release to Postgres.
+// The tests TestMove_ move the embedded store of every release to Postgres. TestI3_Guards_ sends a delayed
+// write to each guard of both releases.
 package versions
