@@ -95,6 +95,9 @@ const (
 	// Interruptions: a sidecar reports that a job did not end by itself, and why a connection was cut. Without it
 	// the policy reopen_covers gives its time to fewer endings.
 	Interruptions Name = "interruptions"
+	// SilencePolicy: a caller lets its silence end a hold only under the policy free. Without it the Python client
+	// promises no keep-alives by default, so its silence ends no hold.
+	SilencePolicy Name = "silence-policy"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
@@ -103,7 +106,7 @@ func List() []string {
 	all := []Name{
 		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
 		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence,
-		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites, Interruptions,
+		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites, Interruptions, SilencePolicy,
 	}
 	for _, n := range all {
 		out = append(out, string(n))

@@ -106,6 +106,9 @@ type Binding struct {
 	// Client is the id under which the caller sends KeepAlive. The hold is lost if it falls silent. Empty: it
 	// sends none.
 	Client string `json:"client,omitempty"`
+	// SilenceNeedsFree says that the Client can be silent while it works. The hold is then lost only if all its
+	// scopes have the policy free.
+	SilenceNeedsFree bool `json:"silence_needs_free,omitempty"`
 }
 
 // Ending holds the options of Release.
@@ -160,6 +163,8 @@ type Notice struct {
 	CarriesSuccess bool
 	// KeepAliveInterval is how often the caller has to send KeepAlive. It is zero without Binding.Client.
 	KeepAliveInterval time.Duration
+	// OutlastsSilence says that the holds are kept while their caller is frozen.
+	OutlastsSilence bool
 }
 
 // Lost reports whether any of the holds was lost.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -15,6 +16,9 @@ const (
 	// keep-alive at once, and the client can have run for one more interval. So by this check, each hard
 	// deadline that it has read has passed.
 	maxSilentChecks = keepAlivesPerDeadline + 2
+	// policyFetchCheck is the check at which the node fetches the policies that decide about a silent client. Not
+	// every grant names its policy, and an operator can have changed it since.
+	policyFetchCheck = maxSilentChecks / 2
 )
 
 const clientSilent = "its process has sent no keep-alive until its hard deadline; it was stopped, as in a debugger, or overloaded"
@@ -44,6 +48,15 @@ func (c *client) holdsAny() bool {
 	isHeld := func(h *hold) bool { return h.stage.isHeld() }
 	for first := range c.requests {
 		if slices.ContainsFunc(first.request.holds, isHeld) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *client) dependsOnPolicy() bool {
+	for first := range c.requests {
+		if first.request.Binding.SilenceNeedsFree {
 			return true
 		}
 	}
@@ -105,6 +118,9 @@ func (n *clients) checkSilence() {
 			continue
 		}
 		c.silentChecks++
+		if c.silentChecks == policyFetchCheck && c.dependsOnPolicy() {
+			n.sets.fetchAfterHeartbeat()
+		}
 		if c.silentChecks < maxSilentChecks {
 			continue
 		}
@@ -117,10 +133,9 @@ func (n *clients) checkSilence() {
 	}
 }
 
-// loseHolds ends the holds of r, unless the gate cannot stop all that happens under them. A request that
-// waits keeps its turn.
+// loseHolds ends the holds of r, unless they outlast silence. A request that waits keeps its turn.
 func (n *clients) loseHolds(r *request) {
-	if slices.ContainsFunc(r.holds, n.outlastsSilence) {
+	if n.outlastsSilence(r) {
 		return
 	}
 	for _, h := range r.holds {
@@ -130,8 +145,22 @@ func (n *clients) loseHolds(r *request) {
 	}
 }
 
-// outlastsSilence also looks at the requests inside h, because the loss of h would cut their calls.
-func (n *clients) outlastsSilence(h *hold) bool {
+// outlastsSilence reports whether the holds of r are kept while their caller is frozen. Callers read the result
+// in their notices, and do not work it out themselves.
+func (n *clients) outlastsSilence(r *request) bool {
+	if r.Binding.Client == "" {
+		return true
+	}
+	// A policy that the node does not know counts as not free.
+	isNotFree := func(h *hold) bool { return h.term.OnUncleanEnd != lease.FreeAfter }
+	if r.Binding.SilenceNeedsFree && slices.ContainsFunc(r.holds, isNotFree) {
+		return true
+	}
+	return slices.ContainsFunc(r.holds, n.coversUngatedWork)
+}
+
+// coversUngatedWork also looks at the requests inside h, because the loss of h would cut their calls.
+func (n *clients) coversUngatedWork(h *hold) bool {
 	for first := range h.request.members {
 		inner := first.request
 		if inner.isInside(h) && slices.ContainsFunc(inner.holds, n.mayActOutsideGate) {

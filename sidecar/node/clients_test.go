@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -82,4 +83,23 @@ func TestSilentClient_IsNotBlamedForAStalledSidecar(t *testing.T) {
 		b.renewSession()
 	}
 	require.Equal(t, ownership.Owned, b.currentTerm(key).State)
+}
+
+func TestSilentClient_IsJudgedByThePresentPolicy(t *testing.T) {
+	for policy, want := range map[lease.OnUncleanEnd]ownership.State{
+		lease.FreeAfter:      ownership.Lost,
+		lease.ReconcileAfter: ownership.Owned,
+		lease.CleanAfter:     ownership.Owned,
+		"":                   ownership.Owned,
+	} {
+		b := setup(t)
+		key, l := b.acquireHold()
+		b.applyEvent(node.Attach{Hold: key, Binding: node.Binding{Stream: true, Client: "one", SilenceNeedsFree: true}})
+		b.runConfirmed(12 * time.Second)
+		l.OnUncleanEnd = policy
+		b.deliverSet(l)
+
+		b.runConfirmed(8 * time.Second)
+		require.Equal(t, want, b.currentTerm(key).State, policy)
+	}
 }

@@ -187,6 +187,7 @@ func (n *holds) buildNotice(h *hold) Notice {
 	if h != h.request.holds[0] {
 		return out
 	}
+	out.OutlastsSilence = h.stage.isHeld() && n.clients.outlastsSilence(h.request)
 	out.More = slices.Grow(out.More, len(h.request.holds)-1)
 	for _, other := range h.request.holds[1:] {
 		out.More = append(out.More, n.currentTerm(other))

@@ -159,6 +159,7 @@ func (n *requests) handleStart(e Start) {
 		} else if known.Binding.Stream && e.Request.Binding.Stream { // after a restart, its caller is back
 			n.timers.cancel(known.holds[0], callerTimeout, callerRecheck)
 			known.Binding.Client = e.Request.Binding.Client
+			known.Binding.SilenceNeedsFree = e.Request.Binding.SilenceNeedsFree
 			n.clients.trackRequest(known)
 		}
 		return

@@ -68,6 +68,7 @@ func (a *generator) drawJobFeatures() {
 	a.drawFeature("jobs with steps", 60, a.useJobsWithSteps)
 	a.drawFeature("gated holds", 70, a.useGatedHolds)
 	a.drawFeature("keep-alives", 50, a.useKeepAlives)
+	a.drawFeature("silence needs free", 40, a.limitSilenceToFree)
 }
 
 // drawAuthorityFeatures draws what the authorities offer, their releases, and their failovers.

@@ -20,6 +20,17 @@ func (a *generator) useKeepAlives() {
 	a.freezeController(oneOf(a, a.nodes...))
 }
 
+// limitSilenceToFree lets most jobs with keep-alives lose only scopes with the policy free for their silence.
+func (a *generator) limitSilenceToFree() {
+	for i, line := range a.lines {
+		v, isRun := line.Do.(story.Run)
+		if isRun && v.KeepsAlive && !a.OneIn(4) {
+			v.NeedsFree = true
+			a.lines[i].Do = v
+		}
+	}
+}
+
 // freezeController draws a client that is frozen for about its hard deadline or longer, and its standby.
 // Some have a program or a command inside them.
 func (a *generator) freezeController(node story.Node) {

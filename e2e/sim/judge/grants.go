@@ -94,6 +94,9 @@ func (j *Judge) Reconciles(s scope.Scope) bool {
 	return j.policy(s).OnUncleanEnd == lease.ReconcileAfter
 }
 
+// Frees reports whether s is granted again at once after an unclean end.
+func (j *Judge) Frees(s scope.Scope) bool { return j.policy(s).OnUncleanEnd == lease.FreeAfter }
+
 // setLastGrant makes g the last grant of its slots.
 func (of *ledger) setLastGrant(g *Grant) {
 	for _, slot := range g.lease.Slots {

@@ -357,6 +357,7 @@ func (j *Job) binding(work string) node.Binding {
 	}
 	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != "" && !j.plan.Unkillable}
 	b.Client = j.clientID()
+	b.SilenceNeedsFree = j.plan.NeedsFree
 	b.Pausable = work != "" && j.host.settings.Grace > 0
 	if j.plan.Bound || work != "" {
 		b.PID = j.pid

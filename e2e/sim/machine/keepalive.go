@@ -62,15 +62,39 @@ func (s *stream) checkSilentLoss(n *node.Notice) {
 		return
 	}
 	s.notes.Count(story.SilenceEndedHold)
-	isDevice := func(t ownership.Term) bool { return t.Scope.Kind() == scope.Device }
-	switch {
-	case j.clientID() == "":
-		s.judge.Break("silence", "%s has promised no keep-alives, and has lost its hold for silence", j)
-	case slices.ContainsFunc(listTerms(n), isDevice):
-		s.judge.Break("silence", "%s has lost a device for silence", j)
+	switch exemption := s.findSilenceExemption(n); {
+	case exemption != "":
+		s.judge.Break("silence", "%s %s, and has lost its hold for silence", j, exemption)
 	case j.command.under != nil:
 		s.judge.Break("silence", "%s has lost its hold for silence, while its command runs", j)
 	case j.longestFreeze() < s.budget.HardDeadline():
 		s.judge.Break("silence", "%s has lost its hold for silence, and was frozen for only %s", j, j.longestFreeze())
 	}
+}
+
+// checkSilenceNotice judges that a job is told if silence cannot end its hold. Otherwise its client would drop
+// the hold after a pause.
+func (s *stream) checkSilenceNotice(n *node.Notice) {
+	isNotOwned := func(t ownership.Term) bool { return t.State != ownership.Owned }
+	if n.OutlastsSilence || slices.ContainsFunc(listTerms(n), isNotOwned) {
+		return
+	}
+	if exemption := s.findSilenceExemption(n); exemption != "" {
+		s.judge.Break("silence", "%s %s, and is told that silence can end its hold", s.job, exemption)
+	}
+}
+
+// findSilenceExemption returns why silence must never end the holds of n, or "".
+func (s *stream) findSilenceExemption(n *node.Notice) string {
+	isDevice := func(t ownership.Term) bool { return t.Scope.Kind() == scope.Device }
+	isNotFree := func(t ownership.Term) bool { return !s.judge.Frees(t.Scope) }
+	switch {
+	case s.job.clientID() == "":
+		return "has promised no keep-alives"
+	case slices.ContainsFunc(listTerms(n), isDevice):
+		return "has a device"
+	case s.job.plan.NeedsFree && slices.ContainsFunc(listTerms(n), isNotFree):
+		return "has a scope whose policy is not free"
+	}
+	return ""
 }

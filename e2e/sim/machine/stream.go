@@ -68,6 +68,7 @@ func (s *stream) sendNotice(n *node.Notice) {
 	heard := holdStatusOf(n)
 	s.job.startChecksIfBlocked(n)
 	s.checkSilentLoss(n)
+	s.checkSilenceNotice(n)
 	s.lost = n.Lost()
 	s.job.command.limit = cmp.Or(heard.deadline, s.job.command.limit)
 	s.job.actor.After(0, func() { s.job.onHoldStatus(s, heard) })

@@ -54,7 +54,7 @@ func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Bind
 	}
 	b.Work = r.GetWork()
 	if b.Stream {
-		b = newStreamBinding(peer, b.Client, b)
+		b = newStreamBinding(peer, b)
 	}
 	switch supervised := r.GetSupervised() && b.Work != ""; {
 	case supervised && b.PID != peer.PID && !b.Stream:
@@ -91,8 +91,13 @@ func (s *Server) changeBinding(ctx context.Context, key ownership.Key, uid uint3
 
 // newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
 // sidecar restarts.
-func newStreamBinding(peer Peer, client string, before node.Binding) node.Binding {
-	b := node.Binding{Stream: true, Work: before.Work, Client: client}
+func newStreamBinding(peer Peer, before node.Binding) node.Binding {
+	b := node.Binding{
+		Stream:           true,
+		Work:             before.Work,
+		Client:           before.Client,
+		SilenceNeedsFree: before.SilenceNeedsFree,
+	}
 	if b.Work != "" && peer.StartTime != 0 {
 		b.PID, b.StartTime = peer.PID, peer.StartTime
 	}

@@ -24,6 +24,7 @@ func (v *service) noticeToEvent(n node.Notice) *pb.HoldEvent {
 	hadNoFence := n.Term.Unfenced && !slices.ContainsFunc(n.More, func(t ownership.Term) bool { return !t.Unfenced })
 	e := v.termToEvent(n.Term, true)
 	e.LackedFence = hadNoFence && n.Term.ExpectsFence()
+	e.OutlastsSilence = n.OutlastsSilence
 	if n.KeepAliveInterval > 0 {
 		e.KeepAliveInterval = durationpb.New(n.KeepAliveInterval)
 	}

@@ -36,4 +36,11 @@ func (s *Server) restartSilenceCount(ctx context.Context, held node.Held) error 
 	return s.cfg.Keeper.KeepAlive(ctx, held.UID, client)
 }
 
+// withClient returns b with the keep-alives that r promises.
+func withClient(b node.Binding, r *pb.HoldRequest) node.Binding {
+	b.Client = r.GetClient()
+	b.SilenceNeedsFree = r.GetSilenceNeedsFree()
+	return b
+}
+
 func checkClient(id string) error { return checkLengths(textField{"client", id, lease.MaxName}) }

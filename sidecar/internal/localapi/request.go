@@ -181,8 +181,7 @@ func parseBinding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
 		return node.Binding{Detach: d.AsDuration()}, nil
 	}
 	b, err := newProcessBinding(peer, int(r.GetPid()))
-	b.Client = r.GetClient()
-	return b, err
+	return withClient(b, r), err
 }
 
 // parseCheckedJob reads check_for. It returns nil if that is absent.

@@ -103,7 +103,7 @@ func (v *service) startOrReattach(
 	if r.GetPid() != 0 || r.GetDetach() != nil {
 		return ownership.Key{}, nil, nil, &inputError{"pid, detach", "", "belong to acquire: this hold is bound to its stream"}
 	}
-	req.Binding = node.Binding{Stream: true, Client: r.GetClient()}
+	req.Binding = withClient(node.Binding{Stream: true}, r)
 	req.Claims = r.GetClaims()
 	if err := v.s.awaitAdmission(ctx, peer, r, &req, send); err != nil {
 		return ownership.Key{}, nil, nil, err
@@ -129,12 +129,11 @@ func (v *service) reattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (o
 	if err != nil {
 		return key, nil, err
 	}
-	client := r.GetClient()
-	if err := checkClient(client); err != nil {
+	if err := checkClient(r.GetClient()); err != nil {
 		return key, nil, err
 	}
 	toStream := func(before node.Binding) (node.Binding, error) {
-		return newStreamBinding(peer, client, before), nil
+		return withClient(newStreamBinding(peer, before), r), nil
 	}
 	if err := v.s.changeBinding(ctx, key, peer.UID, toStream); err != nil {
 		return key, nil, err

@@ -360,9 +360,12 @@ type HoldRequest struct {
 	// each keep_alive_interval. If it stays silent for longer than a hard deadline, the hold is lost with the reason
 	// caller-gone, unless it has a device, work or a declared effect that may run. Send it again with hold_key. Not
 	// with detach. A sidecar before 0.6 ignores this field over gRPC, and rejects it in JSON.
-	Client        string `protobuf:"bytes,1043,opt,name=client,proto3" json:"client,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Client string `protobuf:"bytes,1043,opt,name=client,proto3" json:"client,omitempty"`
+	// With client: silence ends the hold only if all its scopes have the policy free. That is for a process that can
+	// be silent while it works. Send it again with hold_key. It needs a sidecar with the ability silence-policy.
+	SilenceNeedsFree bool `protobuf:"varint,1044,opt,name=silence_needs_free,json=silenceNeedsFree,proto3" json:"silence_needs_free,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HoldRequest) Reset() {
@@ -647,6 +650,13 @@ func (x *HoldRequest) GetClient() string {
 	return ""
 }
 
+func (x *HoldRequest) GetSilenceNeedsFree() bool {
+	if x != nil {
+		return x.SilenceNeedsFree
+	}
+	return false
+}
+
 // HoldAsk is one more scope of a request.
 type HoldAsk struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -799,8 +809,11 @@ type HoldEvent struct {
 	BlockId           *string              `protobuf:"bytes,1006,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
 	KeepAliveInterval *durationpb.Duration `protobuf:"bytes,1007,opt,name=keep_alive_interval,json=keepAliveInterval,proto3" json:"keep_alive_interval,omitempty"` // how often to call KeepAlive; absent: the hold names no client
 	By                *string              `protobuf:"bytes,1008,opt,name=by,proto3,oneof" json:"by,omitempty"`                                                    // who has started the job that link names; absent after a restart of the sidecar
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The sidecar keeps the hold while its caller is frozen. A caller that wakes up after its last deadline can
+	// then read the present one from Watch. It counts for the holds in more too. Not in Status.
+	OutlastsSilence bool `protobuf:"varint,1009,opt,name=outlasts_silence,json=outlastsSilence,proto3" json:"outlasts_silence,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
@@ -1223,6 +1236,13 @@ func (x *HoldEvent) GetBy() string {
 		return *x.By
 	}
 	return ""
+}
+
+func (x *HoldEvent) GetOutlastsSilence() bool {
+	if x != nil {
+		return x.OutlastsSilence
+	}
+	return false
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -3165,7 +3185,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\xcf\t\n" +
+	"\x13TakeOfflineResponse\"\xfe\t\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -3205,14 +3225,15 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfined\x12\x11\n" +
 	"\x03job\x18\x91\b \x01(\tR\x03job\x12\x15\n" +
 	"\x05grace\x18\x92\b \x01(\bR\x05grace\x12\x17\n" +
-	"\x06client\x18\x93\b \x01(\tR\x06clientB\x13\n" +
+	"\x06client\x18\x93\b \x01(\tR\x06client\x12-\n" +
+	"\x12silence_needs_free\x18\x94\b \x01(\bR\x10silenceNeedsFreeB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\x8c\x13\n" +
+	"\x11_expected_version\"\xb8\x13\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3273,7 +3294,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x11network_namespace\x18\xed\a \x01(\x04R\x10networkNamespace\x12\x1f\n" +
 	"\bblock_id\x18\xee\a \x01(\tH\x01R\ablockId\x88\x01\x01\x12J\n" +
 	"\x13keep_alive_interval\x18\xef\a \x01(\v2\x19.google.protobuf.DurationR\x11keepAliveInterval\x12\x14\n" +
-	"\x02by\x18\xf0\a \x01(\tH\x02R\x02by\x88\x01\x01\x1a;\n" +
+	"\x02by\x18\xf0\a \x01(\tH\x02R\x02by\x88\x01\x01\x12*\n" +
+	"\x10outlasts_silence\x18\xf1\a \x01(\bR\x0foutlastsSilence\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
