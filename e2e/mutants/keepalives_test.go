@@ -6,6 +6,10 @@ import "testing"
 func keepAliveGuards() []mutant {
 	const clients = "sidecar/node/clients.go"
 	const withSidecar = "./sidecar/client -run=TestKeepAlive_"
+	const onlyFree = "silent-client-loses-only-free-scopes"
+	const byPolicy = "./sidecar/node -run=TestSilentClient_IsJudgedByThePresentPolicy"
+	const deadline = "sidecar/client/deadline.go"
+	const afterPause = "./sidecar/client -run=TestDeadlineGuard_"
 	return []mutant{
 		{"a silent client loses its holds", clients, "n.loseHolds(first.request)", "_ = first", story("silent-client-loses-its-hold")},
 		{"a keep-alive keeps the holds", clients, "c.silentChecks = 0", "", storyBreaks("silent-client-loses-its-hold", "silence")},
@@ -17,6 +21,21 @@ func keepAliveGuards() []mutant {
 		{"a paused client is not silent", clients, "if !n.trust.isCertain() {", "if false {", storyBreaks("paused-client-is-not-silent", "silence")},
 		{"silence ends no hold with a declared effect", "sidecar/keeper/keeper.go", "return e.Declared &&", "return false &&", withSidecar},
 		{"the Go client sends keep-alives", "sidecar/client/follow.go", "h.startKeepAlive(m)", "", withSidecar},
+
+		{"a busy client keeps a scope that is not free", clients, "if r.Binding.SilenceNeedsFree &&", "if false &&", storyBreaks(onlyFree, "silence")},
+		{"only a busy client keeps a scope for its policy", clients, "if r.Binding.SilenceNeedsFree &&", "if true &&", story(onlyFree)},
+		{"each scope of a busy client counts", clients, "(r.holds, isNotFree)", "(r.holds[:1], isNotFree)", storyBreaks(onlyFree, "silence")},
+		{"a busy client loses a free scope", clients, "!= lease.FreeAfter }", "!= lease.FreeAfter || true }", story(onlyFree)},
+		{"an unknown policy is not free", clients, "!= lease.FreeAfter }", `!= lease.FreeAfter && h.term.OnUncleanEnd != "" }`, byPolicy},
+		{"silence is judged by the present policy", clients, "n.sets.fetchAfterHeartbeat()", "", byPolicy},
+		{"a set names the policies", "authority/internal/coordinator/nodes/session.go", "got.Leases[i].OnUncleanEnd =", "_ =", story("silent-client-after-a-restart")},
+		{"a caller is told that its hold outlasts silence", "sidecar/node/registry.go", "out.OutlastsSilence =", "_ =", storyBreaks("silent-client-keeps-its-device", "silence")},
+
+		{"a client asks after a pause", deadline, "g.askSidecar(timeout)", "_ = timeout", afterPause},
+		{"a client asks only after a pause", deadline, "return wasPaused &&", "return (wasPaused || true) &&", afterPause},
+		{"a client asks only about a hold that outlasts silence", deadline, "!latest.outlastsSilence ||", "", afterPause},
+		{"a client does not ask during work", deadline, " && !g.h.hasWork()", "", afterPause},
+		{"a client does not ask after an end time", deadline, " || hasReachedEnd", " || hasReachedEnd && false", afterPause},
 	}
 }
 

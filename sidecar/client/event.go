@@ -42,6 +42,11 @@ type Event struct {
 	GraceUntil     boottime.Instant
 	uncertainSince int64 // opaque
 	isSettling     bool  // no new effect starts
+
+	// sentAt is when the sidecar sent the event, or the Deadline if that is earlier.
+	sentAt boottime.Instant
+	// outlastsSilence is true if the sidecar keeps the hold while this process is frozen.
+	outlastsSilence bool
 }
 
 // PauseID names the period of uncertainty for [Hold.ReportPaused]. It is zero if there is nothing to report.
@@ -49,6 +54,17 @@ func (e Event) PauseID() int64 { return e.uncertainSince }
 
 // finalDeadline returns when the hold ends without another event.
 func (e Event) finalDeadline() boottime.Instant { return max(e.Deadline, e.GraceUntil) }
+
+// mergeEvents converts the events of all scopes of a hold into one. It also returns the first scope.
+func (c *Client) mergeEvents(m *pb.HoldEvent) (e Event, first scope.Scope) {
+	e = c.eventFromProto(m)
+	first = e.Scope
+	for _, other := range m.GetMore() {
+		e = e.mergeWorst(c.eventFromProto(other))
+	}
+	e.outlastsSilence = m.GetOutlastsSilence()
+	return e, first
+}
 
 // eventFromProto converts one event of the sidecar, without those of other scopes.
 func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
@@ -61,13 +77,18 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 	if m.GetDeadlineIn() != nil {
 		e.KillAt = earlierOfReadings(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
 		e.Deadline = earlierOfReadings(now.Add(m.GetDeadlineIn().AsDuration()), m.GetDeadlineAtBoottime())
-		e.UncertainAt = e.Deadline.Add(m.GetUncertainIn().AsDuration() - m.GetDeadlineIn().AsDuration())
+		e.sentAt = e.Deadline.Add(-m.GetDeadlineIn().AsDuration())
+		e.UncertainAt = e.sentAt.Add(m.GetUncertainIn().AsDuration())
 	}
 	if m.GetGrace() != nil {
 		e.GraceUntil, e.uncertainSince = e.Deadline.Add(m.GetGrace().AsDuration()), m.GetUncertainSince()
 	}
 	if m.GetEndsIn() != nil {
-		e.EndsAt = now.Add(m.GetEndsIn().AsDuration())
+		since := now
+		if e.sentAt.Before(e.Deadline) { // an event that is read late must not move the end
+			since = e.sentAt
+		}
+		e.EndsAt = since.Add(m.GetEndsIn().AsDuration())
 	}
 	if s, err := scope.Parse(m.GetScope()); err == nil {
 		e.Scope = s
@@ -122,6 +143,7 @@ func (e Event) mergeWorst(o Event) Event {
 	}
 	worst.Unknown = e.Unknown + o.Unknown
 	worst.UncertainAt, worst.KillAt, worst.Deadline = earliestNonZero(e.UncertainAt, o.UncertainAt), earliestNonZero(e.KillAt, o.KillAt), earliestNonZero(e.Deadline, o.Deadline)
+	worst.sentAt = max(e.sentAt, o.sentAt)
 	worst.GraceUntil = min(e.GraceUntil, o.GraceUntil)
 	worst.EndsAt = earliestNonZero(e.EndsAt, o.EndsAt)
 	if worst.EndsAt == o.EndsAt {

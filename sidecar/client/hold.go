@@ -59,11 +59,12 @@ type Hold struct {
 	// position, but does not use up its wait. It is guarded by mu.
 	heldBackFor time.Duration
 
+	latestWork *pb.WorkRequest // of the last call that has changed the work; also under mu
+
 	// With Grace, also under mu:
-	followsRelease  bool            // the stream is reopened while Release waits
-	latestWork      *pb.WorkRequest // of the last call that has changed the work
-	hasUnpausedWork bool            // so a grace in an event is from before that call
-	nextEvent       chan struct{}   // closed by the next event; nil: nobody waits
+	followsRelease  bool          // the stream is reopened while Release waits
+	hasUnpausedWork bool          // so a grace in an event is from before that call
+	nextEvent       chan struct{} // closed by the next event; nil: nobody waits
 
 	lostBefore atomic.Pointer[LostError] // from the response to Release
 }
@@ -87,14 +88,12 @@ func (h *Hold) Current() Event {
 // Context returns a context that ends with the hold. Its cause is a *LostError, or a
 // *SupersededError while the scope is still owned but has to be released. After Release it
 // has no such cause. It has the values of the context of Acquire, but neither its deadline nor its cancellation.
+//
+// After a pause of this process it can stay live for one more second: see [NoKeepAlive].
 func (h *Hold) Context() context.Context { return h.ctx }
 
 func (h *Hold) recordEvent(m *pb.HoldEvent) Event {
-	e := h.c.eventFromProto(m)
-	first := e.Scope
-	for _, other := range m.GetMore() {
-		e = e.mergeWorst(h.c.eventFromProto(other))
-	}
+	e, first := h.c.mergeEvents(m)
 	if e.Scope.IsZero() {
 		e.Scope = h.scope
 	}
@@ -243,6 +242,12 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 	}
 }
 
+func (h *Hold) hasWork() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.latestWork.GetWork() != ""
+}
+
 func (h *Hold) wrapWorkError(err error) error {
 	return fmt.Errorf("name the work under %s: %w", h.scope, err)
 }
@@ -358,44 +363,4 @@ func (h *Hold) recordNotices(last *pb.HoldEvent) {
 	if notice != "" && !slices.Contains(h.blocks, notice) {
 		h.blocks = append(h.blocks, notice)
 	}
-}
-
-// deadlineGuard ends the hold at its deadline by this process' own clock: the sidecar
-// may be dead, or we may have been stopped. No goroutine waits for that deadline. Only the
-// goroutine that follows the events may call setDeadline and stop.
-type deadlineGuard struct {
-	h         *Hold
-	stopTimer func() // nil: there is no deadline
-}
-
-func newDeadlineGuard(h *Hold) *deadlineGuard { return &deadlineGuard{h: h} }
-
-// setDeadline replaces the deadline, and 0 removes it. It sets the timer again also for the same
-// deadline, because a timer does not count the time for which the machine was suspended.
-func (g *deadlineGuard) setDeadline(at boottime.Instant) {
-	g.stop()
-	if at == 0 {
-		return
-	}
-	c := g.h.c.clock
-	g.stopTimer = clock.Repeat(c, at.Sub(c.Boot()), g.enforceDeadline)
-}
-
-func (g *deadlineGuard) stop() {
-	if g.stopTimer != nil {
-		g.stopTimer()
-		g.stopTimer = nil
-	}
-}
-
-// enforceDeadline ends the hold and returns 0, or returns the time that the hold has left.
-func (g *deadlineGuard) enforceDeadline() time.Duration {
-	now := g.h.c.clock.Boot()
-	latest := g.h.Current()
-	deadline := latest.finalDeadline()
-	if now.Before(deadline) { // a renewal was read just now
-		return deadline.Sub(now)
-	}
-	g.h.endHold(ownership.Expired, latest.describeExpiry(now), nil)
-	return 0
 }

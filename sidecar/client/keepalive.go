@@ -12,8 +12,11 @@ import (
 // NoKeepAlive lets no standby take over while this process is frozen.
 //
 // By default, the sidecar ends the hold of a process that is frozen beyond its hard deadline. It never does that
-// to a hold on a device, or during Work, Supervise or a declared effect. With or without this option, a process
-// that wakes after its hard deadline can find the context of the hold ended.
+// to a hold on a device, or during Work, Supervise or a declared effect.
+//
+// If the process wakes after the deadline of a hold that silence cannot end, the client asks the sidecar about it,
+// for at most one second. The context stays live meanwhile. During Work or Supervise the client does not ask, and
+// the context can end at once.
 func NoKeepAlive() Option { return func(o *options) { o.request.Client = "" } }
 
 // keepAlive shows the sidecar that this process runs, with one call for all holds of a Client.
