@@ -157,5 +157,5 @@ func TestGrace_CountsOnlyForAHoldThatHasAsked(t *testing.T) {
 func TestExpiry_NamesItsCause(t *testing.T) {
 	t.Parallel()
 	pytest := startStack(t, "clean").startPython("", "-m", "pytest", "-W", "error", "test_expiry.py")
-	require.Contains(t, pytest.wait(), "= 3 passed in ")
+	require.Contains(t, pytest.wait(), "= 11 passed in ")
 }

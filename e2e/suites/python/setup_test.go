@@ -40,6 +40,12 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == goHolderArgument {
+		if err := runGoHolder(os.Args[2]); err != nil {
+			fmt.Println("end", err)
+		}
+		return
+	}
 	short.ExitIfSet()
 	var err error
 	scratch, err = os.MkdirTemp("", "forgeyard-python-")

@@ -2,7 +2,10 @@ package python_test
 
 import (
 	"fmt"
+	"net"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -48,6 +52,45 @@ func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
 	require.NoError(t, second.input.Close()) // it goes first if the release arrives before the other has reconnected
 	require.Equal(t, "released", first.finish())
 	require.Equal(t, "released", second.finish())
+}
+
+func TestHold_KeepsItsTimeOfArrivalDuringAStop(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	shell, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer shell.Close()
+	node := s.startSidecar(cluster.SidecarConfig{
+		Node:      "node-a",
+		Providers: []cluster.Provider{{Name: "shell", URL: "tcp://" + shell.Addr().String()}},
+	})
+	other := s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
+	awaitLog := func(text string) {
+		require.True(t, poll.Until(waitTimeout, pollInterval, func() bool {
+			log, err := os.ReadFile(node.Log)
+			return err == nil && strings.Contains(string(log), text)
+		}), text)
+	}
+	holder := s.startHolder(node.Socket, arguments{"scope": prod})
+	holder.waitForLine("held")
+	holder.sendCommand("connect")
+	busy, err := shell.Accept()
+	require.NoError(t, err)
+
+	require.NoError(t, node.Signal(syscall.SIGTERM))
+	awaitLog("serves until nothing is in flight")
+	first := s.startHolder(node.Socket, arguments{"scope": prod, "wait": 600})
+	awaitLog("a new job waits for the next process")
+	second := s.startHolder(other.Socket, arguments{"scope": prod, "wait": 600})
+	s.awaitQueued(other, 1)
+	require.NoError(t, busy.Close())
+	<-node.Gone()
+	require.NoError(t, node.Restart(t.Context()))
+
+	s.awaitQueued(node, 1)
+	for _, job := range []*program{holder, first, second} {
+		require.Equal(t, "released", job.finish())
+	}
 }
 
 func TestASidecarThatDoesNotKnowTheHoldEndsIt(t *testing.T) {

@@ -9,7 +9,8 @@ becomes uncertain, and is attached to the next sidecar by its key. It is lost wh
 and at the hard deadline by this process's own clock when the sidecar says nothing. A hold that has asked
 for the grace lasts until the end of that instead. A loss is final.
 
-A process that is frozen beyond the hard deadline loses its holds, except those on devices.
+By default, a process that is frozen beyond the hard deadline loses only holds whose scopes all have the policy
+free, and none on a device. When it wakes, it asks the sidecar whether it still has the others.
 
 This module is also a pytest plugin with the fixtures forgeyard_hold, forgeyard_module_hold and
 forgeyard_session_hold.
@@ -24,6 +25,7 @@ import datetime
 import http.client
 import json
 import logging
+import math
 import os
 import re
 import shlex
@@ -36,9 +38,11 @@ import time
 import urllib.parse
 import warnings
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Generator, Iterator, overload
+from typing import TYPE_CHECKING, Any, Callable, Generator, Generic, Iterator, TypeVar, overload
 
 if TYPE_CHECKING:
+    import asyncio
+
     import pytest
 
 __all__ = ["BusyError", "Error", "Hold", "LostError", "RefusedError", "SupersededError", "UnreachableError", "hold"]
@@ -64,6 +68,8 @@ _RESPONSE_TIMEOUT = 60.0  # after the end of the wait, for a sidecar that is pau
 _RELEASE_TIMEOUT = 5.0  # after the deadline of the hold; without its authority, a sidecar responds only then
 _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
 _PROBE_TIMEOUT = 2.0  # for the status of the sidecar, after a call has failed
+_ASK_TIMEOUT = 1.0  # for the state of a hold, after a pause of this process
+_MAX_WAITED = 168 * 3600.0  # the sidecar rejects more
 
 _MAX_CANCELS = 100  # in one release
 _NETLINK_SOCK_DIAG = 4
@@ -76,6 +82,8 @@ _BUSY_CAUSES = ("busy", "group-busy", "recalling")
 _SELECTOR_START = re.compile(r"\s*([^/:]+/)?\s*(!|[a-z0-9_]+(\s*$|\s*,|\s+(in|notin)\b))")
 
 _Message = dict[str, Any]
+_T = TypeVar("_T")
+_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 
 class Error(Exception):
@@ -233,6 +241,21 @@ def _read_deadlines(part: _Message) -> tuple[float, float]:
     return hard_deadline, hard_deadline - left + _parse_duration(part.get("uncertain_in", "0s"))
 
 
+def _read_send_time(event: _Message) -> float:
+    """Return when an event was sent, or its hard deadline if that is earlier. One without a deadline is never old."""
+    for part in _list_parts(event):
+        if "deadline_at_boottime" in part:
+            return int(part["deadline_at_boottime"]) / 1e9 - _parse_duration(part["deadline_in"])
+    return math.inf
+
+
+def _read_end_time(part: _Message) -> float:
+    """Return when the lease of a scope ends even if it is renewed."""
+    if "ends_in" not in part:
+        return math.inf
+    return min(_read_clock(), _read_send_time(part)) + _parse_duration(part["ends_in"])
+
+
 def _is_cancel(error: BaseException) -> bool:
     """Report whether SIGINT, by which GitHub cancels a job too, or the cancel of an asyncio task has raised error."""
     asyncio = sys.modules.get("asyncio")  # Its import would slow down each program that does not use it.
@@ -383,16 +406,23 @@ class _Sidecar:
 
     def read_status(self) -> _Message:
         """Return the status of the sidecar, which is empty if that has responded with an error."""
+        return self._get_first_message("/v1/status", _PROBE_TIMEOUT)
+
+    def read_hold(self, hold_key: str, timeout: float) -> _Message:
+        """Return the present state of a hold, which is empty if the sidecar has responded with an error."""
+        return self._get_first_message(f"/v1/watch?grace=true&hold_key={hold_key}", timeout)
+
+    def _get_first_message(self, route: str, timeout: float) -> _Message:
         probe = _Sidecar(self.path)  # this one may be closed
         try:
             with probe._connect() as connection:
-                connection.sock.settimeout(_PROBE_TIMEOUT)
-                connection.request("GET", "/v1/status")
+                connection.sock.settimeout(timeout)
+                connection.request("GET", route)
                 with connection.getresponse() as response:
-                    status: _Message = json.loads(response.read())
+                    message: _Message = json.loads(response.readline())
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise self.build_unreachable_error(str(error)) from None
-        return status if response.status == 200 else {}
+        return message if response.status == 200 else {}
 
     def diagnose_failure(self, why: str) -> UnreachableError:
         """Return the error for a call that the sidecar or its authority has failed. The status tells which."""
@@ -525,7 +555,10 @@ class Hold:
         return self._acquisition.is_uncertain()
 
     def check(self) -> None:
-        """Raise LostError or SupersededError if the work has to stop. It reads the clock, and does no I/O."""
+        """Raise LostError or SupersededError if the work has to stop.
+
+        It only reads the clock. After a pause of this process it can wait for the sidecar, for at most one second.
+        """
         self._acquisition.check()
 
     def sleep(self, seconds: float) -> None:
@@ -549,11 +582,19 @@ class _Acquisition:
     """One request to the sidecar, from its wait to its release. It has a Hold for each of its scopes."""
 
     def __init__(
-        self, sidecar: _Sidecar, scopes: list[str], request: _Message, on_stop: Callable[[Error], object] | None
+        self,
+        sidecar: _Sidecar,
+        scopes: list[str],
+        request: _Message,
+        on_stop: Callable[[Error], object] | None,
+        keep_alive: bool | None = None,
     ) -> None:
         self.holds = [Hold(self, scope) for scope in scopes]
         self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
-        self._pid, self._started_at = os.getpid(), _read_clock()
+        self._pid = os.getpid()
+        self._arrived_at = _read_clock()
+        self._started_at = self._arrived_at  # the wait begins again until a sidecar has taken the request
+        self._wants_keep_alive = keep_alive
         self._claimed = ""  # the last leases that were claimed
         self._keep_alive = _find_keep_alive(sidecar.path)
         self.cancelled_at: list[str] = []
@@ -568,6 +609,10 @@ class _Acquisition:
         self._grace = 0.0  # the part of the deadline that lies after the hard deadline
         self._uncertain_at = 0.0
         self._deadline = self._started_at + _parse_duration(request["wait"]) + _RESPONSE_TIMEOUT
+        self._ends_at = math.inf  # the earliest end time of the leases
+        self._ran_at = self._arrived_at  # when this process has last checked the deadline
+        self._woke_at = -math.inf  # the end of its last pause, until it has asked the sidecar
+        self._response_sent_at = -math.inf  # the stream can still deliver events from before that response
         self._ended: Error | None = None  # the refusal, or the loss
         self._superseded: SupersededError | None = None
 
@@ -608,7 +653,7 @@ class _Acquisition:
         for target in (self._watch_deadline, self._follow_events):
             threading.Thread(target=target, name="forgeyard", daemon=True).start()
         with self._changed:
-            self._changed.wait_for(lambda: self._granted or self._ended)
+            self._changed.wait_for(lambda: self._granted or self._ended or self._closed)
         self.check()  # this process may have been paused since the grant
 
     def _follow_events(self) -> None:
@@ -619,7 +664,7 @@ class _Acquisition:
             error: Error = self._sidecar.build_unreachable_error("it closed the connection")
             listens = False  # the listeners end with their sidecar
             try:
-                for event in self._stream_events(request):
+                for event in self._stream_events(request, self._wants_keep_alive):
                     disconnected_at = None
                     if not listens and self._is_usable(event):
                         listens = True
@@ -634,18 +679,27 @@ class _Acquisition:
             time.sleep(_RETRY_PAUSE)
             request = self._build_reconnect_request()
 
-    def _stream_events(self, request: _Message) -> Iterator[_Message]:
+    def _stream_events(self, request: _Message, keep_alive: bool | None) -> Iterator[_Message]:
         """Yield the events of one connection, and send keep-alives while it lasts."""
+        body = dict(request)
+        if keep_alive is None:
+            body.update(client=self._keep_alive.client, silence_needs_free=True)
+        elif keep_alive:
+            body.update(client=self._keep_alive.client)
         try:
-            for event in self._sidecar.stream("/v1/hold", {**request, "client": self._keep_alive.client}):
+            for event in self._sidecar.stream("/v1/hold", body):
                 if "keep_alive_interval" in event:
                     self._keep_alive.add(self, _parse_duration(event["keep_alive_interval"]))
                 yield event
         except _UnknownHoldError:
             raise
         except RefusedError:
-            _check_sidecar_release(self._sidecar.read_status())
-            raise
+            status = self._sidecar.read_status()
+            _check_sidecar_release(status)
+            if keep_alive is not None or "silence-policy" in status.get("abilities", []):
+                raise
+            # Peer 0.6: it rejects silence_needs_free. With keep-alives it would end a hold under every policy.
+            yield from self._stream_events(request, keep_alive=False)
         finally:
             self._keep_alive.remove(self)
 
@@ -681,25 +735,29 @@ class _Acquisition:
                 log.warning(text, event["scope"], address, error)
 
     def _apply_event(self, event: _Message) -> None:
-        parts = _list_parts(event)
         with self._changed:
             self._expire_if_due()  # first, so that a late renewal revives nothing
-            if self._ended and not self._keeps_others():
-                return
-            self._event = event
-            self._queued_as = event.get("request", self._queued_as)
-            if event.get("cause") == _STOPPING_CAUSE:
-                self._deadline = _read_clock() + _STOP_TIMEOUT + _RESPONSE_TIMEOUT
-            if self._is_usable(event):
-                self._apply_grants(parts)
-            if self._granted:
-                self._set_deadlines(parts)
-            if not self._granted:
-                if event.get("final"):
-                    self._end(_build_refusal(self._name, event))
-            elif not self._releasing:  # else the response to the release has the outcome
-                self._stop_if_ended(parts)
-            self._changed.notify_all()
+            if _read_send_time(event) >= self._response_sent_at:
+                self._record_event(event)
+
+    def _record_event(self, event: _Message) -> None:
+        parts = _list_parts(event)
+        if self._ended and not self._keeps_others():
+            return
+        self._event = event
+        self._queued_as = event.get("request", self._queued_as)
+        if event.get("cause") == _STOPPING_CAUSE:
+            self._deadline = _read_clock() + _STOP_TIMEOUT + _RESPONSE_TIMEOUT
+        if self._is_usable(event):
+            self._apply_grants(parts)
+        if self._granted:
+            self._set_deadlines(parts)
+        if not self._granted:
+            if event.get("final"):
+                self._end(_build_refusal(self._name, event))
+        elif not self._releasing:  # else the response to the release has the outcome
+            self._stop_if_ended(parts)
+        self._changed.notify_all()
 
     def _apply_grants(self, parts: list[_Message]) -> None:
         for held, part in zip(self.holds, parts):
@@ -732,6 +790,7 @@ class _Acquisition:
         hard_deadlines, uncertain_times = zip(*(_read_deadlines(part) for part in timed))
         self._deadline = min(hard_deadlines) + self._grace
         self._uncertain_at = min(uncertain_times)
+        self._ends_at = min(_read_end_time(part) for part in timed)
 
     def _claim_grant(self, event: _Message) -> None:
         """Show the sidecar that this process is not paused. Otherwise the next request gets the scope."""
@@ -762,14 +821,19 @@ class _Acquisition:
                 return None
             if self._granted:
                 return {"hold_key": self._event["hold_key"]}
-            wait = _parse_duration(self._request["wait"])
+            now = _read_clock()
+            waited = min(now - self._arrived_at, _MAX_WAITED)
+            request = {**self._request, "waited": f"{waited:.3f}s"}
+            wait = _parse_duration(request["wait"])
             if not self._event or self._event.get("cause") == _STOPPING_CAUSE:  # no sidecar has taken it yet
-                self._started_at = _read_clock()
-                self._deadline = self._started_at + wait + _RESPONSE_TIMEOUT
-                return self._request
-            waited = min(_read_clock() - self._started_at, wait)
-            times = {"wait": f"{max(wait - waited, 0.001):.3f}s", "waited": f"{waited:.3f}s"}
-            return {**self._request, **times, "former_request": self._queued_as}
+                self._started_at = now
+                self._deadline = now + wait + _RESPONSE_TIMEOUT
+                return request
+            if wait > 0:
+                left = max(self._started_at + wait - now, 0.001)
+                request["wait"] = f"{left:.3f}s"
+            request["former_request"] = self._queued_as
+            return request
 
     def _watch_deadline(self) -> None:
         """End the hold while the other thread is blocked on a sidecar that is paused."""
@@ -779,8 +843,36 @@ class _Acquisition:
                 left = self._deadline - _read_clock()
                 self._changed.wait(min(left, _CLOCK_INTERVAL) if left > 0 else _CLOCK_INTERVAL)
 
-    def _expire_if_due(self) -> None:
+    def _note_running(self) -> float:
+        """Return the time. _watch_deadline calls this often, so a long gap is a pause of this process."""
         now = _read_clock()
+        if now - self._ran_at > _MAX_TIMER_DELAY:
+            self._woke_at = now
+        self._ran_at = now
+        return now
+
+    def _should_ask_sidecar(self, now: float) -> bool:
+        """Whether the deadline has passed during a pause in which the sidecar may have renewed the hold."""
+        if self._closed or not self._event.get("outlasts_silence"):
+            return False
+        has_just_woken = now - self._woke_at <= _MAX_TIMER_DELAY
+        return has_just_woken and self._deadline <= now < self._ends_at
+
+    def _ask_sidecar(self, now: float) -> None:
+        """Read the present state of the hold. The caller keeps the lock, so that check waits meanwhile."""
+        timeout = min(_ASK_TIMEOUT, self._ends_at - now)
+        with contextlib.suppress(UnreachableError):  # the deadline stays as it is
+            if event := self._sidecar.read_hold(self._event["hold_key"], timeout):
+                self._response_sent_at = _read_send_time(event)
+                self._record_event(event)
+        self._woke_at = -math.inf
+        self._ran_at = now + timeout  # this wait was no pause
+
+    def _expire_if_due(self) -> None:
+        now = self._note_running()
+        while self._should_ask_sidecar(now):  # more than once only after another pause
+            self._ask_sidecar(now)
+            now = self._note_running()
         if self._closed or now < self._deadline + (_RELEASE_TIMEOUT if self._releasing else 0):
             return
         if not self._granted:
@@ -905,6 +997,98 @@ def _describe_scopes(scopes: list[str]) -> _Message:
     return fields
 
 
+def _start_in_thread(function: Callable[[], _T], *, daemon: bool) -> asyncio.Future[_T]:
+    """Run a function that blocks. In the executor of the loop, waits could take all threads and keep a release out."""
+    import asyncio
+    import concurrent.futures
+
+    future: concurrent.futures.Future[_T] = concurrent.futures.Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except Exception as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="forgeyard", daemon=daemon).start()
+    return asyncio.wrap_future(future)
+
+
+class _HoldContext(Generic[_T]):
+    """The result of hold: for one `with` or `async with`, or as the decorator of a function."""
+
+    def __init__(self, prepare: Callable[[], _Acquisition], select: Callable[[list[Hold]], _T]) -> None:
+        self._prepare = prepare
+        self._select = select
+        self._is_used = False
+
+    def __call__(self, function: _Function) -> _Function:
+        return self._hold_blocking()(function)
+
+    def __enter__(self) -> _T:
+        self._mark_used()
+        self._block = self._hold_blocking()
+        return self._block.__enter__()
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: Any, /) -> None:
+        self._block.__exit__(kind, error, trace)
+
+    async def __aenter__(self) -> _T:
+        self._mark_used()
+        self._acquisition = await _start_in_thread(self._prepare, daemon=True)
+        try:
+            await _start_in_thread(self._acquisition.acquire, daemon=True)
+            self._acquisition.check()  # the loop may have been blocked since the grant
+            return self._expose_holds(self._acquisition)
+        except BaseException as error:
+            self._acquisition.reports_result = False  # no work has begun that a cancel could have interrupted
+            await self.__aexit__(type(error), error, None)
+            raise
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: Any, /) -> None:
+        import asyncio
+
+        # A task that is cancelled during the release still waits for it. After one more cancel, only the thread does.
+        finished = _start_in_thread(lambda: self._acquisition.finish(error), daemon=False)
+        try:
+            await asyncio.wait([finished])
+        except asyncio.CancelledError:
+            with contextlib.suppress(Error):
+                await finished
+            raise
+        try:
+            finished.result()
+        except Error:
+            if error is None or not _is_cancel(error):  # a cancelled task has to end as cancelled
+                raise
+
+    @contextlib.contextmanager
+    def _hold_blocking(self) -> Iterator[_T]:
+        acquisition = self._prepare()
+        try:
+            acquisition.acquire()
+            yield self._expose_holds(acquisition)
+        except KeyboardInterrupt as error:
+            with contextlib.suppress(Error):  # the user wants the program to end, whatever became of the hold
+                acquisition.finish(error)
+            raise
+        except BaseException as error:
+            acquisition.finish(error)
+            raise
+        acquisition.finish()
+
+    def _mark_used(self) -> None:
+        if self._is_used:
+            raise RuntimeError("the result of forgeyard.hold was entered twice: call hold again for each block")
+        self._is_used = True
+
+    def _expose_holds(self, acquisition: _Acquisition) -> _T:
+        for held in acquisition.holds:
+            _add_to_no_proxy(held.base_urls)
+        return self._select(acquisition.holds)
+
+
 @overload
 def hold(
     scope: str,
@@ -913,10 +1097,12 @@ def hold(
     holder: str | None = None,
     priority: int = 0,
     patient: bool = False,
+    mode: str | None = None,
     grace: bool = False,
+    keep_alive: bool | None = None,
     socket_path: str | None = None,
     on_stop: Callable[[Error], object] | None = None,
-) -> ContextManager[Hold]:
+) -> _HoldContext[Hold]:
     ...
 
 
@@ -928,14 +1114,15 @@ def hold(
     holder: str | None = None,
     priority: int = 0,
     patient: bool = False,
+    mode: str | None = None,
     grace: bool = False,
+    keep_alive: bool | None = None,
     socket_path: str | None = None,
     on_stop: Callable[[Error], object] | None = None,
-) -> ContextManager[list[Hold]]:
+) -> _HoldContext[list[Hold]]:
     ...
 
 
-@contextlib.contextmanager
 def hold(
     scope: str | list[str] | tuple[str, ...],
     *,
@@ -943,11 +1130,15 @@ def hold(
     holder: str | None = None,
     priority: int = 0,
     patient: bool = False,
+    mode: str | None = None,
     grace: bool = False,
+    keep_alive: bool | None = None,
     socket_path: str | None = None,
     on_stop: Callable[[Error], object] | None = None,
-) -> Iterator[Any]:
+) -> _HoldContext[Any]:
     """Acquire a scope for a with block, and release it at the end, also after an exception.
+
+    `async with` does the same without blocking the event loop. A cancelled task leaves the queue, or releases.
 
     A selector in place of the scope, such as "model=pixel8" or "os in (14,15)", asks for any free device that matches.
     A list of scopes, or of selectors, is granted as a whole or not at all. The block then gets a list of holds,
@@ -957,6 +1148,12 @@ def hold(
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
 
+    mode is queue, latest, cancel-previous, reject-new or allow-parallel. By default the scope's policy chooses it.
+
+    keep_alive says whether the hold ends when this process is frozen, so that a standby takes over. Native code
+    that keeps the interpreter's lock looks the same. So by default the hold ends only if all its scopes have the
+    policy free. With True it ends under every policy, and with False under none. A hold on a device always stays.
+
     With grace, the hold outlasts an outage of the authority for the sidecar's session.grace. HTTP writes through
     the sidecar and the end of the block then wait, and check raises nothing, although somebody else may have
     the scope. Work that bypasses the sidecar must wait while Hold.uncertain is true.
@@ -964,30 +1161,23 @@ def hold(
     Entering raises BusyError, RefusedError, UnreachableError, or an error of Hold.check. Leaving raises
     LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
     """
-    request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
-    scopes = [scope] if isinstance(scope, str) else list(scope)
-    request.update(_describe_scopes(scopes))
-    request["grace"] = grace
-    run_key = _ask_for_run_key()
-    if run_key:
-        request.update(confined=True, confined_by=run_key)
-    if holder is not None:
-        kind, _, name = holder.partition(":")
-        request["holder"] = {"kind": kind, "id": name}
-    acquisition = _Acquisition(_Sidecar(os.path.abspath(socket_path or _find_socket())), scopes, request, on_stop)
-    try:
-        acquisition.acquire()
-        for held in acquisition.holds:
-            _add_to_no_proxy(held.base_urls)
-        yield acquisition.holds[0] if isinstance(scope, str) else list(acquisition.holds)
-    except KeyboardInterrupt as error:
-        with contextlib.suppress(Error):  # the user wants the program to end, whatever became of the hold
-            acquisition.finish(error)
-        raise
-    except BaseException as error:
-        acquisition.finish(error)
-        raise
-    acquisition.finish()
+
+    def prepare() -> _Acquisition:
+        request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
+        scopes = [scope] if isinstance(scope, str) else list(scope)
+        request.update(_describe_scopes(scopes))
+        request["grace"] = grace
+        if mode is not None:
+            request["mode"] = mode
+        if run_key := _ask_for_run_key():
+            request.update(confined=True, confined_by=run_key)
+        if holder is not None:
+            kind, _, name = holder.partition(":")
+            request["holder"] = {"kind": kind, "id": name}
+        sidecar = _Sidecar(os.path.abspath(socket_path or _find_socket()))
+        return _Acquisition(sidecar, scopes, request, on_stop, keep_alive)
+
+    return _HoldContext(prepare, lambda holds: holds[0] if isinstance(scope, str) else list(holds))
 
 
 class _FixtureHolds:

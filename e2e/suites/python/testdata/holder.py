@@ -4,10 +4,12 @@ The argument is JSON with the arguments of forgeyard.hold. Each line of the outp
 """
 
 import concurrent.futures
+import ctypes
 import json
 import multiprocessing
 import os
 import signal
+import socket
 import sys
 import urllib.request
 
@@ -35,6 +37,12 @@ def run_command(held: forgeyard.Hold, command: str) -> None:
                 held.sleep(0.01)
         elif command == "sleep":
             held.sleep(3600)
+        elif command == "native":
+            ctypes.PyDLL(None).system(b"echo in-native call; read line")  # keeps the interpreter's lock
+        elif command == "connect":
+            host, _, port = held.addresses["shell"].rpartition(":")
+            with socket.create_connection((host, int(port))) as connection:
+                connection.recv(1)
         elif command == "write":
             urllib.request.urlopen(held.base_urls["plans"] + "/plans/prod", data=b"plan 1").close()
         elif command == "sleep-with-pool":

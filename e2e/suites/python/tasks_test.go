@@ -1,0 +1,17 @@
+package python_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+func TestHold_WorksWithAsyncioAndAMode(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_tasks.py")
+	require.Contains(t, pytest.wait(), "= 8 passed in ")
+}
