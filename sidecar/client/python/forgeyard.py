@@ -22,6 +22,7 @@ from __future__ import annotations
 
 import contextlib
 import datetime
+import functools
 import http.client
 import json
 import logging
@@ -38,7 +39,7 @@ import time
 import urllib.parse
 import warnings
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, Generator, Generic, Iterator, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Generator, Generic, Iterator, TypeVar, cast, overload
 
 if TYPE_CHECKING:
     import asyncio
@@ -1024,7 +1025,18 @@ class _HoldContext(Generic[_T]):
         self._is_used = False
 
     def __call__(self, function: _Function) -> _Function:
-        return self._hold_blocking()(function)
+        import inspect
+
+        if not inspect.iscoroutinefunction(function):
+            return self._hold_blocking()(function)
+
+        # The call of such a function returns before its body runs.
+        @functools.wraps(function)
+        async def await_while_held(*args: Any, **kwargs: Any) -> Any:
+            async with _HoldContext(self._prepare, self._select):
+                return await function(*args, **kwargs)
+
+        return cast(_Function, await_while_held)
 
     def __enter__(self) -> _T:
         self._mark_used()

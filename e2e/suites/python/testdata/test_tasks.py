@@ -127,6 +127,14 @@ def test_decorator_holds_for_each_call() -> None:
     assert list_while_held() == list_while_held() == ["owned"]
 
 
+def test_decorator_holds_while_a_coroutine_runs() -> None:
+    @forgeyard.hold(PROD, wait=600)
+    async def list_while_held() -> list[str]:
+        return list_states()
+
+    assert asyncio.run(list_while_held()) == asyncio.run(list_while_held()) == ["owned"]
+
+
 def test_second_entry_is_refused() -> None:
     block = forgeyard.hold(PROD, wait=600)
     with block, pytest.raises(RuntimeError, match="entered twice"), block:
