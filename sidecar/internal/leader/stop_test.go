@@ -46,3 +46,16 @@ func TestStop_LetsTheLeaderRenewAndRedirectsItsWrites(t *testing.T) {
 	require.Equal(t, pods+"?fieldManager=shop", redirect.Location)
 	f.serve()
 }
+
+// A stop does not wait for the pooled connections of a controller.
+func TestStop_SeesTheLeaderAsAController(t *testing.T) {
+	f := setup(t)
+	f.startController("a").lead()
+	holds := f.sidecar.Gate.View().Holds
+	require.Len(t, holds, 1)
+	for key := range holds {
+		held, err := f.sidecar.Keeper.Held(t.Context(), key)
+		require.NoError(t, err)
+		require.True(t, held.IsController)
+	}
+}
