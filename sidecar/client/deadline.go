@@ -83,8 +83,8 @@ func (g *deadlineGuard) latestEvent() Event {
 func (g *deadlineGuard) askIfPaused() boottime.Instant {
 	now := g.h.c.clock.Boot()
 	for g.shouldAsk(now) {
-		due := earliestNonZero(now.Add(askTimeout), g.latestEvent().EndsAt)
-		timeout := due.Sub(now)
+		due := now.Add(askTimeout)
+		timeout := earliestNonZero(due, g.latestEvent().EndsAt).Sub(now)
 		g.askSidecar(timeout)
 		now = g.h.c.clock.Boot()
 		wasPausedAgain := now.Sub(due) > maxTimerDelay
