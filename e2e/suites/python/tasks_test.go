@@ -13,5 +13,5 @@ func TestHold_WorksWithAsyncioAndAMode(t *testing.T) {
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_tasks.py")
-	require.Contains(t, pytest.wait(), "= 9 passed in ")
+	require.Contains(t, pytest.wait(), "= 10 passed in ")
 }

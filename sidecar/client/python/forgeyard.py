@@ -970,11 +970,26 @@ class _Acquisition:
             self._sidecar.close()
             self._changed.notify_all()
 
+    def _has_response(self) -> bool:
+        """Whether no grant can be on its way. A request in the queue gets none without a claim."""
+        has_ended = self._ended is not None or self._closed
+        return self._granted or has_ended or self._event.get("state") == "waiting"
+
+    def _withdraw_request(self) -> None:
+        """Leave the queue, or wait for a grant that is on its way. Without a release, that would end uncleanly."""
+        with self._changed:
+            self.reports_result = False  # no work has begun
+            self._changed.wait_for(self._has_response, _RELEASE_TIMEOUT)
+            if not self._granted:
+                self._close()
+
     def finish(self, error: BaseException | None = None) -> None:
         self._result = _describe_result(error)
         if os.getpid() != self._pid:  # a fork that leaves the block must not end the hold of its parent
             return
         try:
+            if not self._granted:
+                self._withdraw_request()
             if self._granted:
                 self._release()
         finally:

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import threading
-from typing import Callable
+from typing import Callable, Optional
 
 import pytest
 
@@ -82,6 +82,34 @@ def test_cancel_at_any_moment_leaves_nothing() -> None:
         await wait_until(lambda: not list_states() and threading.active_count() == 1)
 
     asyncio.run(main())
+
+
+def test_cancel_releases_a_grant_that_is_on_its_way(monkeypatch: pytest.MonkeyPatch) -> None:
+    """If the client only closed its connection, the sidecar would take it for dead, which blocks a device."""
+    is_granted = threading.Event()
+    is_finishing = threading.Event()
+    acquisitions = []
+
+    class SlowAcquisition(forgeyard._Acquisition):
+        def _listen_in_container(self, event: forgeyard._Message) -> None:
+            is_granted.set()
+            is_finishing.wait()
+
+        def finish(self, error: Optional[BaseException] = None) -> None:
+            acquisitions.append(self)
+            with self._changed:  # the grant gets in only when finish waits for it
+                is_finishing.set()
+                super().finish(error)
+
+    async def main() -> None:
+        task = asyncio.create_task(hold_forever(PROD, []))
+        await wait_until(is_granted.is_set)
+        await cancel(task)
+
+    monkeypatch.setattr(forgeyard, "_Acquisition", SlowAcquisition)
+    asyncio.run(main())
+    assert acquisitions[0]._releasing
+    assert not list_states()
 
 
 def test_loss_is_raised_unless_the_task_is_cancelled() -> None:
