@@ -18,7 +18,10 @@
 //   - A higher token is durable before its write begins.
 //   - When a newer holder arrives, the guard cancels the context of an older request that is
 //     still open (TestAHolderWhoStandsStillKeepsNobodyWaiting). It waits for a handler that
-//     continues after that.
+//     continues after that. A write that has the first token of the older one is of the same job,
+//     and only waits (TestKeyLock_AJobDoesNotOvertakeItself).
+//   - Writes with the same first token run one at a time, as do writes with different marks for a key.
+//     None starves or deadlocks (TestKeyLock_RandomWritesKeepOrderAndNeverDeadlock).
 //
 // Every guard passes the suite of package guardtest (TestConformance). TestHandler shows the
 // responses of the handler.

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 )
 
@@ -46,7 +44,7 @@ func (g *Guard) DoAll(ctx context.Context, keys []Key, offered Mark, write func(
 }
 
 // Hold compares the offered mark under each key, the slots of one lease, and
-// stores it where it is higher. Nobody else is admitted under any of them until
+// stores it where it is higher. No other Hold is admitted under any of them until
 // leave was called, once. held is ctx for the write; it ends with ErrOvertaken as its
 // cause when a newer holder has to wait for it. Hold fails with *StaleError,
 // *ConflictError, ErrNoToken without a key, an error of the marks, or ctx's error while
@@ -57,17 +55,20 @@ func (g *Guard) Hold(ctx context.Context, keys []Key, offered Mark) (held contex
 
 // HoldTokens is Hold for a write that counts for several leases. One stale token refuses the write,
 // and then none is stored.
+//
+// Writes with the same first token run one at a time. Other writes share a key if they have the same mark for it.
+// A newer mark waits for all older writes. It cancels each of them, unless tokens has that write's first token.
 func (g *Guard) HoldTokens(ctx context.Context, tokens []Token) (held context.Context, leave func(), err error) {
 	offered, err := indexMarks(tokens)
 	if err != nil {
 		return nil, nil, err
 	}
-	keys := slices.SortedFunc(maps.Keys(offered), Key.compare) // one order for all, so that two writes never deadlock
-	held, leave, err = g.lockKeys(ctx, keys, offered)
+	w := newWriter(tokens[0], offered)
+	held, leave, err = g.lockKeys(ctx, w)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := g.checkAndRaiseMarks(keys, offered); err != nil {
+	if err := g.checkAndRaiseMarks(w); err != nil {
 		leave()
 		return nil, nil, err
 	}
@@ -95,14 +96,18 @@ func indexMarks(tokens []Token) (map[Key]Mark, error) {
 
 // checkAndRaiseMarks checks every key before it stores anything. If it can store only some marks, those stay:
 // they refuse only holders that are stale anyway.
-func (g *Guard) checkAndRaiseMarks(keys []Key, offered map[Key]Mark) error {
+func (g *Guard) checkAndRaiseMarks(w *writer) error {
+	for _, l := range w.locks { // All writes lock in the order of the keys, so they cannot deadlock.
+		l.markMu.Lock()
+		defer l.markMu.Unlock()
+	}
 	higher := map[Mark][]Key{}
-	for _, k := range keys {
+	for _, k := range w.keys {
 		seen, err := g.marks.Load(k)
 		if err != nil {
 			return fmt.Errorf("load mark of %s: %w", k, err)
 		}
-		m := offered[k]
+		m := w.marks[k]
 		isHigher, err := Judge(k, seen, m)
 		if err != nil {
 			return err

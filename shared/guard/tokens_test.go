@@ -157,7 +157,7 @@ func TestHoldTokens_ANewerHolderOfAnyScopeOvertakesAWrite(t *testing.T) {
 		held, leave, err := g.HoldTokens(t.Context(), parseTokens(t, "b;9;B;;", "c;1;C;;"))
 		require.NoError(t, err)
 
-		waiting := startWrite(t, g, "a;1;A;;", "b;9;B;;")
+		waiting := startWrite(t, g, "b;9;B;;", "a;1;A;;")
 		require.NoError(t, <-startWrite(t, g, "a;2;D;;"), "the holder of a does not wait for b")
 		require.ErrorIs(t, <-waiting, guard.ErrStale)
 
