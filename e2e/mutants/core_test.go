@@ -51,7 +51,7 @@ func core() []mutant {
 		{"a hold that settles starts nothing (FC-11)", "sidecar/node/callers.go", "h.term.Settling = true", "", storyBreaks("settled-hold-admits-nothing", "I3")},
 		{"the calls of a dead caller are cut (FC-12)", "sidecar/node/callers.go", "if why == ownership.CallerGone {", "if false {", story("dead-and-hanging-callers")},
 		{"the end of a lost hold's stream is not the end of its command", "sidecar/node/callers.go", "if h.term.State != ownership.Lost || !h.request.Binding.Stream {", "if true {", storyBreaks("forced-release-under-a-paused-command", "I5")},
-		{"a paused run keeps its scope over a restart (FC-104)", "sidecar/node/callers.go", "if len(r.workers) > 0 {", "if false {", story("restart-under-a-paused-run")},
+		{"a paused run keeps its scope over a restart (FC-104)", "sidecar/node/callers.go", "if len(awaited) > 0 {", "if false {", story("restart-under-a-paused-run")},
 		{"work is stored before it begins", "sidecar/node/callers.go", "n.records.putHold(h)\n\t\t\tn.work.Write.Sync", "n.records.addChanges(n.session.latestRecord())\n\t\t\tn.work.Write.Sync", story("killed-command-and-crash")},
 		{"a release waits for the calls in flight (FC-103)", "sidecar/node/releases.go", "h.setStage(draining)", "h.setStage(draining)\n\t\th.setStage(silencing)", node + " -run=TestFC103_AReleaseWaits"},
 		{"the end of a hold is stored (FC-13)", "sidecar/node/releases.go", "n.records.putHold(h) // a restart", "// a restart", story("quick-restart")},

@@ -10,6 +10,9 @@ func keepAliveGuards() []mutant {
 	const byPolicy = "./sidecar/node -run=TestSilentClient_IsJudgedByThePresentPolicy"
 	const deadline = "sidecar/client/deadline.go"
 	const afterPause = "./sidecar/client -run=TestDeadlineGuard_"
+	const tickets = "sidecar/node/tickets.go"
+	const restart = "restart-under-a-silent-client"
+	const byTicket = "./sidecar/node -run=TestTicket_"
 	return []mutant{
 		{"a silent client loses its holds", clients, "n.loseHolds(first.request)", "_ = first", story("silent-client-loses-its-hold")},
 		{"a keep-alive keeps the holds", clients, "c.silentChecks = 0", "", storyBreaks("silent-client-loses-its-hold", "silence")},
@@ -30,6 +33,15 @@ func keepAliveGuards() []mutant {
 		{"silence is judged by the present policy", clients, "n.sets.fetchAfterHeartbeat()", "", byPolicy},
 		{"a set names the policies", "authority/internal/coordinator/nodes/session.go", "got.Leases[i].OnUncleanEnd =", "_ =", story("silent-client-after-a-restart")},
 		{"a caller is told that its hold outlasts silence", "sidecar/node/registry.go", "out.OutlastsSilence =", "_ =", storyBreaks("silent-client-keeps-its-device", "silence")},
+
+		{"a restart keeps the hold of a silent client", "sidecar/node/callers.go", "if n.tickets.awaitsCaller(r) {", "if false {", story(restart)},
+		{"a restart keeps no hold without a ticket", tickets, `r.Ticket == "" || !r.isCallerAlive`, "!r.isCallerAlive", story(restart)},
+		{"a ticket keeps no hold of a dead caller", "sidecar/node/callers.go", "r.isCallerAlive = false", "", story(restart)},
+		{"a ticket keeps no hold that silence ends", tickets, " && n.clients.outlastsSilence(r)", "", story(restart)},
+		{"a ticket keeps no hold of a supervisor", tickets, " || r.Binding.Supervised", "", byTicket},
+		{"a returned ticket keeps no hold", tickets, `r.Ticket = ""`, "", story(restart)},
+		{"a repeated request takes the ticket", tickets, "n.returnTicket(id)", "", byTicket},
+		{"the return of a ticket is stored", tickets, "n.records.putHold(h)", "", byTicket},
 
 		{"a client asks after a pause", deadline, "g.askSidecar(timeout)", "_ = timeout", afterPause},
 		{"a client asks only after a pause", deadline, "return wasPaused &&", "return (wasPaused || true) &&", afterPause},

@@ -117,7 +117,8 @@ func (d Dialer) dialGRPCFallback() (*grpc.ClientConn, error) {
 	)
 }
 
-// Close closes the connection; holds that were not released end unclean.
+// Close closes the connection; holds that were not released end unclean. If no sidecar runs, a goroutine
+// stays until it has told the next one about them.
 func (c *Client) Close() error { return c.conn.Close() }
 
 // API is the sidecar's service itself, for what this library does not wrap.
@@ -161,6 +162,7 @@ func (c *Client) isBetweenProcesses(err error) bool {
 func (c *Client) acquire(ctx, values context.Context, s scope.Scope, opts []Option) (*Hold, error) {
 	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined(), Job: jobFromEnv()}}
 	o.request.Client = c.keepAlive.id
+	o.request.Ticket = c.newTicket()
 	requireSupportedSidecar(o.request)
 	for _, opt := range opts {
 		opt(&o)
@@ -172,6 +174,10 @@ func (c *Client) acquire(ctx, values context.Context, s scope.Scope, opts []Opti
 	life, cancel := context.WithCancel(tracing.Sending(context.Background(), trace))
 	opened := context.AfterFunc(ctx, cancel) // a paused sidecar accepts the connection and never responds
 	stream, err := c.api.Hold(life, o.request)
+	var dropTicket func() bool
+	if err == nil { // the request may have reached a sidecar
+		dropTicket = context.AfterFunc(life, func() { c.returnTicket(o.request.GetTicket()) })
+	}
 	if !opened() {
 		return nil, ctx.Err()
 	}
@@ -181,6 +187,7 @@ func (c *Client) acquire(ctx, values context.Context, s scope.Scope, opts []Opti
 	}
 	h := newHold(values, c, s, o.request, cancel)
 	h.trace = trace
+	h.dropTicket = dropTicket
 	go h.followEvents(life, stream, o.onEvent)
 	select {
 	case <-h.ready:

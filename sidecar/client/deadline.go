@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -117,14 +120,22 @@ func (g *deadlineGuard) askSidecar(timeout time.Duration) {
 		_ = clock.Wait(ctx, h.c.clock, timeout)
 		cancel()
 	}()
-	stream, err := h.c.api.Watch(ctx, &pb.WatchRequest{HoldKey: h.Key(), Grace: h.request.GetGrace()})
-	if err != nil {
-		return
+	m, err := h.fetchState(ctx)
+	// The connection can be that to a sidecar which has stopped during the pause.
+	for status.Code(err) == codes.Unavailable && clock.Wait(ctx, h.c.clock, firstPause) == nil {
+		m, err = h.fetchState(ctx)
 	}
-	m, err := stream.Recv()
 	if err != nil {
 		return
 	}
 	g.response, _ = h.c.mergeEvents(m)
 	h.cancelIfLostOrSuperseded(g.response)
+}
+
+func (h *Hold) fetchState(ctx context.Context) (*pb.HoldEvent, error) {
+	stream, err := h.c.api.Watch(ctx, &pb.WatchRequest{HoldKey: h.Key(), Grace: h.request.GetGrace()})
+	if err != nil {
+		return nil, err
+	}
+	return stream.Recv()
 }

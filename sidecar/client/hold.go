@@ -39,6 +39,8 @@ type Hold struct {
 	trace         string        // the traceparent of its acquisition, or ""
 	claimed       string        // the last leases that were claimed; only followEvents uses it
 
+	dropTicket func() bool // cancels the return of its ticket; may be nil
+
 	needsKeepAlive bool // the client counts it among such holds; only followEvents uses it
 
 	mu        sync.Mutex

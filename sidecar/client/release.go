@@ -79,6 +79,9 @@ func (h *Hold) sendRelease(ctx context.Context, r *pb.LocalReleaseRequest, repea
 	for ; ; repeat = true {
 		m, err := h.c.api.Release(ctx, r)
 		if err == nil {
+			if h.dropTicket != nil {
+				h.dropTicket()
+			}
 			h.recordReleasing()
 			unknown, err = h.readReleaseResult(m)
 			return unknown, cmp.Or(err, h.recordKeepResult(r, m), h.checkOrdinalRecorded(r))

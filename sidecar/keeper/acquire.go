@@ -79,6 +79,20 @@ func (k *Keeper) KeepAlive(ctx context.Context, uid uint32, client string) error
 	})
 }
 
+// ReturnTicket hands a node.ReturnTicket to the node, and returns when the next process of the sidecar would know
+// it. Errors: node.ErrNoHold, ErrStopped, that of the write, ctx's.
+func (k *Keeper) ReturnTicket(ctx context.Context, uid uint32, ticket string) error {
+	stored := make(result, 1)
+	err := k.runOnLoop(ctx, func() error {
+		k.stored = stored
+		return k.stepNode(node.ReturnTicket{UID: uid, Ticket: ticket}).Err
+	})
+	if err != nil {
+		return err
+	}
+	return k.awaitResult(ctx, stored)
+}
+
 // Reattach binds a hold to the holder of its key after a restart, names its work, or binds it to a
 // time. A change of the work and a time are durable when it returns. Errors: node.ErrNoHold, ErrStopped, ctx's, the disk's.
 func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error {
@@ -124,6 +138,17 @@ func (k *Keeper) Watch(ctx context.Context, key ownership.Key) (<-chan node.Noti
 // Held returns one hold. Errors: node.ErrNoHold, ErrStopped, ctx's.
 func (k *Keeper) Held(ctx context.Context, key ownership.Key) (h node.Held, err error) {
 	err = k.tickAndRun(ctx, func() (err error) {
+		h, err = k.findHeld(key)
+		return err
+	})
+	return h, err
+}
+
+// HeldWithFreshPolicy is Held, and also asks the authority for the hold's policy. It does not wait for the response,
+// so only a later call has the FreshPolicy.
+func (k *Keeper) HeldWithFreshPolicy(ctx context.Context, key ownership.Key) (h node.Held, err error) {
+	err = k.tickAndRun(ctx, func() (err error) {
+		k.stepNode(node.FetchPolicy{Hold: key})
 		h, err = k.findHeld(key)
 		return err
 	})

@@ -267,6 +267,9 @@ func (k *Keeper) isProcessAlive(b node.Binding) bool {
 func (k *Keeper) findRunningCallers(holds []node.HoldRecord) map[node.Binding][]node.Binding {
 	out := map[node.Binding][]node.Binding{}
 	for _, h := range holds {
+		if h.Ticket != "" && k.isProcessAlive(h.Caller) {
+			out[h.Caller] = nil
+		}
 		if _, known := out[h.Binding]; known || !k.isProcessAlive(h.Binding) {
 			continue
 		}

@@ -36,6 +36,8 @@ type Request struct {
 	// IsController says that the caller has declared itself a controller. The kind of Holder does not show that,
 	// because the default holder has it too.
 	IsController bool
+	// Ticket is the id that the caller sends with ReturnTicket if it gives up. Empty: it has not promised that.
+	Ticket string
 }
 
 // Ask is a scope request: one scope of a Request.
@@ -146,6 +148,8 @@ type Held struct {
 	Process Binding
 	// IsController is that of its Request.
 	IsController bool
+	// FreshPolicy is what the authority has named since FetchPolicy. It is empty until then.
+	FreshPolicy lease.OnUncleanEnd
 }
 
 // Notice is what the caller of a hold is told. For the first hold of a request for several scopes, More has
@@ -226,7 +230,7 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 			n.suspension.onWorkChanged(h)
 		}
 		n.survivors.trackCommand(h)
-		if h.stage >= storing && h.stage <= silencing {
+		if h.hasRecordToUpdate() {
 			n.records.putHold(h)
 			n.work.Write.Sync = true // its work waits for this
 			n.quiescence.releaseIfWorkStopped(h)
@@ -360,10 +364,14 @@ func (n *callers) startDetachTimer(r *request) {
 
 // onCallerTimeout treats a caller as dead when its detach time has expired, or it has not
 // reattached after a restart. If the caller is only paused, its command keeps running, and its
-// holds last as long.
+// holds last as long. With a ticket they can last as long as the caller itself.
 func (n *callers) onCallerTimeout(r *request) {
-	if len(r.workers) > 0 {
-		n.probeWorkers(r)
+	awaited := slices.Clone(r.workers)
+	if n.tickets.awaitsCaller(r) {
+		awaited = append(awaited, r.process())
+	}
+	if len(awaited) > 0 {
+		n.probeProcesses(r, awaited)
 		n.timers.set(r.holds[0], callerRecheck, n.fromNow(probeInterval))
 		return
 	}
@@ -379,17 +387,18 @@ func (n *callers) onCallerTimeout(r *request) {
 	}
 }
 
-func (n *callers) probeWorkers(r *request) {
-	n.work.Probe = append(n.work.Probe, Probe{Hold: r.holds[0].term.Key, Processes: r.workers})
+func (n *callers) probeProcesses(r *request, processes []Binding) {
+	n.work.Probe = append(n.work.Probe, Probe{Hold: r.holds[0].term.Key, Processes: processes})
 }
 
-// onWorkersExited resumes whatever has waited for the workers of a request to exit.
+// onWorkersExited resumes whatever has waited for the probed processes of a request to exit.
 func (n *callers) onWorkersExited(first ownership.Key) {
 	r := n.requests.byKey[first]
 	if r == nil {
 		return
 	}
 	r.workers = nil
+	r.isCallerAlive = false
 	if n.timers.dueAt(r.holds[0], callerRecheck) != 0 {
 		n.timers.set(r.holds[0], callerRecheck, n.now.Boot)
 	}

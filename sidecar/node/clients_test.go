@@ -103,3 +103,21 @@ func TestSilentClient_IsJudgedByThePresentPolicy(t *testing.T) {
 		require.Equal(t, want, b.currentTerm(key).State, policy)
 	}
 }
+
+func TestFetchPolicy_TakesOnlyALaterSet(t *testing.T) {
+	b := setup(t)
+	key, l := b.acquireHold()
+	b.version.Version++
+	b.applyEvent(node.Nudged{Version: b.version})
+	b.advanceClock(time.Second / 2)
+	b.advanceClock(time.Second / 2)
+	l.OnUncleanEnd = lease.FreeAfter
+	for _, want := range []lease.OnUncleanEnd{"", lease.FreeAfter} {
+		b.applyEvent(node.FetchPolicy{Hold: key})
+		b.deliverSet(l)
+		held, _ := b.node.Held(key)
+		require.Equal(t, want, held.FreshPolicy)
+	}
+	b.applyEvent(node.FetchPolicy{Hold: key})
+	require.False(t, b.hasPending(isFetch))
+}

@@ -34,6 +34,14 @@ type (
 		UID    uint32
 		Client string
 	}
+	// ReturnTicket says that a caller has given up the request with this Ticket. It fails with ErrNoHold if there is
+	// nothing to store.
+	ReturnTicket struct {
+		UID    uint32
+		Ticket string
+	}
+	// FetchPolicy asks for Held.FreshPolicy. Only the first one for a hold fetches the set.
+	FetchPolicy struct{ Hold ownership.Key }
 	// Settle lets no more effects start under a hold, and keeps its lease.
 	Settle struct{ Hold ownership.Key }
 	// Release ends a hold whose work has ended by itself.
@@ -149,8 +157,10 @@ func (e Claim) apply(n *Node) { n.withHold(e.Hold, n.claims.acceptOffer) }
 func (e Attach) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.callers.attachCaller(h, e) })
 }
-func (e KeepAlive) apply(n *Node) { n.clients.recordKeepAlive(clientID{e.UID, e.Client}) }
-func (e Settle) apply(n *Node)    { n.withHold(e.Hold, n.callers.startSettling) }
+func (e KeepAlive) apply(n *Node)    { n.clients.recordKeepAlive(clientID{e.UID, e.Client}) }
+func (e ReturnTicket) apply(n *Node) { n.tickets.handleReturn(e) }
+func (e FetchPolicy) apply(n *Node)  { n.withHold(e.Hold, n.sets.fetchPolicy) }
+func (e Settle) apply(n *Node)       { n.withHold(e.Hold, n.callers.startSettling) }
 func (e Release) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.callers.handleRelease(h, e.Ending) })
 }

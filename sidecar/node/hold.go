@@ -29,6 +29,8 @@ type hold struct {
 	// lacks the deadlines and the doubt of the session, so read it through holds.currentTerm. A change is
 	// published only after holds.markChanged.
 	term ownership.Term
+	// policyFetch is zero until FetchPolicy.
+	policyFetch policyFetch
 
 	grant
 	endState

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -33,6 +34,20 @@ func (n *sets) requestFetch() {
 
 // fetchAfterHeartbeat fetches the set after the next successful heartbeat.
 func (n *sets) fetchAfterHeartbeat() { n.wanted = max(n.wanted, afterBeat) }
+
+// policyFetch is the state of FetchPolicy for one hold. A reload of the policies changes no set version, so the
+// policy in a term can be of any age.
+type policyFetch struct {
+	askedAt boottime.Instant   // zero: nobody has asked
+	result  lease.OnUncleanEnd // by the last set that was fetched since
+}
+
+func (n *sets) fetchPolicy(h *hold) {
+	if h.policyFetch.askedAt == 0 {
+		h.policyFetch.askedAt = n.now.Boot
+		n.requestFetch()
+	}
+}
 
 func (n *sets) fetchIfPending() {
 	if n.wanted != notWanted || n.limits.hasPending() {
@@ -187,6 +202,9 @@ func (n *sets) onLeaseListed(h *hold, fetch Message, v lease.SetVersion, l *SetL
 	n.claims.recordGrant(h, &l.Lease, v, "")
 	n.limits.updateFromSet(h, fetch.SentAt, l)
 	n.suspension.notePolicy(h, l.OnUncleanEnd)
+	if askedAt := h.policyFetch.askedAt; askedAt != 0 && !fetch.SentAt.Before(askedAt) {
+		h.policyFetch.result = l.OnUncleanEnd
+	}
 	n.resetHooks.onLeaseListed(h, fetch.Number)
 	if h.stage == claiming && l.State == lease.Live { // the set is faster than the response
 		n.claims.markClaimed(h)

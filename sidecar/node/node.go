@@ -67,6 +67,7 @@ type Node struct {
 	limits        limits
 	callers       callers
 	clients       clients
+	tickets       tickets
 	losses        losses
 	reclaims      reclaims
 	suspension    suspension
@@ -112,6 +113,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}
 	n.clients = clients{Node: n, byID: map[clientID]*client{}}
+	n.tickets = tickets{Node: n, byID: map[ticketID]*request{}}
 	n.losses = losses{Node: n}
 	n.reclaims = reclaims{Node: n, sentIn: map[string]epoch.Generation{}}
 	n.suspension = suspension{Node: n, suspended: holdSet{}, waitingReleases: holdSet{}}
@@ -339,6 +341,7 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		Survivors: n.survivors.nameRemainingProcesses(h),
 
 		IsController: r.IsController,
+		FreshPolicy:  h.policyFetch.result,
 	}, true
 }
 

@@ -151,7 +151,7 @@ func (n *quiescence) releaseIfWorkStopped(h *hold) {
 	}
 	if _, awaited := n.active[h]; awaited && h.mayStillWork() {
 		if h.activity == stopped {
-			n.callers.probeWorkers(h.request)
+			n.callers.probeProcesses(h.request, h.request.workers)
 			n.timers.set(h, probeWork, n.fromNow(probeInterval))
 		}
 		return

@@ -31,6 +31,9 @@ type request struct {
 	pausedFor    boottime.Instant // the period of uncertainty for which its caller has paused its work
 	waitCause    lease.Reason     // why the authority did not grant it, as it said last
 	client       *client          // under which clients lists it; nil: its caller sends no keep-alives
+
+	isCallerAlive bool // after a restart: its process was found, and no probe has missed it since
+
 	tieState
 	jobState
 	attempt
@@ -161,6 +164,7 @@ func (n *requests) handleStart(e Start) {
 			known.Binding.Client = e.Request.Binding.Client
 			known.Binding.SilenceNeedsFree = e.Request.Binding.SilenceNeedsFree
 			n.clients.trackRequest(known)
+			n.tickets.dropIfReplaced(known, e.Request)
 		}
 		return
 	}
@@ -192,6 +196,7 @@ func (n *requests) handleStart(e Start) {
 
 func (n *requests) indexRequest(r *request) {
 	n.clients.trackRequest(r)
+	n.tickets.trackRequest(r)
 	n.byKey[r.holds[0].term.Key] = r
 	if r.CommandID != "" {
 		n.byCommand[commandid.Key{UID: r.UID, ID: r.CommandID}] = r
@@ -209,6 +214,7 @@ func (n *requests) onHoldRemoved(h *hold) {
 		delete(n.byKey, r.holds[0].term.Key)
 		n.ties.forgetRequest(r)
 		n.clients.untrackRequest(r)
+		n.tickets.untrackRequest(r)
 		n.jobs.removeRequest(r)
 		n.timers.cancel(r.holds[0], callerTimeout, callerRecheck)
 	}

@@ -150,6 +150,9 @@ func (n restart) restoreRequest(c HoldRecord) *request {
 		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
 	}}
 	r.IsController = c.IsController
+	r.Ticket = c.Ticket
+	_, isFound := n.stored.Running[c.Caller]
+	r.isCallerAlive = isFound && n.isSameBoot()
 	r.callerChain = strings.Fields(c.Callers)
 	if job := c.StoredJob; job != nil {
 		r.lostLeases, r.hasLeftJob = slices.Clone(job.Lost), job.HasLeft

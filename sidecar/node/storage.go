@@ -24,7 +24,7 @@ type Stored struct {
 	Results []LeaseResult
 	Uses    []UseRecord
 	// Running has an entry for each Binding of Holds whose process still runs: the processes that
-	// it has started.
+	// it has started. The running Caller of a hold with a ticket has an entry too.
 	Running map[Binding][]Binding
 	// Releases has the releases that callers have kept because no sidecar took them, by the key that they name.
 	Releases map[ownership.Key]Ending
@@ -148,6 +148,8 @@ type HoldRecord struct {
 	WorkEnded bool `json:"work_ended,omitempty"` // the node has seen the end of its caller's work
 
 	IsController bool `json:"controller,omitempty"` // of its request. Data 0.6: it is always false
+
+	Ticket string `json:"ticket,omitempty"` // of its request, until it is returned. Data 0.6: it is always empty
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.
@@ -336,6 +338,8 @@ func (n *records) handleWritten(e Written) {
 	}
 }
 
+func (h *hold) hasRecordToUpdate() bool { return h.stage >= storing && h.stage <= silencing }
+
 func (n *records) putHold(h *hold) {
 	record := h.toRecord()
 	record.Processes = n.survivors.toStored(h)
@@ -386,6 +390,7 @@ func (h *hold) toRecord() HoldRecord {
 		SharerSucceeded: h.sharerSucceeded,
 		Job:             r.Job,
 		IsController:    r.IsController,
+		Ticket:          r.Ticket,
 		StoredJob:       r.toStoredJob(),
 		Grace:           r.Grace,
 		WaitingRelease:  h.waitingRelease,

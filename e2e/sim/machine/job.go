@@ -254,6 +254,7 @@ func (j *Job) Pause(d time.Duration) bool {
 // exit follows the end of the last process of the job.
 func (j *Job) exit() {
 	j.host.jobs = without(j.host.jobs, j)
+	j.liveOn()
 	if s := j.stream; s != nil {
 		s.After(time.Millisecond, s.close)
 	}
@@ -292,6 +293,7 @@ func (j *Job) buildRequest() node.Start {
 		r.Mode = lease.ModeLatest
 	}
 	j.resumeWait(&r)
+	r.Ticket = j.ticket()
 	r.KeepFor = plan.KeepFor
 	r.IfKept = plan.IfKept
 	r.Confined = j.host.settings.Confines
@@ -452,6 +454,10 @@ func (j *Job) finishWork() {
 }
 
 func (j *Job) release() {
+	if j.plan.Impatient && !j.stream.isServing() {
+		j.giveUp()
+		return
+	}
 	j.isSettling = false
 	if j.isAcquire() {
 		j.callSidecar(j.releaseOtherHolds)

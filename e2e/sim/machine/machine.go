@@ -43,6 +43,8 @@ type Machine struct {
 	succeeded    []*judge.Grant   // under which a job with an ordinal has succeeded
 	allowedUntil boottime.Instant // the latest deadline that answers of this boot allow
 	retired      bool             // it does not boot again
+
+	idleCallers []*Job // have ended, and their processes live on
 }
 
 // New boots a machine.

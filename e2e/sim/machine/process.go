@@ -92,6 +92,9 @@ func (m *Machine) loadStoredState() node.Stored {
 	left.Releases = m.disk.keptReleases
 	left.Running = map[node.Binding][]node.Binding{}
 	for _, h := range left.Holds {
+		if m.callerRuns(h.Caller) {
+			left.Running[h.Caller] = nil
+		}
 		if j := m.findJob(h.Binding.PID); j != nil && j.State != Killed {
 			left.Running[h.Binding] = j.listChildren()
 		}
@@ -109,6 +112,9 @@ func (p *process) startServing(err error) {
 	p.After(p.dice.UpTo(cleanEvery), p.pollDirtyDevices)
 	for _, j := range p.jobs {
 		j.actor.After(p.dice.UpTo(200*time.Millisecond), j.connect)
+	}
+	for _, j := range p.idleCallers {
+		p.returnTicket(j)
 	}
 }
 
@@ -325,7 +331,7 @@ func (p *process) applyProcessWork(w *node.Work) {
 		p.searchProcesses(s)
 	}
 	for _, probe := range w.Probe {
-		if !slices.ContainsFunc(probe.Processes, p.commandRuns) {
+		if !slices.ContainsFunc(probe.Processes, p.processRuns) {
 			p.postEvent(node.Exited{Hold: probe.Hold})
 		}
 	}

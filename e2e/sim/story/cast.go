@@ -75,6 +75,7 @@ type (
 		Gated       bool          // it asks for the grace, as a leader or a library does. Acquire and Command always ask
 		KeepsAlive  bool          // it sends keep-alives, as a library does. Not with Bound
 		NeedsFree   bool          // with KeepsAlive: its silence ends a hold only under the policy free, as in Python
+		Impatient   bool          // it gives up its release if no sidecar runs
 		Early       bool          // it releases while its last call runs
 		Settles     bool          // it asks its sidecar to settle before it releases
 		Stubborn    bool          // it ignores that it is superseded

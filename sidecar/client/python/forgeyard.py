@@ -60,6 +60,7 @@ _UNIT_FILES = [
 
 # All times are seconds.
 _RETRY_PAUSE = 0.1
+_TICKET_RETRY_PAUSE = 1.0
 _CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wait is longer than this
 _MAX_TIMER_DELAY = 1.0  # how late a process that runs can notice a deadline
 _RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
@@ -75,6 +76,7 @@ _MAX_WAITED = 168 * 3600.0  # the sidecar rejects more
 _MAX_CANCELS = 100  # in one release
 _NETLINK_SOCK_DIAG = 4
 
+_ENDED_DURING_PAUSE = "its deadline passed while this process was stopped, as in a debugger, or overloaded"
 _STOPPING_CAUSE = "sidecar-stopping"
 _BUSY_CAUSES = ("busy", "group-busy", "recalling")
 
@@ -343,6 +345,7 @@ class _Sidecar:
 
     def __init__(self, path: str) -> None:
         self.path = path
+        self.was_reached = False
         self._lock = threading.Lock()
         self._sockets: set[socket.socket] = set()
         self._closed = False
@@ -407,13 +410,17 @@ class _Sidecar:
 
     def read_status(self) -> _Message:
         """Return the status of the sidecar, which is empty if that has responded with an error."""
-        return self._get_first_message("/v1/status", _PROBE_TIMEOUT)
+        status, message = self._get_first_message("/v1/status", _PROBE_TIMEOUT)
+        return message if status == 200 else {}
 
     def read_hold(self, hold_key: str, timeout: float) -> _Message:
-        """Return the present state of a hold, which is empty if the sidecar has responded with an error."""
-        return self._get_first_message(f"/v1/watch?grace=true&hold_key={hold_key}", timeout)
+        """Return the present state of a hold. One that is unknown is lost. After another error it is empty."""
+        status, event = self._get_first_message(f"/v1/watch?grace=true&hold_key={hold_key}", timeout)
+        if status == 404:
+            return {"hold_key": hold_key, "state": "lost", "reason": "expired", "detail": _ENDED_DURING_PAUSE}
+        return event if status == 200 else {}
 
-    def _get_first_message(self, route: str, timeout: float) -> _Message:
+    def _get_first_message(self, route: str, timeout: float) -> tuple[int, _Message]:
         probe = _Sidecar(self.path)  # this one may be closed
         try:
             with probe._connect() as connection:
@@ -423,7 +430,7 @@ class _Sidecar:
                     message: _Message = json.loads(response.readline())
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise self.build_unreachable_error(str(error)) from None
-        return message if response.status == 200 else {}
+        return response.status, message
 
     def diagnose_failure(self, why: str) -> UnreachableError:
         """Return the error for a call that the sidecar or its authority has failed. The status tells which."""
@@ -450,6 +457,7 @@ class _Sidecar:
                 if self._closed:
                     raise ConnectionAbortedError("the hold has ended")
                 self._sockets.add(sock)
+                self.was_reached = True
             try:
                 yield connection
             finally:
@@ -503,6 +511,17 @@ class _KeepAlive:
             self._acquisitions.discard(acquisition)
             if not self._acquisitions:
                 self._changed.notify()
+
+    def return_ticket(self, ticket: str) -> None:
+        """Say that a request was given up. A restarted sidecar would otherwise keep it until this process exits."""
+        while True:
+            try:
+                self._sidecar.call("/v1/keep-alive", {"client": self.client, "returned_ticket": ticket})
+                return
+            except RefusedError:  # Peer 0.6: it knows no tickets.
+                return
+            except UnreachableError:
+                time.sleep(_TICKET_RETRY_PAUSE)
 
     def _send(self) -> None:
         while self._wait_until_due():
@@ -598,6 +617,7 @@ class _Acquisition:
         self._wants_keep_alive = keep_alive
         self._claimed = ""  # the last leases that were claimed
         self._keep_alive = _find_keep_alive(sidecar.path)
+        self._ticket = os.urandom(16).hex()  # empty once it needs no return
         self.cancelled_at: list[str] = []
         self._result: _Message = {}  # the fields of the release that say how the block has ended
         self.reports_result = True
@@ -665,7 +685,7 @@ class _Acquisition:
             error: Error = self._sidecar.build_unreachable_error("it closed the connection")
             listens = False  # the listeners end with their sidecar
             try:
-                for event in self._stream_events(request, self._wants_keep_alive):
+                for event in self._stream_events(request, self._wants_keep_alive, self._ticket):
                     disconnected_at = None
                     if not listens and self._is_usable(event):
                         listens = True
@@ -680,9 +700,11 @@ class _Acquisition:
             time.sleep(_RETRY_PAUSE)
             request = self._build_reconnect_request()
 
-    def _stream_events(self, request: _Message, keep_alive: bool | None) -> Iterator[_Message]:
+    def _stream_events(self, request: _Message, keep_alive: bool | None, ticket: str) -> Iterator[_Message]:
         """Yield the events of one connection, and send keep-alives while it lasts."""
         body = dict(request)
+        if ticket:
+            body.update(ticket=ticket)
         if keep_alive is None:
             body.update(client=self._keep_alive.client, silence_needs_free=True)
         elif keep_alive:
@@ -697,10 +719,10 @@ class _Acquisition:
         except RefusedError:
             status = self._sidecar.read_status()
             _check_sidecar_release(status)
-            if keep_alive is not None or "silence-policy" in status.get("abilities", []):
+            if not ticket or "silence-policy" in status.get("abilities", []):
                 raise
-            # Peer 0.6: it rejects silence_needs_free. With keep-alives it would end a hold under every policy.
-            yield from self._stream_events(request, keep_alive=False)
+            # Peer 0.6: it rejects ticket and silence_needs_free. With keep-alives it ends a hold under every policy.
+            yield from self._stream_events(request, keep_alive=bool(keep_alive), ticket="")
         finally:
             self._keep_alive.remove(self)
 
@@ -853,11 +875,14 @@ class _Acquisition:
         return now
 
     def _should_ask_sidecar(self, now: float) -> bool:
-        """Whether the deadline has passed during a pause in which the sidecar may have renewed the hold."""
-        if self._closed or not self._event.get("outlasts_silence"):
-            return False
+        """Whether a pause has just ended in which the sidecar may have renewed or ended the hold."""
         has_just_woken = now - self._woke_at <= _MAX_TIMER_DELAY
-        return has_just_woken and self._deadline <= now < self._ends_at
+        if self._closed or not has_just_woken or now >= self._ends_at:
+            return False
+        if now >= self._deadline:
+            return bool(self._event.get("outlasts_silence"))
+        is_unconfirmed = now >= self._uncertain_at and not self._releasing
+        return self._grace > 0 and is_unconfirmed  # a grace would hide the end from check
 
     def _ask_sidecar(self, now: float) -> None:
         """Read the present state of the hold. The caller keeps the lock, so that check waits meanwhile."""
@@ -883,7 +908,7 @@ class _Acquisition:
             if self._grace:
                 detail = "session.grace ended without a confirmation"
             if now - self._deadline > _MAX_TIMER_DELAY:
-                detail = "its deadline passed while this process was stopped, as in a debugger, or overloaded"
+                detail = _ENDED_DURING_PAUSE
             if now < self._uncertain_at:  # renewed in time, so the lease has reached a limit of its own
                 limit = self._event.get("ends_why", "held for as long as the policy allows")
                 detail = "it has reached its end time: " + limit
@@ -930,6 +955,7 @@ class _Acquisition:
             parts = _list_parts(self._send_release())
         except Error as error:
             raise loss or error from None
+        self._ticket = ""
         self._report_unknown_effects(parts)
         for part in parts:
             if part.get("state") == "lost" or part.get("reason") != "released":
@@ -968,6 +994,11 @@ class _Acquisition:
         with self._changed:
             self._closed = True
             self._sidecar.close()
+            if self._ticket and self._sidecar.was_reached:
+                send = functools.partial(self._keep_alive.return_ticket, self._ticket)
+                with contextlib.suppress(RuntimeError):  # an interpreter that exits starts no thread, and needs none
+                    threading.Thread(target=send, name="forgeyard", daemon=True).start()
+            self._ticket = ""
             self._changed.notify_all()
 
     def _has_response(self) -> bool:

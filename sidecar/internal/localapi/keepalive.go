@@ -2,6 +2,7 @@ package localapi
 
 import (
 	"context"
+	"errors"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -22,6 +23,12 @@ func (v *service) KeepAlive(ctx context.Context, r *pb.KeepAliveRequest) (*pb.Ke
 	}
 	if err := v.s.cfg.Keeper.KeepAlive(ctx, peer.UID, r.GetClient()); err != nil {
 		return nil, toStatus(err)
+	}
+	if ticket := r.GetReturnedTicket(); ticket != "" {
+		err := v.s.cfg.Keeper.ReturnTicket(ctx, peer.UID, ticket)
+		if err != nil && !errors.Is(err, node.ErrNoHold) {
+			return nil, toStatus(err)
+		}
 	}
 	return &pb.KeepAliveResponse{}, nil
 }

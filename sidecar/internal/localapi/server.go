@@ -52,6 +52,7 @@ type Keeper interface {
 	Settle(ctx context.Context, key ownership.Key) (node.Notice, error)
 	Claim(ctx context.Context, key ownership.Key) error
 	KeepAlive(ctx context.Context, uid uint32, client string) error
+	ReturnTicket(ctx context.Context, uid uint32, ticket string) error
 	Silence(key ownership.Key)
 	ReportCancel(key ownership.Key)
 	ReportPaused(key ownership.Key, period boottime.Instant)

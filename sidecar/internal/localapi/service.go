@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
@@ -105,6 +106,10 @@ func (v *service) startOrReattach(
 	}
 	req.Binding = withClient(node.Binding{Stream: true}, r)
 	req.Claims = r.GetClaims()
+	req.Ticket = r.GetTicket()
+	if err := checkLengths(textField{"ticket", req.Ticket, lease.MaxName}); err != nil {
+		return ownership.Key{}, nil, nil, err
+	}
 	if err := v.s.awaitAdmission(ctx, peer, r, &req, send); err != nil {
 		return ownership.Key{}, nil, nil, err
 	}

@@ -24,10 +24,11 @@ const (
 )
 
 type KeepAliveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"` // as in HoldRequest; required
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Client         string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`                                       // as in HoldRequest; required
+	ReturnedTicket string                 `protobuf:"bytes,2,opt,name=returned_ticket,json=returnedTicket,proto3" json:"returned_ticket,omitempty"` // the ticket of a request that the caller has given up
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *KeepAliveRequest) Reset() {
@@ -63,6 +64,13 @@ func (*KeepAliveRequest) Descriptor() ([]byte, []int) {
 func (x *KeepAliveRequest) GetClient() string {
 	if x != nil {
 		return x.Client
+	}
+	return ""
+}
+
+func (x *KeepAliveRequest) GetReturnedTicket() string {
+	if x != nil {
+		return x.ReturnedTicket
 	}
 	return ""
 }
@@ -364,8 +372,12 @@ type HoldRequest struct {
 	// With client: silence ends the hold only if all its scopes have the policy free. That is for a process that can
 	// be silent while it works. Send it again with hold_key. It needs a sidecar with the ability silence-policy.
 	SilenceNeedsFree bool `protobuf:"varint,1044,opt,name=silence_needs_free,json=silenceNeedsFree,proto3" json:"silence_needs_free,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// For hold: a random id of the request, the same in each retry. If silence cannot end the hold, a restarted sidecar
+	// then keeps it while the calling process lives. Unless a release succeeds, the caller must send returned_ticket in
+	// the end, and retry until a sidecar responds. In JSON it needs a sidecar with the ability silence-policy.
+	Ticket        string `protobuf:"bytes,1045,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldRequest) Reset() {
@@ -655,6 +667,13 @@ func (x *HoldRequest) GetSilenceNeedsFree() bool {
 		return x.SilenceNeedsFree
 	}
 	return false
+}
+
+func (x *HoldRequest) GetTicket() string {
+	if x != nil {
+		return x.Ticket
+	}
+	return ""
 }
 
 // HoldAsk is one more scope of a request.
@@ -3173,9 +3192,10 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"*\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"S\n" +
 	"\x10KeepAliveRequest\x12\x16\n" +
-	"\x06client\x18\x01 \x01(\tR\x06client\"\x13\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12'\n" +
+	"\x0freturned_ticket\x18\x02 \x01(\tR\x0ereturnedTicket\"\x13\n" +
 	"\x11KeepAliveResponse\"\x8d\x01\n" +
 	"\x13ReportCancelRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12=\n" +
@@ -3185,7 +3205,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\xfe\t\n" +
+	"\x13TakeOfflineResponse\"\x97\n" +
+	"\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -3226,7 +3247,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03job\x18\x91\b \x01(\tR\x03job\x12\x15\n" +
 	"\x05grace\x18\x92\b \x01(\bR\x05grace\x12\x17\n" +
 	"\x06client\x18\x93\b \x01(\tR\x06client\x12-\n" +
-	"\x12silence_needs_free\x18\x94\b \x01(\bR\x10silenceNeedsFreeB\x13\n" +
+	"\x12silence_needs_free\x18\x94\b \x01(\bR\x10silenceNeedsFree\x12\x17\n" +
+	"\x06ticket\x18\x95\b \x01(\tR\x06ticketB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
