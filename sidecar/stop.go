@@ -29,7 +29,7 @@ func (s *Sidecar) serveUntilDrained(ctx context.Context) error {
 				Entrance:             s.entrance,
 				Clock:                s.clock,
 				Log:                  s.log,
-				FindHold:             s.keeper.Held,
+				FindHold:             s.keeper.HeldWithFreshPolicy,
 				CloseIdleConnections: s.proxy.CloseIdleConnections,
 				StopKeepAlives:       s.proxy.StopKeepAlives,
 			}

@@ -16,6 +16,8 @@ func stopRules() []mutant {
 		{"a late rollback is not replaced", group, "return w.Supersedable && ", "return ", late},
 		{"a clock step replaces no request", group, "if askedAt.After(w.EnqueuedAt) {", "if false {", late},
 		{"a stop cuts a pool only under free", work, "!= lease.FreeAfter {", "== lease.ReconcileAfter {", endless},
+		{"a stop cuts a pool only by a fresh policy", work, "h.FreshPolicy", "h.Term.OnUncleanEnd", endless},
+		{"an earlier set has no fresh policy", "sidecar/node/leaseset.go", " && !fetch.SentAt.Before(askedAt)", "", "./sidecar/node -run=TestFetchPolicy_"},
 		{"a stop cuts only the pool of a named controller", work, "caller.IsController", "(caller.IsController || true)", endless},
 		{"a stop cuts only a quiet loan", work, "c.QuietFor < loanQuietTime", "false", endless},
 		{"a stop waits for the run of a borrower", work, "h.Binding.Detach > 0 && ", "", endless},

@@ -58,7 +58,7 @@ type Stop struct {
 	Entrance *Entrance
 	Clock    clock.Clock
 	Log      *zap.Logger
-	// FindHold is Held of the keeper. It is called only for the holds of raw connections.
+	// FindHold is HeldWithFreshPolicy of the keeper. It is called only for the holds of raw connections.
 	FindHold func(context.Context, ownership.Key) (node.Held, error)
 	// CloseIdleConnections closes the connections between two requests, and accepts further ones. It may be nil.
 	CloseIdleConnections func()

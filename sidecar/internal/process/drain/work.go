@@ -77,9 +77,11 @@ func (s Stop) isEndless(ctx context.Context, c egress.ConnectionState) bool {
 }
 
 // isOfFreeController reports whether c belongs to a controller, which reconnects, and whether a cut blocks no scope.
+// An operator can have changed a policy since the grant, so c counts as work until the authority has responded.
 func (s Stop) isOfFreeController(ctx context.Context, c egress.ConnectionState) bool {
 	for _, key := range c.Holds {
-		if s.Gate.Term(key).OnUncleanEnd != lease.FreeAfter {
+		h, err := s.FindHold(ctx, key)
+		if err != nil || h.FreshPolicy != lease.FreeAfter {
 			return false
 		}
 	}

@@ -55,8 +55,9 @@ func (f *fixture) openConnection(isFenced bool, holds ...node.Held) ownership.Ke
 	return c.state.Caller
 }
 
+// newController returns a hold that was granted under free, and has this policy now.
 func newController(policy lease.OnUncleanEnd) node.Held {
-	return node.Held{Term: ownership.Term{OnUncleanEnd: policy}, IsController: true}
+	return node.Held{Term: ownership.Term{OnUncleanEnd: lease.FreeAfter}, FreshPolicy: policy, IsController: true}
 }
 
 func TestAwait_SkipsOnlyEndlessConnections(t *testing.T) {
@@ -68,7 +69,7 @@ func TestAwait_SkipsOnlyEndlessConnections(t *testing.T) {
 	borrower := ownership.Job("session-7" + loanid.NewSuffix("kim"))
 	loan := node.Held{Term: board, Binding: detached, Job: borrower}
 	controller := newController(lease.FreeAfter)
-	unnamed := node.Held{Term: ownership.Term{OnUncleanEnd: lease.FreeAfter, Holder: lease.Holder{Kind: lease.HolderController}}}
+	unnamed := node.Held{FreshPolicy: lease.FreeAfter, Term: ownership.Term{Holder: lease.Holder{Kind: lease.HolderController}}}
 	for name, c := range map[string]struct {
 		holds []node.Held
 		takes time.Duration
