@@ -24,16 +24,16 @@ type namedKind struct {
 func listKinds(t *testing.T, s store.Store) []namedKind {
 	b := bench{t, s}
 	return []namedKind{
-		{"scope", b.scopes()},
-		{"session", b.sessions()},
-		{"lease", b.leases()},
-		{"effect", b.effects()},
-		{"waiter", b.waiters()},
-		{"reservation", b.reservations()},
-		{"idempotency key", b.keys()},
-		{"audit line", b.auditLines()},
-		{"refusal", b.refusals()},
-		{"join token", b.joinTokens()},
+		{"scope", b.describeScopes()},
+		{"session", b.describeSessions()},
+		{"lease", b.describeLeases()},
+		{"effect", b.describeEffects()},
+		{"waiter", b.describeWaiters()},
+		{"reservation", b.describeReservations()},
+		{"idempotency key", b.describeKeys()},
+		{"audit line", b.describeAuditLines()},
+		{"refusal", b.describeRefusals()},
+		{"join token", b.describeJoinTokens()},
 	}
 }
 
@@ -42,11 +42,11 @@ type bench struct {
 	store store.Store
 }
 
-func (b bench) write(batch store.Batch, c store.Changes) error {
+func (b bench) writeChanges(batch store.Batch, c store.Changes) error {
 	return b.store.Transact(b.t.Context(), batch, func(store.Loaded) (store.Changes, error) { return c, nil })
 }
 
-func (b bench) load(batch store.Batch) (loaded store.Loaded, err error) {
+func (b bench) loadBatch(batch store.Batch) (loaded store.Loaded, err error) {
 	err = b.store.Transact(b.t.Context(), batch, func(l store.Loaded) (store.Changes, error) {
 		loaded = l
 		return store.Changes{}, nil
@@ -66,35 +66,35 @@ func onlyRow[T any](rows []T, err error) (row T, _ error) {
 	return row, err
 }
 
-func (b bench) scopes() storedRecord[lease.Record] {
+func (b bench) describeScopes() storedRecord[lease.Record] {
 	return storedRecord[lease.Record]{
 		prepare: func(first, second *lease.Record) {
 			first.State, second.State = lease.Blocked, lease.Quarantined
 			second.Scope = first.Scope
 		},
-		write: func(r lease.Record) error { return b.write(batchOf(r.Scope), store.Changes{Scopes: []lease.Record{r}}) },
+		write: func(r lease.Record) error { return b.writeChanges(batchOf(r.Scope), store.Changes{Scopes: []lease.Record{r}}) },
 		read: func(r lease.Record) (lease.Record, error) {
 			v, err := b.store.Scope(b.t.Context(), r.Scope)
 			return v.Record, err
 		},
 		load: func(r lease.Record) (lease.Record, error) {
-			l, err := b.load(batchOf(r.Scope))
+			l, err := b.loadBatch(batchOf(r.Scope))
 			return l.Scopes[r.Scope.ID()], err
 		},
 	}
 }
 
-func (b bench) sessions() storedRecord[lease.Session] {
+func (b bench) describeSessions() storedRecord[lease.Session] {
 	return storedRecord[lease.Session]{
 		prepare: func(first, second *lease.Session) {
 			first.End, second.End = lease.SessionClosed, lease.SessionRevoked
 			second.ID = first.ID
 		},
 		write: func(s lease.Session) error {
-			return b.write(store.Batch{Sessions: []string{s.ID}}, store.Changes{Sessions: []lease.Session{s}})
+			return b.writeChanges(store.Batch{Sessions: []string{s.ID}}, store.Changes{Sessions: []lease.Session{s}})
 		},
 		read: func(s lease.Session) (lease.Session, error) {
-			l, err := b.load(store.Batch{Sessions: []string{s.ID}})
+			l, err := b.loadBatch(store.Batch{Sessions: []string{s.ID}})
 			return l.Sessions[s.ID], err
 		},
 		notUpdated: WithReason("set by the registration", "Node", "Tenants", "BootID", "LockFile", "TTL", "Registered"),
@@ -102,11 +102,11 @@ func (b bench) sessions() storedRecord[lease.Session] {
 }
 
 func (b bench) writeLease(l lease.Lease) error {
-	return b.write(batchOf(l.Scope), store.Changes{Leases: []lease.Lease{l}})
+	return b.writeChanges(batchOf(l.Scope), store.Changes{Leases: []lease.Lease{l}})
 }
 
 // leases updates every field whose change lease.Validate accepts.
-func (b bench) leases() storedRecord[lease.Lease] {
+func (b bench) describeLeases() storedRecord[lease.Lease] {
 	return storedRecord[lease.Lease]{
 		prepare: func(first, second *lease.Lease) {
 			PrepareLeases(first, second)
@@ -123,7 +123,7 @@ func (b bench) leases() storedRecord[lease.Lease] {
 			return stored, err
 		},
 		load: func(l lease.Lease) (lease.Lease, error) {
-			loaded, err := b.load(batchOf(l.Scope))
+			loaded, err := b.loadBatch(batchOf(l.Scope))
 			return onlyRow(loaded.Leases[l.Scope.ID()], err)
 		},
 		notStored: Reasons{"Labels": "each response takes them from the inventory", "OnUncleanEnd": "each response takes it from the policy"},
@@ -149,7 +149,7 @@ func PrepareLeases(first, second *lease.Lease) {
 	first.Purpose, second.Purpose = lease.Work, lease.Clean
 }
 
-func (b bench) effects() storedRecord[lease.Evidence] {
+func (b bench) describeEffects() storedRecord[lease.Evidence] {
 	notUpdated := WithReason("set when the effect starts",
 		"Effect.Provider", "Effect.Operation", "Effect.Safety", "Effect.Key", "Effect.Digest", "Effect.StartedAt")
 	notStored := JournalOnly()
@@ -173,7 +173,7 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 			}))
 		},
 		write: func(e lease.Evidence) error {
-			return b.write(batchOf(e.Effect.Scope), store.Changes{Evidence: []lease.Evidence{e}})
+			return b.writeChanges(batchOf(e.Effect.Scope), store.Changes{Evidence: []lease.Evidence{e}})
 		},
 		read:       b.readEffect,
 		load:       b.loadEffect,
@@ -191,7 +191,7 @@ func (b bench) loadEffect(e lease.Evidence) (lease.Evidence, error) {
 	if e.Effect.State == effect.Reconciled {
 		return b.readEffect(e)
 	}
-	l, err := b.load(batchOf(e.Effect.Scope))
+	l, err := b.loadBatch(batchOf(e.Effect.Scope))
 	return onlyRow(l.Evidence[e.Effect.Scope.ID()], err)
 }
 
@@ -203,7 +203,7 @@ func JournalOnly() Reasons {
 		"Effect.Container", "Effect.EngineSocket")
 }
 
-func (b bench) waiters() storedRecord[waitqueue.Waiter] {
+func (b bench) describeWaiters() storedRecord[waitqueue.Waiter] {
 	batch := func(w waitqueue.Waiter) store.Batch { return store.Batch{Scopes: w.Scopes(), Waiters: []string{w.ID}} }
 	return storedRecord[waitqueue.Waiter]{
 		prepare: func(first, second *waitqueue.Waiter) {
@@ -213,16 +213,16 @@ func (b bench) waiters() storedRecord[waitqueue.Waiter] {
 			second.Asks[0].Scope = first.Asks[0].Scope
 		},
 		write: func(w waitqueue.Waiter) error {
-			return b.write(batch(w), store.Changes{Waiters: []waitqueue.Waiter{w}})
+			return b.writeChanges(batch(w), store.Changes{Waiters: []waitqueue.Waiter{w}})
 		},
 		read: func(w waitqueue.Waiter) (waitqueue.Waiter, error) {
-			l, err := b.load(batch(w))
+			l, err := b.loadBatch(batch(w))
 			return l.Waiters[w.ID], err
 		},
 	}
 }
 
-func (b bench) reservations() storedRecord[reservation.Reservation] {
+func (b bench) describeReservations() storedRecord[reservation.Reservation] {
 	batch := func(r reservation.Reservation) store.Batch { return batchOf(Must(scope.Parse(r.On))) }
 	return storedRecord[reservation.Reservation]{
 		prepare: func(first, second *reservation.Reservation) {
@@ -232,17 +232,17 @@ func (b bench) reservations() storedRecord[reservation.Reservation] {
 			second.ID, second.On = first.ID, first.On
 		},
 		write: func(r reservation.Reservation) error {
-			return b.write(batch(r), store.Changes{Promises: []reservation.Reservation{r}})
+			return b.writeChanges(batch(r), store.Changes{Promises: []reservation.Reservation{r}})
 		},
 		read: func(r reservation.Reservation) (reservation.Reservation, error) {
-			l, err := b.load(batch(r))
+			l, err := b.loadBatch(batch(r))
 			return onlyRow(l.Promises[batch(r).Scopes[0].ID()], err)
 		},
 		notUpdated: WithReason("set when it is made", "Kind", "Except", "Owner", "Why", "Cause", "Units", "Hard", "StartsAt"),
 	}
 }
 
-func (b bench) keys() storedRecord[idempotency.Record] {
+func (b bench) describeKeys() storedRecord[idempotency.Record] {
 	batch := func(r idempotency.Record) store.Batch { return store.Batch{Keys: []idempotency.Name{r.Name}} }
 	return storedRecord[idempotency.Record]{
 		prepare: func(first, second *idempotency.Record) {
@@ -250,25 +250,25 @@ func (b bench) keys() storedRecord[idempotency.Record] {
 			second.Name = first.Name
 		},
 		write: func(r idempotency.Record) error {
-			return b.write(batch(r), store.Changes{Keys: []idempotency.Record{r}})
+			return b.writeChanges(batch(r), store.Changes{Keys: []idempotency.Record{r}})
 		},
 		read: func(r idempotency.Record) (idempotency.Record, error) {
-			l, err := b.load(batch(r))
+			l, err := b.loadBatch(batch(r))
 			return l.Keys[r.Name.ID()], err
 		},
 	}
 }
 
-func (b bench) auditLines() storedRecord[lease.Audit] {
+func (b bench) describeAuditLines() storedRecord[lease.Audit] {
 	return storedRecord[lease.Audit]{
 		prepare:    func(_, _ *lease.Audit) {},
-		write:      func(a lease.Audit) error { return b.write(store.Batch{}, store.Changes{Audit: []lease.Audit{a}}) },
+		write:      func(a lease.Audit) error { return b.writeChanges(store.Batch{}, store.Changes{Audit: []lease.Audit{a}}) },
 		read:       func(a lease.Audit) (lease.Audit, error) { return onlyRow(b.store.Audit(b.t.Context(), a.Scope, 2)) },
 		insertOnly: true,
 	}
 }
 
-func (b bench) refusals() storedRecord[refusal.Record] {
+func (b bench) describeRefusals() storedRecord[refusal.Record] {
 	return storedRecord[refusal.Record]{
 		prepare: func(_, _ *refusal.Record) {},
 		write:   func(r refusal.Record) error { return b.store.PutRefusals(b.t.Context(), []refusal.Record{r}) },
@@ -283,7 +283,7 @@ func (b bench) refusals() storedRecord[refusal.Record] {
 	}
 }
 
-func (b bench) joinTokens() storedRecord[store.JoinToken] {
+func (b bench) describeJoinTokens() storedRecord[store.JoinToken] {
 	return storedRecord[store.JoinToken]{
 		prepare: func(_, _ *store.JoinToken) {},
 		write:   func(token store.JoinToken) error { return b.store.PutJoinToken(b.t.Context(), token) },
