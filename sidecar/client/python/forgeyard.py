@@ -620,7 +620,7 @@ class _Acquisition:
         self._ticket = os.urandom(16).hex()  # empty once it needs no return
         self.cancelled_at: list[str] = []
         self._result: _Message = {}  # the fields of the release that say how the block has ended
-        self.reports_result = True
+        self.reports_result = False  # there is no result before the block has begun
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
@@ -1009,7 +1009,6 @@ class _Acquisition:
     def _withdraw_request(self) -> None:
         """Leave the queue, or wait for a grant that is on its way. Without a release, that would end uncleanly."""
         with self._changed:
-            self.reports_result = False  # no work has begun
             self._changed.wait_for(self._has_response, _RELEASE_TIMEOUT)
             if not self._granted:
                 self._close()
@@ -1100,7 +1099,6 @@ class _HoldContext(Generic[_T]):
             self._acquisition.check()  # the loop may have been blocked since the grant
             return self._expose_holds(self._acquisition)
         except BaseException as error:
-            self._acquisition.reports_result = False  # no work has begun that a cancel could have interrupted
             await self.__aexit__(type(error), error, None)
             raise
 
@@ -1144,6 +1142,7 @@ class _HoldContext(Generic[_T]):
     def _expose_holds(self, acquisition: _Acquisition) -> _T:
         for held in acquisition.holds:
             _add_to_no_proxy(held.base_urls)
+        acquisition.reports_result = True
         return self._select(acquisition.holds)
 
 
