@@ -119,10 +119,13 @@ func (p *Proxy) TokenWarning(granted []ownership.Key) string {
 		callers = append(callers, others[0].Key)
 	}
 	for _, key := range callers {
+		if !p.mayOmitTokens(key, hasFence, true) {
+			continue // even all tokens fit with their signatures, so no provider needs a look
+		}
 		table := p.findTable(key)
 		for _, provider := range table.providers {
 			u := table.byName[provider.Name]
-			if p.mayOmitTokens(u, key) {
+			if p.mayOmitTokens(key, u.mayBeUsedBy, u.provider.FencingSignature) {
 				return formatTokenWarning(u)
 			}
 		}
@@ -131,12 +134,12 @@ func (p *Proxy) TokenWarning(granted []ownership.Key) string {
 }
 
 // mayOmitTokens counts the first token too, because a write can name any hold of its job.
-func (p *Proxy) mayOmitTokens(u *upstream, key ownership.Key) bool {
-	holds, _ := p.cfg.Gate.ListJobHolds(key, u.mayBeUsedBy) // a write reports a lost lease
+func (p *Proxy) mayOmitTokens(key ownership.Key, mayUse func(ownership.Term) bool, isSigned bool) bool {
+	holds, _ := p.cfg.Gate.ListJobHolds(key, mayUse) // a write reports a lost lease
 	sizes := map[string]int{}
 	for _, t := range holds {
 		if hasFence(t) {
-			sizes[t.Lease] = p.estimateTokenSize(u, t)
+			sizes[t.Lease] = p.estimateTokenSize(t, isSigned)
 		}
 	}
 	total := 0
@@ -151,9 +154,9 @@ func (p *Proxy) mayOmitTokens(u *upstream, key ownership.Key) bool {
 const signatureOverhead = 400
 
 // estimateTokenSize returns an upper bound, so that a grant need not wait for signatures.
-func (p *Proxy) estimateTokenSize(u *upstream, t ownership.Term) int {
+func (p *Proxy) estimateTokenSize(t ownership.Term, isSigned bool) int {
 	plain := len(formatFurtherToken(t, "")) + len(" ")
-	if !u.provider.FencingSignature {
+	if !isSigned {
 		return plain
 	}
 	return plain + base64.RawURLEncoding.EncodedLen(plain+len(p.cfg.Node)) + signatureOverhead
