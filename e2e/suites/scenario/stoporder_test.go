@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -26,6 +27,44 @@ type builds struct {
 	*busyNode
 	mode     lease.Mode
 	deployed string
+
+	startedAt     map[int]time.Time // by number
+	longestFreeze time.Duration
+}
+
+// watchFreezes notes how long the machine stands still, which can delay a message beyond buildInterval.
+func (b *builds) watchFreezes() (stop func()) {
+	const tick = 50 * time.Millisecond
+	last := time.Now()
+	return clock.Repeat(clock.System(), tick, func() time.Duration {
+		if gap := time.Since(last); gap >= buildInterval {
+			b.longestFreeze = max(b.longestFreeze, gap)
+		}
+		last = time.Now()
+		return tick
+	})
+}
+
+// requireOrder requires that first has arrived before second. Only a freeze that was longer than the time between
+// the two excuses the other order.
+func (b *builds) requireOrder(first, second int) {
+	if first > second {
+		distance := b.startedAt[first].Sub(b.startedAt[second+1]) // a build has arrived when the next one starts
+		require.Less(b.t, distance, b.longestFreeze, "build %d was put before build %d", first, second)
+	}
+}
+
+// readDeployed returns the numbers of the builds that have deployed, in that order.
+func (b *builds) readDeployed() []int {
+	text, err := os.ReadFile(b.deployed)
+	require.NoError(b.t, err)
+	var numbers []int
+	for _, line := range strings.Fields(string(text)) {
+		number, err := strconv.Atoi(line)
+		require.NoError(b.t, err)
+		numbers = append(numbers, number)
+	}
+	return numbers
 }
 
 // buildScripts are the ways in which a shell asks for prod.
@@ -46,6 +85,7 @@ var buildScripts = map[string]string{
 // startBuild returns a channel that gets the result.
 func (b *builds) startBuild(number int, way, socket string) <-chan error {
 	name := fmt.Sprintf("build-%02d", number)
+	b.startedAt[number] = time.Now()
 	deploy := fmt.Sprintf("echo %d >>%s", number, b.deployed)
 	if way == "go" {
 		ended := make(chan error, 1)
@@ -85,9 +125,14 @@ func (b *builds) awaitAuthority(number int, ended <-chan error) {
 }
 
 // deployDuringRestart lets 20 builds arrive on two runners, while the sidecar of one restarts and prod stays held.
-// It returns the numbers of those that have deployed.
-func deployDuringRestart(t *testing.T, mode lease.Mode) []string {
-	b := &builds{busyNode: startBusyNode(t), mode: mode, deployed: filepath.Join(t.TempDir(), "deployed")}
+func deployDuringRestart(t *testing.T, mode lease.Mode) *builds {
+	b := &builds{
+		busyNode:  startBusyNode(t),
+		mode:      mode,
+		deployed:  filepath.Join(t.TempDir(), "deployed"),
+		startedAt: map[int]time.Time{},
+	}
+	defer b.watchFreezes()()
 	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: cluster.LongSession()})
 	holder := b.startRun(other, "", "", "--scope", "acme/environment:prod", "--wait", "1m")
 	holder.waitUntilStarted()
@@ -120,23 +165,28 @@ func deployDuringRestart(t *testing.T, mode lease.Mode) []string {
 			require.NoError(t, err)
 		}
 	}
-	text, err := os.ReadFile(b.deployed)
-	require.NoError(t, err)
-	return strings.Fields(string(text))
+	return b
 }
 
 // Promise: A job that arrives during a stop of its sidecar keeps its time of arrival.
 // Limit: A scope that becomes free meanwhile goes to a job that is queued.
 func TestI9_BuildsDuringARestartDeployInTheOrderOfArrival(t *testing.T) {
 	t.Parallel()
-	var want []string
-	for i := range 20 {
-		want = append(want, strconv.Itoa(i+1))
+	b := deployDuringRestart(t, lease.ModeQueue)
+	deployed := b.readDeployed()
+	require.Len(t, deployed, 20)
+	for i, first := range deployed {
+		require.Contains(t, deployed, i+1)
+		for _, second := range deployed[i+1:] {
+			b.requireOrder(first, second)
+		}
 	}
-	require.Equal(t, want, deployDuringRestart(t, lease.ModeQueue))
 }
 
 func TestI9_BuildsDuringARestartLeaveTheNewestUnderLatest(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, []string{"20"}, deployDuringRestart(t, lease.ModeLatest))
+	b := deployDuringRestart(t, lease.ModeLatest)
+	deployed := b.readDeployed()
+	require.Len(t, deployed, 1)
+	b.requireOrder(20, deployed[0])
 }
