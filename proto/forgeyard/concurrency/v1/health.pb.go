@@ -37,6 +37,9 @@ type HealthReport struct {
 	Host           string                 `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`                                           // the name of its machine
 	DiskFull       bool                   `protobuf:"varint,9,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`                  // the disk of its data directory has no space left
 	MissingPorts   []string               `protobuf:"bytes,10,rep,name=missing_ports,json=missingPorts,proto3" json:"missing_ports,omitempty"`      // the paths in the labels of its devices that it does not see
+	DiskFailing    bool                   `protobuf:"varint,11,opt,name=disk_failing,json=diskFailing,proto3" json:"disk_failing,omitempty"`        // writes to its data directory fail for another reason, or hang
+	RestartCause   string                 `protobuf:"bytes,12,opt,name=restart_cause,json=restartCause,proto3" json:"restart_cause,omitempty"`      // as in UncleanRestart; empty: the previous process has stopped cleanly
+	Process        int64                  `protobuf:"varint,13,opt,name=process,proto3" json:"process,omitempty"`                                   // the same in all reports of one process
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -141,6 +144,27 @@ func (x *HealthReport) GetMissingPorts() []string {
 	return nil
 }
 
+func (x *HealthReport) GetDiskFailing() bool {
+	if x != nil {
+		return x.DiskFailing
+	}
+	return false
+}
+
+func (x *HealthReport) GetRestartCause() string {
+	if x != nil {
+		return x.RestartCause
+	}
+	return ""
+}
+
+func (x *HealthReport) GetProcess() int64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
+}
+
 // ReportedUncertainty is a time in which a sidecar could not rely on its session.
 type ReportedUncertainty struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -210,11 +234,13 @@ func (x *ReportedUncertainty) GetLost() bool {
 	return false
 }
 
-// NodeHealth is what the authority knows of how well a node renews its session.
+// NodeHealth is what the authority knows of whether a node can run jobs.
 type NodeHealth struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Condition string                 `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"` // silent, uncertain, flapping, slow, well or stopped.
-	Place     string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`         // The zone, rack or lab from the sidecar's configuration.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// silent, uncertain, disk-full, disk-failing, wrong-clock, crashed, stalled, rebooted, flapping, slow, recovered,
+	// store-fails, well or stopped.
+	Condition string `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"`
+	Place     string `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"` // The zone, rack or lab from the sidecar's configuration.
 	// The time since the last renewal. Absent if the node has no session.
 	RenewedAgo *durationpb.Duration `protobuf:"bytes,3,opt,name=renewed_ago,json=renewedAgo,proto3" json:"renewed_ago,omitempty"`
 	// The median duration of its recent renewals. Absent if the node has not reported.
@@ -225,6 +251,7 @@ type NodeHealth struct {
 	Uncertain     []*UncertainPeriod   `protobuf:"bytes,7,rep,name=uncertain,proto3" json:"uncertain,omitempty"` // The uncertain periods of the last hour, the oldest first.
 	Host          string               `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`           // The name of its machine.
 	Address       string               `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`     // The IP address that its last report came from.
+	Restarts      []*UncleanRestart    `protobuf:"bytes,10,rep,name=restarts,proto3" json:"restarts,omitempty"`  // Those of the last 24 hours, the oldest first.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,12 +349,72 @@ func (x *NodeHealth) GetAddress() string {
 	return ""
 }
 
+func (x *NodeHealth) GetRestarts() []*UncleanRestart {
+	if x != nil {
+		return x.Restarts
+	}
+	return nil
+}
+
+// UncleanRestart is a start of a sidecar whose previous process has not stopped cleanly.
+type UncleanRestart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"` // By the clock of the store.
+	Cause         string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`                          // crash, stall, reboot or unknown.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UncleanRestart) Reset() {
+	*x = UncleanRestart{}
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UncleanRestart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UncleanRestart) ProtoMessage() {}
+
+func (x *UncleanRestart) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UncleanRestart.ProtoReflect.Descriptor instead.
+func (*UncleanRestart) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *UncleanRestart) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *UncleanRestart) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 // UncertainPeriod is a time in which a sidecar could not rely on its session.
 type UncertainPeriod struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"` // By the clock of the store.
 	Lasted        *durationpb.Duration   `protobuf:"bytes,2,opt,name=lasted,proto3" json:"lasted,omitempty"`
-	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk or clock-event.
+	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk, clock-event or store-fails.
 	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // True if it lasted so long that the node lost its leases.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -335,7 +422,7 @@ type UncertainPeriod struct {
 
 func (x *UncertainPeriod) Reset() {
 	*x = UncertainPeriod{}
-	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -347,7 +434,7 @@ func (x *UncertainPeriod) String() string {
 func (*UncertainPeriod) ProtoMessage() {}
 
 func (x *UncertainPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -360,7 +447,7 @@ func (x *UncertainPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertainPeriod.ProtoReflect.Descriptor instead.
 func (*UncertainPeriod) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *UncertainPeriod) GetStartedAt() *timestamppb.Timestamp {
@@ -395,7 +482,7 @@ var File_forgeyard_concurrency_v1_health_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"%forgeyard/concurrency/v1/health.proto\x12\x18forgeyard.concurrency.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
+	"%forgeyard/concurrency/v1/health.proto\x12\x18forgeyard.concurrency.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x04\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\tR\x05place\x12>\n" +
 	"\rrenewal_usual\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\frenewalUsual\x12B\n" +
@@ -408,12 +495,15 @@ const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"\x04host\x18\b \x01(\tR\x04host\x12\x1b\n" +
 	"\tdisk_full\x18\t \x01(\bR\bdiskFull\x12#\n" +
 	"\rmissing_ports\x18\n" +
-	" \x03(\tR\fmissingPorts\"\x9f\x01\n" +
+	" \x03(\tR\fmissingPorts\x12!\n" +
+	"\fdisk_failing\x18\v \x01(\bR\vdiskFailing\x12#\n" +
+	"\rrestart_cause\x18\f \x01(\tR\frestartCause\x12\x18\n" +
+	"\aprocess\x18\r \x01(\x03R\aprocess\"\x9f\x01\n" +
 	"\x13ReportedUncertainty\x12+\n" +
 	"\x03ago\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03ago\x121\n" +
 	"\x06lasted\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06lasted\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
-	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xb3\x03\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xf9\x03\n" +
 	"\n" +
 	"NodeHealth\x12\x1c\n" +
 	"\tcondition\x18\x01 \x01(\tR\tcondition\x12\x14\n" +
@@ -426,7 +516,13 @@ const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"clockAhead\x12G\n" +
 	"\tuncertain\x18\a \x03(\v2).forgeyard.concurrency.v1.UncertainPeriodR\tuncertain\x12\x12\n" +
 	"\x04host\x18\b \x01(\tR\x04host\x12\x18\n" +
-	"\aaddress\x18\t \x01(\tR\aaddress\"\xa9\x01\n" +
+	"\aaddress\x18\t \x01(\tR\aaddress\x12D\n" +
+	"\brestarts\x18\n" +
+	" \x03(\v2(.forgeyard.concurrency.v1.UncleanRestartR\brestarts\"a\n" +
+	"\x0eUncleanRestart\x129\n" +
+	"\n" +
+	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\"\xa9\x01\n" +
 	"\x0fUncertainPeriod\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x121\n" +
@@ -446,36 +542,39 @@ func file_forgeyard_concurrency_v1_health_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_health_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_forgeyard_concurrency_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_forgeyard_concurrency_v1_health_proto_goTypes = []any{
 	(*HealthReport)(nil),          // 0: forgeyard.concurrency.v1.HealthReport
 	(*ReportedUncertainty)(nil),   // 1: forgeyard.concurrency.v1.ReportedUncertainty
 	(*NodeHealth)(nil),            // 2: forgeyard.concurrency.v1.NodeHealth
-	(*UncertainPeriod)(nil),       // 3: forgeyard.concurrency.v1.UncertainPeriod
-	(*durationpb.Duration)(nil),   // 4: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+	(*UncleanRestart)(nil),        // 3: forgeyard.concurrency.v1.UncleanRestart
+	(*UncertainPeriod)(nil),       // 4: forgeyard.concurrency.v1.UncertainPeriod
+	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
 }
 var file_forgeyard_concurrency_v1_health_proto_depIdxs = []int32{
-	4,  // 0: forgeyard.concurrency.v1.HealthReport.renewal_usual:type_name -> google.protobuf.Duration
-	4,  // 1: forgeyard.concurrency.v1.HealthReport.renewal_slowest:type_name -> google.protobuf.Duration
-	4,  // 2: forgeyard.concurrency.v1.HealthReport.clock_ahead:type_name -> google.protobuf.Duration
+	5,  // 0: forgeyard.concurrency.v1.HealthReport.renewal_usual:type_name -> google.protobuf.Duration
+	5,  // 1: forgeyard.concurrency.v1.HealthReport.renewal_slowest:type_name -> google.protobuf.Duration
+	5,  // 2: forgeyard.concurrency.v1.HealthReport.clock_ahead:type_name -> google.protobuf.Duration
 	1,  // 3: forgeyard.concurrency.v1.HealthReport.uncertain:type_name -> forgeyard.concurrency.v1.ReportedUncertainty
-	4,  // 4: forgeyard.concurrency.v1.HealthReport.observed:type_name -> google.protobuf.Duration
-	4,  // 5: forgeyard.concurrency.v1.HealthReport.uncertain_after:type_name -> google.protobuf.Duration
-	4,  // 6: forgeyard.concurrency.v1.ReportedUncertainty.ago:type_name -> google.protobuf.Duration
-	4,  // 7: forgeyard.concurrency.v1.ReportedUncertainty.lasted:type_name -> google.protobuf.Duration
-	4,  // 8: forgeyard.concurrency.v1.NodeHealth.renewed_ago:type_name -> google.protobuf.Duration
-	4,  // 9: forgeyard.concurrency.v1.NodeHealth.renewal_usual:type_name -> google.protobuf.Duration
-	4,  // 10: forgeyard.concurrency.v1.NodeHealth.renewal_slowest:type_name -> google.protobuf.Duration
-	4,  // 11: forgeyard.concurrency.v1.NodeHealth.clock_ahead:type_name -> google.protobuf.Duration
-	3,  // 12: forgeyard.concurrency.v1.NodeHealth.uncertain:type_name -> forgeyard.concurrency.v1.UncertainPeriod
-	5,  // 13: forgeyard.concurrency.v1.UncertainPeriod.started_at:type_name -> google.protobuf.Timestamp
-	4,  // 14: forgeyard.concurrency.v1.UncertainPeriod.lasted:type_name -> google.protobuf.Duration
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	5,  // 4: forgeyard.concurrency.v1.HealthReport.observed:type_name -> google.protobuf.Duration
+	5,  // 5: forgeyard.concurrency.v1.HealthReport.uncertain_after:type_name -> google.protobuf.Duration
+	5,  // 6: forgeyard.concurrency.v1.ReportedUncertainty.ago:type_name -> google.protobuf.Duration
+	5,  // 7: forgeyard.concurrency.v1.ReportedUncertainty.lasted:type_name -> google.protobuf.Duration
+	5,  // 8: forgeyard.concurrency.v1.NodeHealth.renewed_ago:type_name -> google.protobuf.Duration
+	5,  // 9: forgeyard.concurrency.v1.NodeHealth.renewal_usual:type_name -> google.protobuf.Duration
+	5,  // 10: forgeyard.concurrency.v1.NodeHealth.renewal_slowest:type_name -> google.protobuf.Duration
+	5,  // 11: forgeyard.concurrency.v1.NodeHealth.clock_ahead:type_name -> google.protobuf.Duration
+	4,  // 12: forgeyard.concurrency.v1.NodeHealth.uncertain:type_name -> forgeyard.concurrency.v1.UncertainPeriod
+	3,  // 13: forgeyard.concurrency.v1.NodeHealth.restarts:type_name -> forgeyard.concurrency.v1.UncleanRestart
+	6,  // 14: forgeyard.concurrency.v1.UncleanRestart.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 15: forgeyard.concurrency.v1.UncertainPeriod.started_at:type_name -> google.protobuf.Timestamp
+	5,  // 16: forgeyard.concurrency.v1.UncertainPeriod.lasted:type_name -> google.protobuf.Duration
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_health_proto_init() }
@@ -489,7 +588,7 @@ func file_forgeyard_concurrency_v1_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_health_proto_rawDesc), len(file_forgeyard_concurrency_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
