@@ -831,8 +831,10 @@ type HoldEvent struct {
 	// The sidecar keeps the hold while its caller is frozen. A caller that wakes up after its last deadline can
 	// then read the present one from Watch. It counts for the holds in more too. Not in Status.
 	OutlastsSilence bool `protobuf:"varint,1009,opt,name=outlasts_silence,json=outlastsSilence,proto3" json:"outlasts_silence,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For the user, while the request waits: why the store of the authority fails. Absent if it works.
+	StoreFailure  *string `protobuf:"bytes,1010,opt,name=store_failure,json=storeFailure,proto3,oneof" json:"store_failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
@@ -1262,6 +1264,13 @@ func (x *HoldEvent) GetOutlastsSilence() bool {
 		return x.OutlastsSilence
 	}
 	return false
+}
+
+func (x *HoldEvent) GetStoreFailure() string {
+	if x != nil && x.StoreFailure != nil {
+		return *x.StoreFailure
+	}
+	return ""
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -3255,7 +3264,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xb8\x13\n" +
+	"\x11_expected_version\"\xf5\x13\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3317,7 +3326,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bblock_id\x18\xee\a \x01(\tH\x01R\ablockId\x88\x01\x01\x12J\n" +
 	"\x13keep_alive_interval\x18\xef\a \x01(\v2\x19.google.protobuf.DurationR\x11keepAliveInterval\x12\x14\n" +
 	"\x02by\x18\xf0\a \x01(\tH\x02R\x02by\x88\x01\x01\x12*\n" +
-	"\x10outlasts_silence\x18\xf1\a \x01(\bR\x0foutlastsSilence\x1a;\n" +
+	"\x10outlasts_silence\x18\xf1\a \x01(\bR\x0foutlastsSilence\x12)\n" +
+	"\rstore_failure\x18\xf2\a \x01(\tH\x03R\fstoreFailure\x88\x01\x01\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3329,7 +3339,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
 	"\x10_fenced_requestsB\v\n" +
 	"\t_block_idB\x05\n" +
-	"\x03_by\"\x8d\x03\n" +
+	"\x03_byB\x10\n" +
+	"\x0e_store_failure\"\x8d\x03\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +

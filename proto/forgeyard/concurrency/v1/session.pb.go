@@ -2573,10 +2573,13 @@ func (x *Acquire) GetOneJob() bool {
 
 // News says that the set of the session has reached a version.
 type News struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       *SetVersion            `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	Grants        []*Answer              `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"` // to requests that have waited; they may explain only some of the change
-	Session       string                 `protobuf:"bytes,3,opt,name=session,proto3" json:"session,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version *SetVersion            `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	Grants  []*Answer              `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"` // to requests that have waited; they may explain only some of the change
+	Session string                 `protobuf:"bytes,3,opt,name=session,proto3" json:"session,omitempty"`
+	// For users: why the store of this replica fails. It comes every second while that lasts, without the other
+	// fields, and also before the response to the registration.
+	StoreFailure  string `protobuf:"bytes,1000,opt,name=store_failure,json=storeFailure,proto3" json:"store_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2628,6 +2631,13 @@ func (x *News) GetGrants() []*Answer {
 func (x *News) GetSession() string {
 	if x != nil {
 		return x.Session
+	}
+	return ""
+}
+
+func (x *News) GetStoreFailure() string {
+	if x != nil {
+		return x.StoreFailure
 	}
 	return ""
 }
@@ -4620,11 +4630,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\benclosed\x18\x95\b \x01(\bR\benclosed\x12\x19\n" +
 	"\acovered\x18\x9a\b \x01(\bR\acovered\x12\x18\n" +
 	"\aone_job\x18\x9b\b \x01(\bR\x06oneJobB\x13\n" +
-	"\x11_expected_version\"\x9a\x01\n" +
+	"\x11_expected_version\"\xc0\x01\n" +
 	"\x04News\x12>\n" +
 	"\aversion\x18\x01 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x128\n" +
 	"\x06grants\x18\x02 \x03(\v2 .forgeyard.concurrency.v1.AnswerR\x06grants\x12\x18\n" +
-	"\asession\x18\x03 \x01(\tR\asession\"\xb3\x01\n" +
+	"\asession\x18\x03 \x01(\tR\asession\x12$\n" +
+	"\rstore_failure\x18\xe8\a \x01(\tR\fstoreFailure\"\xb3\x01\n" +
 	"\x03Ask\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12\x19\n" +
