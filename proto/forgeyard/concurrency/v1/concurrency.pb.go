@@ -992,18 +992,19 @@ type ExplainScopeResponse struct {
 	Scope string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"` // The name of the scope: tenant/kind:name.
 	// free, kept (for a waiting request), granted, owned, draining, cleaning,
 	// blocked-for-reconciliation, quarantined or unknown.
-	State       string        `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Epoch       uint64        `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`                               // The present epoch of the scope.
-	Reason      string        `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`                              // Why the scope is not open.
-	Holder      *Summary      `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`                              // The present holder, if there is one.
-	DrainReason string        `protobuf:"bytes,6,opt,name=drain_reason,json=drainReason,proto3" json:"drain_reason,omitempty"` // Why the present lease is being ended.
-	Holds       []*Hold       `protobuf:"bytes,7,rep,name=holds,proto3" json:"holds,omitempty"`                                // What the holder's sidecar reports, if it is connected.
-	Recent      []*Lease      `protobuf:"bytes,8,rep,name=recent,proto3" json:"recent,omitempty"`                              // The last leases that have ended, the newest first.
-	Audit       []*AuditEntry `protobuf:"bytes,9,rep,name=audit,proto3" json:"audit,omitempty"`                                // The last entries of the audit log.
-	Advice      []string      `protobuf:"bytes,10,rep,name=advice,proto3" json:"advice,omitempty"`                             // What the caller can do, as sentences.
-	Policy      *Policy       `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
-	Queued      int32         `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"` // The number of waiting requests.
-	Queue       []*Waiting    `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`    // The first of the waiting requests.
+	State        string         `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Epoch        uint64         `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`                               // The present epoch of the scope.
+	Reason       string         `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`                              // Why the scope is not open.
+	Holder       *Summary       `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`                              // The present holder, if there is one.
+	DrainReason  string         `protobuf:"bytes,6,opt,name=drain_reason,json=drainReason,proto3" json:"drain_reason,omitempty"` // Why the present lease is being ended.
+	Holds        []*Hold        `protobuf:"bytes,7,rep,name=holds,proto3" json:"holds,omitempty"`                                // What the holder's sidecar reports, if it is connected.
+	Recent       []*Lease       `protobuf:"bytes,8,rep,name=recent,proto3" json:"recent,omitempty"`                              // The last leases that have ended, the newest first.
+	Audit        []*AuditEntry  `protobuf:"bytes,9,rep,name=audit,proto3" json:"audit,omitempty"`                                // The last entries of the audit log.
+	Advice       []string       `protobuf:"bytes,10,rep,name=advice,proto3" json:"advice,omitempty"`                             // What the caller can do, as sentences.
+	Policy       *Policy        `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
+	PolicyValues []*PolicyValue `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"` // The keys of the scope's policy that the configuration sets. Since 0.7.
+	Queued       int32          `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"`                                  // The number of waiting requests.
+	Queue        []*Waiting     `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`                                     // The first of the waiting requests.
 	// The reservations, drains and freezes of the scope that have not ended.
 	Reservations []*Reservation `protobuf:"bytes,30,rep,name=reservations,proto3" json:"reservations,omitempty"`
 	// The force releases that wait for a second person, the oldest first.
@@ -1128,6 +1129,13 @@ func (x *ExplainScopeResponse) GetAdvice() []string {
 func (x *ExplainScopeResponse) GetPolicy() *Policy {
 	if x != nil {
 		return x.Policy
+	}
+	return nil
+}
+
+func (x *ExplainScopeResponse) GetPolicyValues() []*PolicyValue {
+	if x != nil {
+		return x.PolicyValues
 	}
 	return nil
 }
@@ -1805,6 +1813,7 @@ type Decision struct {
 	MaxWait       *durationpb.Duration   `protobuf:"bytes,8,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`                                                    // The longest time that the request may wait.
 	Why           map[string]string      `protobuf:"bytes,9,rep,name=why,proto3" json:"why,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // For each key of the policy, the rule or the default that has set it.
 	PassFor       *durationpb.Duration   `protobuf:"bytes,10,opt,name=pass_for,json=passFor,proto3" json:"pass_for,omitempty"`                                                   // How long jobs for this scope alone may pass a waiting set of scopes.
+	PolicyValues  []*PolicyValue         `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"`                                  // The keys of the scope's policy that the configuration sets. Since 0.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1905,6 +1914,13 @@ func (x *Decision) GetWhy() map[string]string {
 func (x *Decision) GetPassFor() *durationpb.Duration {
 	if x != nil {
 		return x.PassFor
+	}
+	return nil
+}
+
+func (x *Decision) GetPolicyValues() []*PolicyValue {
+	if x != nil {
+		return x.PolicyValues
 	}
 	return nil
 }
@@ -4772,7 +4788,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xae\t\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xfb\t\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4785,7 +4801,8 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05audit\x18\t \x03(\v2$.forgeyard.concurrency.v1.AuditEntryR\x05audit\x12\x16\n" +
 	"\x06advice\x18\n" +
 	" \x03(\tR\x06advice\x128\n" +
-	"\x06policy\x18\v \x01(\v2 .forgeyard.concurrency.v1.PolicyR\x06policy\x12\x16\n" +
+	"\x06policy\x18\v \x01(\v2 .forgeyard.concurrency.v1.PolicyR\x06policy\x12K\n" +
+	"\rpolicy_values\x18\xf2\a \x03(\v2%.forgeyard.concurrency.v1.PolicyValueR\fpolicyValues\x12\x16\n" +
 	"\x06queued\x18\f \x01(\x05R\x06queued\x127\n" +
 	"\x05queue\x18\r \x03(\v2!.forgeyard.concurrency.v1.WaitingR\x05queue\x12I\n" +
 	"\freservations\x18\x1e \x03(\v2%.forgeyard.concurrency.v1.ReservationR\freservations\x12c\n" +
@@ -4849,7 +4866,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\fsupersedable\x18\x03 \x01(\bR\fsupersedable\x12%\n" +
 	"\x0epolicy_version\x18\x04 \x01(\x04R\rpolicyVersion\x12@\n" +
 	"\tdecisions\x18\x05 \x03(\v2\".forgeyard.concurrency.v1.DecisionR\tdecisions\x12 \n" +
-	"\vreplaceable\x18\x06 \x01(\bR\vreplaceable\"\xa6\x03\n" +
+	"\vreplaceable\x18\x06 \x01(\bR\vreplaceable\"\xf3\x03\n" +
 	"\bDecision\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12 \n" +
 	"\vrequirement\x18\x02 \x01(\tR\vrequirement\x12\x14\n" +
@@ -4861,7 +4878,8 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\bmax_wait\x18\b \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x12=\n" +
 	"\x03why\x18\t \x03(\v2+.forgeyard.concurrency.v1.Decision.WhyEntryR\x03why\x124\n" +
 	"\bpass_for\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationR\apassFor\x1a6\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\apassFor\x12K\n" +
+	"\rpolicy_values\x18\xf2\a \x03(\v2%.forgeyard.concurrency.v1.PolicyValueR\fpolicyValues\x1a6\n" +
 	"\bWhyEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\x01\n" +
@@ -5204,14 +5222,15 @@ var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 	(*Effect)(nil),                     // 69: forgeyard.concurrency.v1.Effect
 	(*Summary)(nil),                    // 70: forgeyard.concurrency.v1.Summary
 	(*Hold)(nil),                       // 71: forgeyard.concurrency.v1.Hold
-	(*Waiting)(nil),                    // 72: forgeyard.concurrency.v1.Waiting
-	(*Reservation)(nil),                // 73: forgeyard.concurrency.v1.Reservation
-	(*ReportedEffect)(nil),             // 74: forgeyard.concurrency.v1.ReportedEffect
-	(*Answer)(nil),                     // 75: forgeyard.concurrency.v1.Answer
-	(*ClosedState)(nil),                // 76: forgeyard.concurrency.v1.ClosedState
-	(*Evidence)(nil),                   // 77: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),                 // 78: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyRecord)(nil),          // 79: forgeyard.concurrency.v1.IdempotencyRecord
+	(*PolicyValue)(nil),                // 72: forgeyard.concurrency.v1.PolicyValue
+	(*Waiting)(nil),                    // 73: forgeyard.concurrency.v1.Waiting
+	(*Reservation)(nil),                // 74: forgeyard.concurrency.v1.Reservation
+	(*ReportedEffect)(nil),             // 75: forgeyard.concurrency.v1.ReportedEffect
+	(*Answer)(nil),                     // 76: forgeyard.concurrency.v1.Answer
+	(*ClosedState)(nil),                // 77: forgeyard.concurrency.v1.ClosedState
+	(*Evidence)(nil),                   // 78: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),                 // 79: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyRecord)(nil),          // 80: forgeyard.concurrency.v1.IdempotencyRecord
 }
 var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	64,  // 0: forgeyard.concurrency.v1.GetStatusResponse.time_pause_remaining:type_name -> google.protobuf.Duration
@@ -5235,117 +5254,119 @@ var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	65,  // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
 	20,  // 19: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
 	16,  // 20: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
-	72,  // 21: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
-	73,  // 22: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	13,  // 23: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
-	64,  // 24: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
-	72,  // 25: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
-	74,  // 26: forgeyard.concurrency.v1.ExplainScopeResponse.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	64,  // 27: forgeyard.concurrency.v1.ExplainScopeResponse.reopens_in:type_name -> google.protobuf.Duration
-	12,  // 28: forgeyard.concurrency.v1.ExplainScopeResponse.brief:type_name -> forgeyard.concurrency.v1.Brief
-	67,  // 29: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	67,  // 30: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	72,  // 31: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	64,  // 32: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	64,  // 33: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	64,  // 34: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	64,  // 35: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	64,  // 36: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	64,  // 37: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
-	19,  // 38: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	64,  // 39: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	63,  // 40: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	64,  // 41: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	67,  // 42: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	75,  // 43: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	75,  // 44: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	64,  // 45: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	27,  // 46: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
-	30,  // 47: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	67,  // 48: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	67,  // 49: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	64,  // 50: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	67,  // 51: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	67,  // 52: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	20,  // 53: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	64,  // 54: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	76,  // 55: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	77,  // 56: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	64,  // 57: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	75,  // 58: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	77,  // 59: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	78,  // 60: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	75,  // 61: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	73,  // 62: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	67,  // 63: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	67,  // 64: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	64,  // 65: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	73,  // 66: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	67,  // 67: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	64,  // 68: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	73,  // 69: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	73,  // 70: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	79,  // 71: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	79,  // 72: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,   // 73: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,   // 74: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,   // 75: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,   // 76: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10,  // 77: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	17,  // 78: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	14,  // 79: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	21,  // 80: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	23,  // 81: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	43,  // 82: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	45,  // 83: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	47,  // 84: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	49,  // 85: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	25,  // 86: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	28,  // 87: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	31,  // 88: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	33,  // 89: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	35,  // 90: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	39,  // 91: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	37,  // 92: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	51,  // 93: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	53,  // 94: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	55,  // 95: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	57,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	59,  // 97: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	61,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	41,  // 99: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,   // 100: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,   // 101: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,   // 102: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,   // 103: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11,  // 104: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	18,  // 105: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	15,  // 106: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	22,  // 107: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	24,  // 108: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	44,  // 109: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	46,  // 110: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	48,  // 111: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	50,  // 112: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	26,  // 113: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	29,  // 114: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	32,  // 115: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	34,  // 116: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	36,  // 117: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	40,  // 118: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	38,  // 119: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	52,  // 120: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	54,  // 121: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	56,  // 122: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	58,  // 123: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	60,  // 124: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	62,  // 125: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	42,  // 126: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	100, // [100:127] is the sub-list for method output_type
-	73,  // [73:100] is the sub-list for method input_type
-	73,  // [73:73] is the sub-list for extension type_name
-	73,  // [73:73] is the sub-list for extension extendee
-	0,   // [0:73] is the sub-list for field type_name
+	72,  // 21: forgeyard.concurrency.v1.ExplainScopeResponse.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
+	73,  // 22: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
+	74,  // 23: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	13,  // 24: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
+	64,  // 25: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
+	73,  // 26: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
+	75,  // 27: forgeyard.concurrency.v1.ExplainScopeResponse.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	64,  // 28: forgeyard.concurrency.v1.ExplainScopeResponse.reopens_in:type_name -> google.protobuf.Duration
+	12,  // 29: forgeyard.concurrency.v1.ExplainScopeResponse.brief:type_name -> forgeyard.concurrency.v1.Brief
+	67,  // 30: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	67,  // 31: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	73,  // 32: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	64,  // 33: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	64,  // 34: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	64,  // 35: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	64,  // 36: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	64,  // 37: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	64,  // 38: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	19,  // 39: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
+	64,  // 40: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	63,  // 41: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	64,  // 42: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	72,  // 43: forgeyard.concurrency.v1.Decision.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
+	67,  // 44: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	76,  // 45: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	76,  // 46: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	64,  // 47: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	27,  // 48: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
+	30,  // 49: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	67,  // 50: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	67,  // 51: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	64,  // 52: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	67,  // 53: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	67,  // 54: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	20,  // 55: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	64,  // 56: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	77,  // 57: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	78,  // 58: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	64,  // 59: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	76,  // 60: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	78,  // 61: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	79,  // 62: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	76,  // 63: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	74,  // 64: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	67,  // 65: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	67,  // 66: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 67: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	74,  // 68: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	67,  // 69: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 70: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	74,  // 71: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	74,  // 72: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	80,  // 73: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	80,  // 74: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,   // 75: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,   // 76: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,   // 77: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,   // 78: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10,  // 79: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	17,  // 80: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	14,  // 81: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	21,  // 82: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	23,  // 83: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	43,  // 84: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	45,  // 85: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	47,  // 86: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	49,  // 87: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	25,  // 88: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	28,  // 89: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	31,  // 90: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	33,  // 91: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	35,  // 92: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	39,  // 93: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	37,  // 94: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	51,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	53,  // 96: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	55,  // 97: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	57,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	59,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	61,  // 100: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	41,  // 101: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,   // 102: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,   // 103: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,   // 104: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,   // 105: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11,  // 106: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	18,  // 107: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	15,  // 108: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	22,  // 109: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	24,  // 110: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	44,  // 111: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	46,  // 112: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	48,  // 113: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	50,  // 114: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	26,  // 115: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	29,  // 116: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	32,  // 117: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	34,  // 118: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	36,  // 119: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	40,  // 120: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	38,  // 121: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	52,  // 122: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	54,  // 123: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	56,  // 124: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	58,  // 125: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	60,  // 126: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	62,  // 127: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	42,  // 128: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	102, // [102:129] is the sub-list for method output_type
+	75,  // [75:102] is the sub-list for method input_type
+	75,  // [75:75] is the sub-list for extension type_name
+	75,  // [75:75] is the sub-list for extension extendee
+	0,   // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }

@@ -1472,7 +1472,8 @@ type Evidence struct {
 	// Of a closed scope: the effects that have succeeded or failed, the newest first. They show how far a job
 	// got, and cannot be resolved. Those of earlier jobs are included, and some are in effects too.
 	Finished      []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
-	Verdict       *Verdict          `protobuf:"bytes,1001,opt,name=verdict,proto3" json:"verdict,omitempty"` // How a closed scope gets open again. Only the operator API sets it, since 0.7.
+	Verdict       *Verdict          `protobuf:"bytes,1001,opt,name=verdict,proto3" json:"verdict,omitempty"`                               // How a closed scope gets open again. Only the operator API sets it, since 0.7.
+	PolicyValues  []*PolicyValue    `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"` // The keys of the scope's policy that the configuration sets. Since 0.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1570,6 +1571,74 @@ func (x *Evidence) GetVerdict() *Verdict {
 	return nil
 }
 
+func (x *Evidence) GetPolicyValues() []*PolicyValue {
+	if x != nil {
+		return x.PolicyValues
+	}
+	return nil
+}
+
+// PolicyValue is one key of the policy of a scope, with the value that is in force.
+type PolicyValue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`       // The key as a rule names it, such as max_hold.
+	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`   // The value as a rule would write it, such as 2h0m0s.
+	Source        string                 `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"` // The path in the configuration that sets it, such as policy.rules[0].
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PolicyValue) Reset() {
+	*x = PolicyValue{}
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PolicyValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PolicyValue) ProtoMessage() {}
+
+func (x *PolicyValue) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PolicyValue.ProtoReflect.Descriptor instead.
+func (*PolicyValue) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PolicyValue) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *PolicyValue) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *PolicyValue) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
 // ClosedState is the stored state of a scope.
 type ClosedState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1596,7 +1665,7 @@ type ClosedState struct {
 
 func (x *ClosedState) Reset() {
 	*x = ClosedState{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1677,7 @@ func (x *ClosedState) String() string {
 func (*ClosedState) ProtoMessage() {}
 
 func (x *ClosedState) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1690,7 @@ func (x *ClosedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosedState.ProtoReflect.Descriptor instead.
 func (*ClosedState) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ClosedState) GetScope() string {
@@ -1704,7 +1773,7 @@ type Checklist struct {
 
 func (x *Checklist) Reset() {
 	*x = Checklist{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1785,7 @@ func (x *Checklist) String() string {
 func (*Checklist) ProtoMessage() {}
 
 func (x *Checklist) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1798,7 @@ func (x *Checklist) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checklist.ProtoReflect.Descriptor instead.
 func (*Checklist) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Checklist) GetNeedOutcome() []string {
@@ -1782,7 +1851,7 @@ type Closure struct {
 
 func (x *Closure) Reset() {
 	*x = Closure{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +1863,7 @@ func (x *Closure) String() string {
 func (*Closure) ProtoMessage() {}
 
 func (x *Closure) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +1876,7 @@ func (x *Closure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Closure.ProtoReflect.Descriptor instead.
 func (*Closure) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Closure) GetCause() string {
@@ -1917,7 +1986,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +1998,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2011,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Verdict) GetStep() string {
@@ -2001,7 +2070,7 @@ type ReportedEffect struct {
 
 func (x *ReportedEffect) Reset() {
 	*x = ReportedEffect{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2013,7 +2082,7 @@ func (x *ReportedEffect) String() string {
 func (*ReportedEffect) ProtoMessage() {}
 
 func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2026,7 +2095,7 @@ func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedEffect.ProtoReflect.Descriptor instead.
 func (*ReportedEffect) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReportedEffect) GetEffect() *Effect {
@@ -2230,7 +2299,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
-	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xe4\x03\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xb1\x04\n" +
 	"\bEvidence\x12;\n" +
 	"\x05scope\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ClosedStateR\x05scope\x127\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06holder\x12=\n" +
@@ -2240,7 +2309,12 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\x12\x1b\n" +
 	"\tmay_check\x18\a \x01(\bR\bmayCheck\x12E\n" +
 	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\x12<\n" +
-	"\averdict\x18\xe9\a \x01(\v2!.forgeyard.concurrency.v1.VerdictR\averdict\"\xe6\x02\n" +
+	"\averdict\x18\xe9\a \x01(\v2!.forgeyard.concurrency.v1.VerdictR\averdict\x12K\n" +
+	"\rpolicy_values\x18\xf2\a \x03(\v2%.forgeyard.concurrency.v1.PolicyValueR\fpolicyValues\"M\n" +
+	"\vPolicyValue\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xe6\x02\n" +
 	"\vClosedState\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -2304,7 +2378,7 @@ func file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Holder)(nil),                // 0: forgeyard.concurrency.v1.Holder
 	(*Origin)(nil),                // 1: forgeyard.concurrency.v1.Origin
@@ -2319,81 +2393,83 @@ var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Effect)(nil),                // 10: forgeyard.concurrency.v1.Effect
 	(*Resolution)(nil),            // 11: forgeyard.concurrency.v1.Resolution
 	(*Evidence)(nil),              // 12: forgeyard.concurrency.v1.Evidence
-	(*ClosedState)(nil),           // 13: forgeyard.concurrency.v1.ClosedState
-	(*Checklist)(nil),             // 14: forgeyard.concurrency.v1.Checklist
-	(*Closure)(nil),               // 15: forgeyard.concurrency.v1.Closure
-	(*Verdict)(nil),               // 16: forgeyard.concurrency.v1.Verdict
-	(*ReportedEffect)(nil),        // 17: forgeyard.concurrency.v1.ReportedEffect
-	nil,                           // 18: forgeyard.concurrency.v1.Lease.LabelsEntry
-	nil,                           // 19: forgeyard.concurrency.v1.Lease.MarksEntry
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
-	(*Reservation)(nil),           // 22: forgeyard.concurrency.v1.Reservation
-	(*Taker)(nil),                 // 23: forgeyard.concurrency.v1.Taker
+	(*PolicyValue)(nil),           // 13: forgeyard.concurrency.v1.PolicyValue
+	(*ClosedState)(nil),           // 14: forgeyard.concurrency.v1.ClosedState
+	(*Checklist)(nil),             // 15: forgeyard.concurrency.v1.Checklist
+	(*Closure)(nil),               // 16: forgeyard.concurrency.v1.Closure
+	(*Verdict)(nil),               // 17: forgeyard.concurrency.v1.Verdict
+	(*ReportedEffect)(nil),        // 18: forgeyard.concurrency.v1.ReportedEffect
+	nil,                           // 19: forgeyard.concurrency.v1.Lease.LabelsEntry
+	nil,                           // 20: forgeyard.concurrency.v1.Lease.MarksEntry
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
+	(*Reservation)(nil),           // 23: forgeyard.concurrency.v1.Reservation
+	(*Taker)(nil),                 // 24: forgeyard.concurrency.v1.Taker
 }
 var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 0: forgeyard.concurrency.v1.Lease.holder:type_name -> forgeyard.concurrency.v1.Holder
-	20, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
-	20, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
-	21, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
-	20, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
-	21, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
+	21, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
+	21, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
+	22, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
+	21, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
+	22, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
 	0,  // 6: forgeyard.concurrency.v1.Lease.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	1,  // 7: forgeyard.concurrency.v1.Lease.origin:type_name -> forgeyard.concurrency.v1.Origin
-	20, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
-	18, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
-	19, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
-	20, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
+	21, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
+	19, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
+	20, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
+	21, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
 	0,  // 12: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	20, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	21, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	21, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	22, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
 	1,  // 15: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	20, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	21, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
 	4,  // 17: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
 	3,  // 18: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
 	5,  // 19: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	21, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	21, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	22, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	22, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
 	4,  // 22: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	22, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	23, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	21, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
-	20, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	21, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	23, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	24, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	22, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
+	21, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	22, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
 	0,  // 28: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
 	8,  // 29: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
 	5,  // 30: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	21, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	22, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
 	1,  // 32: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
 	0,  // 33: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	20, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	21, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
 	1,  // 35: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	20, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	20, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	20, // 38: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
-	13, // 39: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	21, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	21, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	21, // 38: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
+	14, // 39: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
 	4,  // 40: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
 	4,  // 41: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	17, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	17, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	16, // 44: forgeyard.concurrency.v1.Evidence.verdict:type_name -> forgeyard.concurrency.v1.Verdict
-	15, // 45: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	14, // 46: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
-	21, // 47: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
-	20, // 48: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 49: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 50: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 51: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	16, // 52: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
-	10, // 53: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	20, // 54: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 55: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	20, // 56: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	18, // 42: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	18, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	17, // 44: forgeyard.concurrency.v1.Evidence.verdict:type_name -> forgeyard.concurrency.v1.Verdict
+	13, // 45: forgeyard.concurrency.v1.Evidence.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
+	16, // 46: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	15, // 47: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
+	22, // 48: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
+	21, // 49: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 50: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 51: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 52: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	17, // 53: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
+	10, // 54: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 55: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 56: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 57: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
@@ -2411,7 +2487,7 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_lease_proto_rawDesc), len(file_forgeyard_concurrency_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
