@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
@@ -78,7 +79,7 @@ func TestKeysStopAHandoverToAnOlderRelease(t *testing.T) {
 	require.ErrorContains(t, east.handOver("*", "west"), "acme (idempotency keys: 1")
 	done, err := east.Nodes.CompleteKey(t.Context(), n.caller, idempotency.CompleteRequest{Caller: n.key("v1"), Attempt: begun.Record.Attempt, Outcome: idempotency.Outcome{State: idempotency.Succeeded}})
 	require.NoError(t, err)
-	require.ErrorContains(t, east.handOver("acme/*", "west"), "kept until "+done.Record.KeepUntil.Format(time.RFC3339))
+	require.ErrorContains(t, east.handOver("acme/*", "west"), "kept until "+moment.Format(done.Record.KeepUntil.UTC()))
 
 	east.move(europe, "west")
 	refused := west.node("n").beginKey("v1")

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -133,7 +134,7 @@ func TestS16_AStandbyWarnsOfACopyThatFallsBehind(t *testing.T) {
 	}
 	east.restart()
 	c.pass(time.Minute)
-	require.Contains(t, west.firstWarning(), "copied up to "+west.domain(acme).CopiedUntil.Format(time.RFC3339))
+	require.Contains(t, west.firstWarning(), "copied up to "+moment.Format(west.domain(acme).CopiedUntil.UTC()))
 }
 
 func TestS16_APollCarriesOnlyWhatHasChanged(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
@@ -70,7 +71,7 @@ func (n Node) Transient() bool { return n.OneJob && n.State == NodeAdmitted && n
 func (n Node) Refuses(c Certificate) string {
 	switch {
 	case n.State == NodeRevoked || n.State == NodeRemoved:
-		return fmt.Sprintf("node %s was %s by %s on %s: %s", n.Name, n.State, n.ChangedBy, n.ChangedAt.Format(time.RFC3339), n.Reason)
+		return fmt.Sprintf("node %s was %s by %s on %s: %s", n.Name, n.State, n.ChangedBy, moment.Format(n.ChangedAt.UTC()), n.Reason)
 	case c.IssuedAt.Before(n.AdmitFrom):
 		return fmt.Sprintf("node %s was removed, so this certificate is rejected permanently", n.Name)
 	}

@@ -2,6 +2,8 @@ package domain
 
 import (
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // TakeOver is an operator's statement that another site is down (S8).
@@ -87,7 +89,7 @@ func (e *stateEdit) takeOverDomain(r Row, t TakeOver) error {
 	if r.Pause.ID == e.f.Nonce {
 		r.Unseen = g
 		r.Last.Generation = g
-		e.addEvent(TakenOver, r.Pattern, t.By, "with generation %d, the other site is down since %s: %s", g, t.DownSince.UTC().Format(time.RFC3339), t.Why)
+		e.addEvent(TakenOver, r.Pattern, t.By, "with generation %d, the other site is down since %s: %s", g, moment.Format(t.DownSince.UTC()), t.Why)
 	}
 	r.Generation = g
 	r.Handover = Handover{}

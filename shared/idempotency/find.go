@@ -2,9 +2,9 @@ package idempotency
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // Caller is a process that asks about a key, with the request that it has.
@@ -31,7 +31,7 @@ func findRecordForCaller(f lease.Facts, c Case, r Caller) (Change, Record, *Answ
 	}
 	ch, rec := markUnknownIfOwnerLost(f, c)
 	if rec.State != "" && !matchesNameAndDigest(rec, r) {
-		return ch, Record{}, &Answer{Code: Conflict, Detail: "the idempotency key was used for another request, at " + rec.BegunAt.Format(time.RFC3339)}
+		return ch, Record{}, &Answer{Code: Conflict, Detail: "the idempotency key was used for another request, at " + moment.Format(rec.BegunAt.UTC())}
 	}
 	return ch, rec, nil
 }
@@ -91,7 +91,7 @@ func recordToAnswer(rec Record) Answer {
 	a := Answer{Record: &rec}
 	switch rec.State {
 	case InProgress:
-		a.Code, a.Detail = Running, fmt.Sprintf("node %s has been executing it since %s", rec.Node, rec.BegunAt.Format(time.RFC3339))
+		a.Code, a.Detail = Running, fmt.Sprintf("node %s has been executing it since %s", rec.Node, moment.Format(rec.BegunAt.UTC()))
 	case Succeeded, FailedTerminal:
 		a.Code = Replayed
 	case Unknown:

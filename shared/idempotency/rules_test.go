@@ -20,7 +20,7 @@ func TestI7_OneCallerExecutesAndTheOthersAreTold(t *testing.T) {
 	for _, a := range []idempotency.Answer{b.begin("b", "A2"), b.begin("a", "A3"), b.begin("b", "A1"), b.inspect("b")} {
 		requireCode(t, idempotency.Running, a)
 		require.Equal(t, "a", a.Record.Node)
-		require.Contains(t, a.Detail, "node a has been executing it since 2026-06-01T12:00:00Z")
+		require.Contains(t, a.Detail, "node a has been executing it since 2026-06-01 12:00:00 UTC")
 	}
 	requireCode(t, idempotency.NotOwner, b.complete("b", "A2", succeeded("r-2")))
 	requireCode(t, idempotency.NotOwner, b.complete("b", "A1", succeeded("r-2")))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // AcquireRequest asks for one scope. It is never stored: the authority makes it from a waiter each time that
@@ -387,7 +388,7 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	ch.Audit = append(ch.Audit, f.auditRollback(r, rec, l)...)
 	a := Answer{Code: Acquired, Lease: &l, Epoch: e, Version: s.Version(f.Generation), Reservation: limitedBy}
 	if limitedBy != nil {
-		a.Detail = "the lease ends no later than " + l.MaxUntil.Format(time.RFC3339) + ": " + limitedBy.String()
+		a.Detail = "the lease ends no later than " + moment.Format(l.MaxUntil.UTC()) + ": " + limitedBy.String()
 	}
 	return ch, a
 }

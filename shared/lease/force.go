@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -256,7 +257,7 @@ func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, line
 	}
 	detail := fmt.Sprintf("nothing was released: this scope needs two operators. "+
 		"The request of %s is recorded until %s. Another operator confirms it with: %s",
-		own.Actor, own.Until.UTC().Format(time.RFC3339), own.Command())
+		own.Actor, moment.Format(own.Until.UTC()), own.Command())
 	return ch, Answer{Code: Rejected, Reason: SecondPersonNeeded, Epoch: c.Scope.Epoch, Detail: detail}
 }
 

@@ -90,7 +90,7 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 	}
 	rec := after.Scope
 	rec.Epoch = k.Epoch
-	reason := fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, k.MaxUntil.Format(time.RFC3339))
+	reason := fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, moment.Format(k.MaxUntil.UTC()))
 	line := f.newAuditLine("node "+a.Lease.Node, ActionKept, k, reason)
 	a.Epoch = k.Epoch
 	a.Holder = f.Summarize(k, Session{})
@@ -145,7 +145,7 @@ func (f Facts) endKeepIfDue(p Policy, c Case, k Lease) Change {
 	case c.Scope.State != Open:
 		return f.endKeep(p, c, k, ScopeClosed, Authority, c.Scope.Reason)
 	case f.isPastMaxUntil(k, Session{}):
-		return f.endKeep(p, c, k, RanOut, Authority, "no job of the pipeline came until "+k.MaxUntil.Format(time.RFC3339))
+		return f.endKeep(p, c, k, RanOut, Authority, "no job of the pipeline came until "+moment.Format(k.MaxUntil.UTC()))
 	}
 	return Change{}
 }

@@ -132,7 +132,7 @@ func TestALeaseEndsBeforeAHardReservationAndIsToldSo(t *testing.T) {
 	require.Equal(t, lease.Acquired, a.Code)
 	require.Equal(t, until, a.Lease.MaxUntil)
 	require.Equal(t, "r", a.Reservation.ID)
-	require.Contains(t, a.Detail, "the lease ends no later than 2026-06-01T12:59:57Z: reserved for lab from 2026-06-01 13:00:00 UTC")
+	require.Contains(t, a.Detail, "the lease ends no later than 2026-06-01 12:59:57 UTC: reserved for lab from 2026-06-01 13:00:00 UTC")
 	require.Equal(t, lease.Claimed, b.claimLease("a", "1", a.Epoch).Code)
 	longer := b.applyChange(lease.Renew(b.facts, b.policy, b.c, b.leaseRef("a", "1", a.Epoch), 3*time.Hour))
 	require.Equal(t, until, longer.Lease.MaxUntil, "no renewal reaches into it")

@@ -63,7 +63,7 @@ func (e *BusyError) Error() string {
 		alive = "silent"
 	}
 	text := fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; its node is %s",
-		e.Scope, h.Holder, h.Node, h.Epoch, h.Since.Format("15:04:05 MST"), alive)
+		e.Scope, h.Holder, h.Node, h.Epoch, moment.Format(h.Since), alive)
 	if !h.Until.IsZero() {
 		text += "; its lease is due to end at " + moment.Format(h.Until)
 	}
@@ -163,7 +163,7 @@ type RunningError struct {
 }
 
 func (e *RunningError) Error() string {
-	return plaintext.Visible(fmt.Sprintf("%s: node %s has been executing it since %s (attempt %s)", e.Key, e.Node, e.Since.Format("15:04:05 MST"), e.Attempt))
+	return plaintext.Visible(fmt.Sprintf("%s: node %s has been executing it since %s (attempt %s)", e.Key, e.Node, moment.Format(e.Since), e.Attempt))
 }
 
 // ConflictError is returned when the key was used for another request.

@@ -129,7 +129,7 @@ func ExampleBusyError() {
 		fmt.Println("ask", busy.Holder.Node)
 	}
 	// Output:
-	// acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; its node is alive
+	// acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 2025-01-02 15:04:05 UTC; its node is alive
 	// ask node-b
 }
 

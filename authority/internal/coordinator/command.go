@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // maxCommandClockSkew is how far a caller's clock may run ahead of the authority's.
@@ -41,12 +42,12 @@ func checkCommandID(id string, now time.Time, keep time.Duration) error {
 	}
 	made := ulid.Time(parsed.Time())
 	if made.After(now.Add(maxCommandClockSkew)) {
-		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", made.UTC().Format(time.RFC3339))}
+		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", moment.Format(made.UTC()))}
 	}
 	// Half of the retention is left as a margin, so that a result is never
 	// deleted while its id still passes.
 	if now.Sub(made) > keep/2 {
-		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; use a new one", errTooOld, id, made.UTC().Format(time.RFC3339), keep)
+		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; use a new one", errTooOld, id, moment.Format(made.UTC()), keep)
 	}
 	return nil
 }

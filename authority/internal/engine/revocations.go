@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
@@ -13,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // ChangeNode is store.Fleet.ChangeNode, and keeps the decision for a recovery. If From equals To it keeps
@@ -108,7 +108,7 @@ func (k *Restrictions) replayRemoval(ctx context.Context, d recovery.NodeDecisio
 	if after.AdmitFrom.Equal(before.AdmitFrom) {
 		return nil
 	}
-	removedAt := d.At.UTC().Format(time.RFC3339)
+	removedAt := moment.Format(d.At.UTC())
 	reason := fmt.Sprintf("the node was removed by %s on %s, so its earlier certificates stay rejected", d.By, removedAt)
 	line := lease.Audit{Actor: lease.Authority, Action: restriction.ActionRestored, Node: d.Name, Reason: reason}
 	return k.store.PutNodeDecision(ctx, before, after, line)

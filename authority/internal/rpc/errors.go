@@ -23,6 +23,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
@@ -129,5 +130,5 @@ func formatRefusal(scope string, a lease.Answer) string {
 	if h.Node != "" {
 		text += " on node " + h.Node
 	}
-	return fmt.Sprintf("%s with epoch %d since %s", text, h.Epoch, h.Since.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("%s with epoch %d since %s", text, h.Epoch, moment.Format(h.Since.UTC()))
 }

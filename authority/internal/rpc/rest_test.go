@@ -170,5 +170,5 @@ func TestAScopeThatAPersonHasClaimedIsRefusedInAWholeSentence(t *testing.T) {
 	got := b.sendRaw("admin", "POST", "/v1/concurrency/reconcile", `{"scope":"`+prod+`","reason":"me too"}`, "Idempotency-Key", "k")
 	require.EqualValues(t, codes.FailedPrecondition, got.body["code"])
 	require.Equal(t, "busy", got.body["reason"])
-	require.Regexp(t, `^acme/environment:prod: busy; held by person:sre with epoch \d+ since \S+$`, got.body["detail"])
+	require.Regexp(t, `^acme/environment:prod: busy; held by person:sre with epoch \d+ since \S+ \S+ UTC$`, got.body["detail"])
 }

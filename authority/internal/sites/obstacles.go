@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -348,7 +349,7 @@ func (k keyStats) describe(more bool) string {
 	}
 	text := fmt.Sprintf("idempotency keys: %s%d", atLeast, k.all)
 	if !k.until.IsZero() {
-		text += ", kept until " + atLeast + k.until.UTC().Format(time.RFC3339)
+		text += ", kept until " + atLeast + moment.Format(k.until.UTC())
 	}
 	if k.open > 0 {
 		text += fmt.Sprintf(", %d of them without an outcome, which are kept until they have one", k.open)

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -187,9 +188,9 @@ func describeHandoverTimeout(r domain.Row, now time.Time) string {
 	last := r.TimedOut
 	switch {
 	case r.Handover.Timeout > 0:
-		return "; the handover times out at " + r.Handover.Deadline().UTC().Format(time.RFC3339)
+		return "; the handover times out at " + moment.Format(r.Handover.Deadline().UTC())
 	case last.To != "" && now.Sub(last.Deadline()) < timeoutShownFor:
-		at := last.Deadline().UTC().Format(time.RFC3339)
+		at := moment.Format(last.Deadline().UTC())
 		return fmt.Sprintf("; the handover to %s timed out after %s, at %s", last.To, last.Timeout, at)
 	}
 	return ""
@@ -203,7 +204,7 @@ func remoteDomainCondition(r domain.Row) (Condition, string) {
 		return Arriving, "handed to this site, which asks " + r.Site + " for it"
 	case r.Last.Action == domain.TakenOver:
 		by := strings.TrimPrefix(r.Last.By, access.PersonPrefix)
-		return Elsewhere, fmt.Sprintf("taken over %s by %s", r.Last.At.UTC().Format(time.RFC3339), by)
+		return Elsewhere, fmt.Sprintf("taken over %s by %s", moment.Format(r.Last.At.UTC()), by)
 	}
 	return Elsewhere, "ok"
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // TakeOver is an operator's statement that no replica of another site has reached its database
@@ -123,7 +124,7 @@ func (s *Service) checkSitesAreDown(ctx context.Context, r domaincache.Records, 
 	}
 	if r.Now.Sub(t.DownSince) < s.cfg.DownFor {
 		return domain.Refuse(domain.StillUp, "down since %s: the other site must have been down for %s, and it is %s",
-			t.DownSince.UTC().Format(time.RFC3339), s.cfg.DownFor, r.Now.UTC().Format(time.RFC3339))
+			moment.Format(t.DownSince.UTC()), s.cfg.DownFor, moment.Format(r.Now.UTC()))
 	}
 	return nil
 }

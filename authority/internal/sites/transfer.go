@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -187,7 +188,7 @@ func describeCopy(until time.Time) string {
 	if until.IsZero() {
 		return "no freezes, drains, ordinals or keys were copied from the other site"
 	}
-	return "the freezes, drains, ordinals and keys of the other site were copied up to " + until.UTC().Format(time.RFC3339)
+	return "the freezes, drains, ordinals and keys of the other site were copied up to " + moment.Format(until.UTC())
 }
 
 // checkJoinLeavesNothing fails if this site has state in a domain that it does not own after a join.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // Record is the restore marker of a replica: the last state of its database that it has seen.
@@ -47,7 +48,7 @@ func (r Record) compareWithDatabase(f Found, live time.Duration) markerCompariso
 	case f.Commits == nil:
 		c.doubt = "the restore marker file is too old"
 	case f.Newest != nil && f.Newest.Sub(r.At) > live:
-		c.doubt = fmt.Sprintf("the restore marker file is from %s, other replicas worked until %s", r.At.Format(time.RFC3339), f.Newest.UTC().Format(time.RFC3339))
+		c.doubt = fmt.Sprintf("the restore marker file is from %s, other replicas worked until %s", moment.Format(r.At.UTC()), moment.Format(f.Newest.UTC()))
 	}
 	return c
 }

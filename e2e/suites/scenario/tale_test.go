@@ -51,7 +51,6 @@ func (a *transcript) normalizedText() string {
 	text := a.text.String()
 	for _, r := range []struct{ what, by string }{
 		{`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d( UTC|Z)?`, "TIME"},
-		{`\b\d\d:\d\d:\d\d UTC`, "TIME"},
 		{`\b[0-9A-HJKMNP-TV-Z]{26}\b`, "ID"},
 		{`\b\d{18}\b|\b\d+·\d+`, "EPOCH"},
 		{`\b(demo|sh)-\d+`, "$1-PID"},

@@ -44,7 +44,7 @@ func (e *refusedError) Error() string {
 	busy := ev.GetReason() == string(ownership.Refused) || ev.GetReason() == string(ownership.WaitTimeout)
 	if h := ev.GetHolder(); h != nil && busy {
 		text = fmt.Sprintf("%s is held by %s:%s on node %s with epoch %d since %s",
-			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), h.GetSince().AsTime().Format("15:04:05 MST"))
+			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), moment.Format(h.GetSince().AsTime()))
 		if h.GetAlive() {
 			text += "; its node is alive"
 		} else {

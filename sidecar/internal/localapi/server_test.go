@@ -140,7 +140,7 @@ func TestFC85_RefusalNamesHolderEpochSinceLivenessAndWhatToDo(t *testing.T) {
 		Message string `json:"message"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(text), &problem))
-	require.Equal(t, "acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; "+
+	require.Equal(t, "acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 2025-01-02 15:04:05 UTC; "+
 		"its node is alive. Wait for it (wait), or see `forgeyard explain acme/environment:prod`", problem.Message)
 }
 

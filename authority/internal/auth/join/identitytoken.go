@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/jwtclaims"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -70,7 +71,7 @@ func (t identityToken) isSignedBy(keys []jose.JSONWebKey) bool {
 
 // timeProblem returns why the token is not valid at now, or "".
 func (t identityToken) timeProblem(now time.Time) string {
-	format := func(at time.Time) string { return at.UTC().Format(time.RFC3339) }
+	format := func(at time.Time) string { return moment.Format(at.UTC()) }
 	switch c := t.standard; {
 	case c.Expiry == nil:
 		return "it has no expiry (claim exp); use a token that expires, in Kubernetes a projected one"

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
@@ -151,7 +152,7 @@ func (c *Coordinator) checkNodeMayEnrol(ctx context.Context, name string, tenant
 func (c *Coordinator) recordEnrolment(ctx context.Context, a admission) error {
 	detail := "for " + strings.Join(a.node.Tenants, ", ") + a.detail
 	if end := a.before.Certificate.ExpiresAt; end.After(c.cfg.Clock.Now()) {
-		detail += "; it has a certificate until " + end.Format(time.RFC3339)
+		detail += "; it has a certificate until " + moment.Format(end.UTC())
 	}
 	err := c.cfg.Store.Record(ctx, lease.Audit{Actor: a.actor, Action: "node-enrolled", Node: a.node.Name, Reason: detail})
 	if err != nil {
@@ -178,7 +179,7 @@ func (c *Coordinator) Expired(caller Caller) error {
 	if end.IsZero() || c.cfg.Clock.Now().Before(end) {
 		return nil
 	}
-	return fmt.Errorf("%w: the certificate of node %s expired on %s; enrol the node again", ErrCertificateExpired, caller.Node, end.UTC().Format(time.RFC3339))
+	return fmt.Errorf("%w: the certificate of node %s expired on %s; enrol the node again", ErrCertificateExpired, caller.Node, moment.Format(end.UTC()))
 }
 
 // Outdated reports whether the node's certificate was signed by another key

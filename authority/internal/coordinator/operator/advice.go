@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -263,7 +264,7 @@ func forceReleaseCommandLine(x Explanation) string {
 	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", x.Scope, x.Holder.Epoch)
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return moment.Format(t.UTC()) }
 
 // advisePipelineKeep is for a scope that a pipeline keeps between two of its jobs.
 func advisePipelineKeep(x Explanation) advice {

@@ -142,7 +142,7 @@ func formatOptionalTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return t.UTC().Format(time.RFC3339)
+	return formatTime(t)
 }
 
 // AuditChain tells how far the audit log is chained, and what the last verification of this

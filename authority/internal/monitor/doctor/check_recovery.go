@@ -7,6 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // dataLossShown is how long the doctor names what a data loss may have lost.
@@ -18,7 +19,7 @@ func checkDataLoss(f *facts) verdict {
 	if loss := f.rules.DataLoss; loss != nil && f.Now.Sub(loss.At).Abs() < dataLossShown {
 		const lost = "The database lost data at %s. Possibly lost: revocations, uses of join tokens, freezes, drains, blocks, quarantines and ordinals that only a replica knew " +
 			"which has not come back with its files. Reservations and new join tokens from after the copy are lost."
-		v.addFinding(Warning, lost, loss.At.UTC().Format(time.RFC3339)).
+		v.addFinding(Warning, lost, moment.Format(loss.At.UTC())).
 			setAdvice("Compare what the replicas have restored with what operators decided, and repeat what is missing.", cliPrefix+"audit --action restriction-restored")
 	}
 	if err := f.restrictions.MarkerErr; err != nil {

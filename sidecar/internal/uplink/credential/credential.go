@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // Issued is what an authority gave for a key.
@@ -207,7 +208,7 @@ func (c *Credential) Problem() string {
 	if c.pair.Leaf == nil || c.cfg.Clock.Now().Before(c.pair.Leaf.NotAfter) {
 		return ""
 	}
-	return fmt.Sprintf("the certificate of node %s expired on %s", c.cfg.Node, c.pair.Leaf.NotAfter.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("the certificate of node %s expired on %s", c.cfg.Node, moment.Format(c.pair.Leaf.NotAfter.UTC()))
 }
 
 // remainingValidity is how long the certificate is still valid; negative when it is not.
@@ -256,7 +257,7 @@ func (c *Credential) checkIssued(got Issued, key crypto.Signer) error {
 		return errors.New("it is of another key")
 	}
 	if now := c.cfg.Clock.Now(); !now.Before(leaf.NotAfter) {
-		return fmt.Errorf("it ended on %s, and this node's clock says %s", leaf.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+		return fmt.Errorf("it ended on %s, and this node's clock says %s", moment.Format(leaf.NotAfter.UTC()), moment.Format(now.UTC()))
 	}
 	c.mu.Lock()
 	former := c.pair.Leaf

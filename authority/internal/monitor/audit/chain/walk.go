@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // The actions of the lines that a replica writes when links are gone that it has seen.
@@ -150,7 +151,7 @@ func (w *Walk) reportInserted(line store.AuditLine) {
 }
 
 func (w *Walk) checkLine(e entry, head header, line *store.AuditLine) {
-	at := func() string { return time.Unix(e.at, 0).UTC().Format(time.RFC3339) }
+	at := func() string { return moment.Format(time.Unix(e.at, 0).UTC()) }
 	switch {
 	case line == nil && e.at < w.lapsed:
 	case line == nil:
@@ -173,6 +174,6 @@ func (w *Walk) countIntactLine(line store.AuditLine, head header) {
 	case ActionTailLost:
 		w.LostTail = line.Seq
 	case ActionTailRemoved:
-		w.Report(TailRemoved, line.Seq, "the end of the log was removed before line %d of %s", line.Seq, line.At.Format(time.RFC3339))
+		w.Report(TailRemoved, line.Seq, "the end of the log was removed before line %d of %s", line.Seq, moment.Format(line.At.UTC()))
 	}
 }

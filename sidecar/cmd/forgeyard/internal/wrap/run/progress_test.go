@@ -85,7 +85,7 @@ func TestAWaitingRunSaysWhoHoldsTheScopeAndForHowLong(t *testing.T) {
 		var out bytes.Buffer
 		p := &waitProgress{out: &out, clock: stoppedClock{now: holder.Since.Add(3 * time.Minute)}, request: scopeRequest{wait: time.Hour}}
 		p.handleEvent(client.Event{Successor: holder, Place: ownership.Place{Request: "R", Position: 1, Usual: usual}})
-		require.Equal(t, "forgeyard: waiting up to 1h: "+prod+" is held by run:7 on node node-b with epoch 4 since 09:00:00 UTC; its node is alive; "+
+		require.Equal(t, "forgeyard: waiting up to 1h: "+prod+" is held by run:7 on node node-b with epoch 4 since 2030-01-01 09:00:00 UTC; its node is alive; "+
 			"started by dev-1, https://ci.example.com/7; "+want+"; next in the queue\n", out.String())
 	}
 }
