@@ -12,6 +12,7 @@ func TestPeopleCanTypeBothFormsAndGuardsOnlyOne(t *testing.T) {
 	t.Parallel()
 	const e = epoch.Epoch(101038<<epoch.CounterBits + 15)
 	require.Equal(t, "101038·15", e.Short())
+	require.Equal(t, "101038.15", e.Dotted())
 	for _, text := range []string{"101038·15", "101038.15", e.String()} {
 		got, err := epoch.ParseTyped(text)
 		require.NoError(t, err)

@@ -198,14 +198,14 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 		return refuse(NotKept, "the scope is not kept for %s, so others may have changed it", r.Lineage)
 	case r.Expected == nil && p.Requirement == Optimistic && r.Purpose == Work:
 		return refuse(InvalidRequest,
-			"expected_version is missing: an optimistic scope needs the epoch that you have read while it was free; the present one is %d",
+			"expected_version is missing: an optimistic scope needs the epoch that you have read while it was free; the present epoch is %d",
 			c.Scope.Epoch)
 	case r.Expected != nil && *r.Expected > c.Scope.Epoch:
 		return refuse(VersionConflict,
-			"expected_version %d: the scope has never had this epoch; the present one is %d",
+			"expected_version %d: the scope has never had this epoch; the present epoch is %d",
 			*r.Expected, c.Scope.Epoch)
 	case r.Expected != nil && !c.isUnchangedSince(*r.Expected, r):
-		format := "expected_version %d: the scope was held again after you read this epoch; the present one is %d"
+		format := "expected_version %d: the scope was held again after you read this epoch; the present epoch is %d"
 		if p.Requirement == Optimistic {
 			// A retry with the present epoch alone would pass, and lose the other job's change.
 			format += ". Read the epoch and your data again when `forgeyard explain` shows that the scope is free"

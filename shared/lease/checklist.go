@@ -90,7 +90,7 @@ func (k Checklist) Command(r Record) string { return k.formatCommand(r, r.Epoch.
 
 // ShortCommand is Command with the short epoch, in the form that every keyboard has.
 func (k Checklist) ShortCommand(r Record) string {
-	return k.formatCommand(r, fmt.Sprintf("%d.%d", r.Epoch.Generation(), r.Epoch.Counter()))
+	return k.formatCommand(r, r.Epoch.Dotted())
 }
 
 func (k Checklist) formatCommand(r Record, epoch string) string {

@@ -130,7 +130,7 @@ func (f Facts) grantDelegation(p Policy, c Case, s Session, r DelegationRequest)
 	d.Holder = newDelegationHolder(first)
 	d.Epoch = last
 	ch.Scope.Epoch = last
-	line := f.newAuditLine("node "+s.Node, "scope-delegated", *d, fmt.Sprintf("epochs %d to %d", first, last-1))
+	line := f.newAuditLine("node "+s.Node, "scope-delegated", *d, fmt.Sprintf("from epoch %d to epoch %d", first, last-1))
 	ch.Audit = append(ch.Audit, line)
 	return ch, true
 }

@@ -17,10 +17,10 @@ func TestAVersionConflictSaysWhetherAnybodyWasFaster(t *testing.T) {
 		has, expected epoch.Epoch
 		want          string
 	}{
-		{0, 77, "expected_version 77: the scope has never had this epoch; the present one is 0"},
-		{5, 6, "expected_version 6: the scope has never had this epoch; the present one is 5"},
-		{5, 4, "expected_version 4: the scope was held again after you read this epoch; the present one is 5"},
-		{5, 0, "expected_version 0: the scope was held again after you read this epoch; the present one is 5"},
+		{0, 77, "expected_version 77: the scope has never had this epoch; the present epoch is 0"},
+		{5, 6, "expected_version 6: the scope has never had this epoch; the present epoch is 5"},
+		{5, 4, "expected_version 4: the scope was held again after you read this epoch; the present epoch is 5"},
+		{5, 0, "expected_version 0: the scope was held again after you read this epoch; the present epoch is 5"},
 		{5, 5, ""},
 	} {
 		b := setup(t)

@@ -111,7 +111,7 @@ func (s *shell) pasteBlock(commands, output string) {
 	}
 }
 
-var epochInPage = regexp.MustCompile(`\d{15,}|\d+·\d+`)
+var epochInPage = regexp.MustCompile(`\d{15,}|\d{6,}\.\d+`)
 
 // waitForLine waits for a line after an offset of the screen. In the line, "..." stands for any
 // text and an epoch for any epoch. Background jobs print in no fixed order, and also into the
@@ -119,7 +119,7 @@ var epochInPage = regexp.MustCompile(`\d{15,}|\d+·\d+`)
 func (s *shell) waitForLine(offset int, line string) {
 	s.t.Helper()
 	pattern := strings.ReplaceAll(regexp.QuoteMeta(line), `\.\.\.`, `.*`)
-	want := regexp.MustCompile(epochInPage.ReplaceAllLiteralString(pattern, `[\d·]+`) + "\n")
+	want := regexp.MustCompile(epochInPage.ReplaceAllLiteralString(pattern, `[\d.]+`) + "\n")
 	isPrinted := poll.Until(waitTimeout, 20*time.Millisecond, func() bool { return want.MatchString(s.readScreen()[offset:]) })
 	require.True(s.t, isPrinted, "the page shows a line that was not printed: %s\n\n%s", line, s.readScreen())
 }

@@ -39,7 +39,7 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 		return string(out)
 	}
 	require.Contains(t, forgeyard("concurrency", "explain", "prod"), `"prod"`)
-	require.Contains(t, forgeyard("concurrency", "force-release", mergeTarget, "--epoch", "7", "--reason", "x"), epoch.Epoch(hold.GetEpoch()).Short())
+	require.Contains(t, forgeyard("concurrency", "force-release", mergeTarget, "--epoch", "7", "--reason", "x"), epoch.Epoch(hold.GetEpoch()).Dotted())
 
 	base := strings.TrimPrefix(hold.GetBaseUrls()["plans"], "http://"+s.Proxy)
 	for name, tc := range map[string]struct{ request, status, refusal string }{

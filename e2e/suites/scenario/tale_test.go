@@ -52,7 +52,7 @@ func (a *transcript) normalizedText() string {
 	for _, r := range []struct{ what, by string }{
 		{`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d( UTC|Z)?`, "TIME"},
 		{`\b[0-9A-HJKMNP-TV-Z]{26}\b`, "ID"},
-		{`\b\d{18}\b|\b\d+·\d+`, "EPOCH"},
+		{`\b\d{18}\b|\b\d{5,}\.\d+`, "EPOCH"},
 		{`\b(demo|sh)-\d+`, "$1-PID"},
 		{`\b127(\.\d+){3}:\d+`, "ADDRESS"},
 		{`\b59m[\d.]+s`, "1h0m0s"}, // some of the hour is over

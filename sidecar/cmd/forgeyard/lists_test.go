@@ -94,6 +94,6 @@ func TestForceReleaseTakesTheShortFormOfAnEpoch(t *testing.T) {
 	for text, want := range map[string]int{"1·7": cli.ExitRefused, "1.7": cli.ExitRefused, "1,7": cli.ExitUsage} {
 		code, _, errOut := forgeyard(t, "concurrency", "force-release", prod, "--epoch", text, "--reason", "r", "--config", config)
 		require.Equal(t, want, code, errOut)
-		require.Contains(t, errOut, map[int]string{cli.ExitRefused: "epoch 1·7:", cli.ExitUsage: "such as 101038.15"}[want])
+		require.Contains(t, errOut, map[int]string{cli.ExitRefused: "epoch 1.7:", cli.ExitUsage: "such as 101038.15"}[want])
 	}
 }

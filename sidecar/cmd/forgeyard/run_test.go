@@ -45,7 +45,7 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 		reason string
 	}{
 		"busy for the whole wait": {busy, []string{"--wait", "300ms"}, nil, cli.ExitWaitTimeout,
-			"forgeyard: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1·1 since 2025-01-02 15:04:05 UTC; its node is alive. " +
+			"forgeyard: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1.1 since 2025-01-02 15:04:05 UTC; its node is alive. " +
 				"Wait longer (--wait), or see `forgeyard explain ID`", "wait-timeout"},
 		"busy without a wait": {busy, nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
 		"others go first": {func(t *testing.T, s *sidecartest.Sidecar) {

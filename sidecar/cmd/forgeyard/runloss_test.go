@@ -55,11 +55,11 @@ func TestFC27_LossEndsTheCommandAndSaysToWhom(t *testing.T) {
 		holder string
 	}{
 		"superseded": {func(a *sidecartest.Authority) { a.Preempt(parse(t, prod)) }, cli.ExitSuperseded,
-			"forgeyard: acme/environment:prod with epoch 1·1 was lost: superseded (by deployment:web-42); deployment:web-42 on node node-b holds it with epoch 1·2", "superseded", "deployment:web-42"},
+			"forgeyard: acme/environment:prod with epoch 1.1 was lost: superseded (by deployment:web-42); deployment:web-42 on node node-b holds it with epoch 1.2", "superseded", "deployment:web-42"},
 		"revoked": {func(a *sidecartest.Authority) { a.ForceRelease(parse(t, prod), "sre01", "the rack is on fire") }, cli.ExitLost,
-			"forgeyard: acme/environment:prod with epoch 1·1 was lost: revoked (released by person:sre01: the rack is on fire)", "revoked", ""},
+			"forgeyard: acme/environment:prod with epoch 1.1 was lost: revoked (released by person:sre01: the rack is on fire)", "revoked", ""},
 		"expired": {func(a *sidecartest.Authority) { a.ExpireLeases() }, cli.ExitLost,
-			"forgeyard: acme/environment:prod with epoch 1·1 was lost: expired (the session went silent for longer than its ttl)", "expired", ""},
+			"forgeyard: acme/environment:prod with epoch 1.1 was lost: expired (the session went silent for longer than its ttl)", "expired", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -150,7 +150,7 @@ func TestFC25_CommandThatObeysTermInTimeEndsWithTheCodeOfALossToo(t *testing.T) 
 			s.BeginOutage()
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code, "a runner must not take half a job for a whole one")
-			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1·1 could not be confirmed (not confirmed by the authority in time): "+
+			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1.1 could not be confirmed (not confirmed by the authority in time): "+
 				"the command got TERM before the hard deadline, and has ended", line)
 			require.Equal(t, "authority-unreachable", p.status().Reason)
 			require.Equal(t, name == "in order", *p.status().CommandExitCode == 0)

@@ -56,7 +56,7 @@ func TestFC27_TheLossOfOneScopeEndsTheCommandAndGivesTheOthersBack(t *testing.T)
 	s.Authority.ForceRelease(parse(t, fleet), "sre01", "it hangs")
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code)
-	require.Contains(t, line, "acme/runner-fleet:big with epoch 1·1 was lost: revoked")
+	require.Contains(t, line, "acme/runner-fleet:big with epoch 1.1 was lost: revoked")
 	for r := released(t, s); r.Scope != parse(t, prod); r = released(t, s) {
 	}
 }
@@ -118,7 +118,7 @@ func TestWaitingIsToldInOneLineUntilSomethingChanges(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	holder := s.Authority.Occupy(parse(t, prod))
 	first := startRun(t, s.Socket, []string{"--wait", "10m", "--patient"}, "true")
-	require.Regexp(t, "is held by deployment:web-42 on node node-b with epoch 1·1 since 2025-01-02 15:04:05 UTC; its node is alive; .*next in the queue", first.hear(first.errs))
+	require.Regexp(t, "is held by deployment:web-42 on node node-b with epoch 1.1 since 2025-01-02 15:04:05 UTC; its node is alive; .*next in the queue", first.hear(first.errs))
 	second := startRun(t, s.Socket, []string{"--wait", "10m", "--patient"}, "true")
 	require.Regexp(t, `; number 2 in the queue, after run:true-\d+ \(came 0s earlier\)$`, second.hear(second.errs))
 	require.NoError(t, first.cmd.Process.Signal(syscall.SIGINT))

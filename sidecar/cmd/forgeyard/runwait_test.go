@@ -27,7 +27,7 @@ func TestFC25_InterruptWhileWaitingEndsAtOnceAndStartsNothing(t *testing.T) {
 			s.Authority.Occupy(parse(t, prod))
 			mark := filepath.Join(t.TempDir(), "ran")
 			p := startRun(t, s.Socket, []string{"--wait", "10m"}, "touch", mark)
-			require.Regexp(t, "^forgeyard: waiting up to 10m: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1·1 since 2025-01-02 15:04:05 UTC; its node is alive; held for [0-9hms]+; next in the queue$", p.hear(p.errs))
+			require.Regexp(t, "^forgeyard: waiting up to 10m: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1.1 since 2025-01-02 15:04:05 UTC; its node is alive; held for [0-9hms]+; next in the queue$", p.hear(p.errs))
 			elapsed := sidecartest.StartStopwatch(t)
 			require.NoError(t, p.cmd.Process.Signal(signal))
 			code, line := p.end()
@@ -70,7 +70,7 @@ func TestFC25_CtrlCOnATerminalEndsTheWaitAndLeavesACleanLine(t *testing.T) {
 	mark := filepath.Join(t.TempDir(), "ran")
 	// The shell stays: what is written just before a session ends can be lost.
 	o := startOnTerminal(t, "sh", "-c", `trap : INT; "$@"; echo code $?; read name`, "sh", "env", "TERM=xterm", "CI=", self, "run", "--socket", s.Socket, "--scope", prod, "--wait", "2h", "--", "touch", mark)
-	o.see("waiting up to 2h: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1·1 since 2025-01-02 15:04:05 UTC; its node is alive")
+	o.see("waiting up to 2h: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1.1 since 2025-01-02 15:04:05 UTC; its node is alive")
 	o.see("the command has not been started; press Ctrl-C to give up, or see `forgeyard explain ")
 	o.see("forgeyard: next in the queue")
 	o.types("\x03")

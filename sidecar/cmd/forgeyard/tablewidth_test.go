@@ -171,6 +171,7 @@ func TestTables_FitTheTerminal(t *testing.T) {
 			shown := fmt.Sprintf("%s at %d columns:\n%s", command, width, strings.Join(screen, "\n"))
 			require.True(t, slices.ContainsFunc(screen, isTableLine), shown)
 			require.NotContains(t, shown, fmt.Sprint("epoch ", longEpoch))
+			require.NotContains(t, shown, "·")
 			for _, line := range screen {
 				if isTableLine(line) {
 					require.LessOrEqual(t, utf8.RuneCountInString(line), width, shown)
@@ -255,7 +256,7 @@ func TestExplain_EndsWithTheCommandOnATerminal(t *testing.T) {
 	config := serveService(t, blockedWithHistory{})
 	screen := readScreen(t, 80, "explain", prod, "--config", config)
 	require.Less(t, len(screen), 24)
-	require.Equal(t, prod+" is blocked-for-reconciliation (epoch 101038·15)", screen[0])
+	require.Equal(t, prod+" is blocked-for-reconciliation (epoch 101038.15)", screen[0])
 	require.Equal(t, 1, strings.Count(strings.Join(screen, "\n"), "was cancelled"))
 	require.Equal(t, "  forgeyard reopen "+prod+" --epoch 101038.15 --seen TEXT", screen[len(screen)-1])
 

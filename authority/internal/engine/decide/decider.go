@@ -286,7 +286,7 @@ func checkWitnessesNotAhead(f lease.Facts, cmds []Command, loaded store.Loaded) 
 			found = &AheadError{
 				Witness: max(g, loaded.Generation),
 				Stored:  loaded.Generation,
-				Detail:  fmt.Sprintf("%s has epoch %d, the store %d", w.Scope, w.Epoch, stored),
+				Detail:  fmt.Sprintf("%s has epoch %d, and the store has epoch %d", w.Scope, w.Epoch, stored),
 			}
 		}
 	}

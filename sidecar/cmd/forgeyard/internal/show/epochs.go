@@ -21,11 +21,7 @@ func ShortenEpochs(message string) string {
 		if !isLikely || !endsWithEpochLabel(words[:i]) {
 			continue
 		}
-		short := e.Short()
-		if words[i-1] == "--epoch" {
-			short = strings.Replace(short, "·", ".", 1) // every keyboard has the dot
-		}
-		words[i] = short + words[i][len(digits):]
+		words[i] = e.Dotted() + words[i][len(digits):]
 	}
 	return strings.Join(words, " ")
 }
@@ -35,7 +31,8 @@ func endsWithEpochLabel(words []string) bool {
 	if last > 0 && words[last] == "is" {
 		last--
 	}
-	return strings.TrimLeft(words[last], "(-") == "epoch"
+	label := strings.TrimLeft(words[last], "(-")
+	return label == "epoch" || label == "expected_version"
 }
 
 // formatShortEpoch leaves a number as it is that was never an epoch, such as 0 or a typing error.
@@ -43,5 +40,5 @@ func formatShortEpoch(e epoch.Epoch) string {
 	if e.Generation() == 0 || e.Generation() > epoch.MaxGeneration {
 		return e.String()
 	}
-	return e.Short()
+	return e.Dotted()
 }

@@ -29,7 +29,7 @@ func newBlockedTable(width int, reason string) *Grid {
 func TestFit_MovesSentencesAndLastColumnsBelowTheRow(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `SCOPE                  EPOCH      NODE
-acme/environment:prod  101038·15  東京-1
+acme/environment:prod  101038.15  東京-1
     why: the job was cancelled during a rollout. Run
       `+"`forgeyard explain acme/environment:prod`"+`
     request: 01JF8Z6M000000000000000001
@@ -52,7 +52,7 @@ func TestFit_LosesNothingAtAnyWidth(t *testing.T) {
 			require.LessOrEqual(t, measureWidth(strings.TrimSuffix(line, "\n")), width, text)
 		}
 		require.Contains(t, strings.Join(strings.Fields(text), ""), strings.ReplaceAll(reason, " ", ""))
-		for _, whole := range []string{"acme/environment:prod", "101038·15", "01JF8Z6M000000000000000001", "https://ci.example.com/jobs/4711"} {
+		for _, whole := range []string{"acme/environment:prod", "101038.15", "01JF8Z6M000000000000000001", "https://ci.example.com/jobs/4711"} {
 			require.Contains(t, text, whole)
 		}
 	}
@@ -90,8 +90,9 @@ func TestParagraph_WrapsASentenceThatBeginsWithOurName(t *testing.T) {
 func TestShortenEpochs_ChangesOnlyEpochs(t *testing.T) {
 	t.Parallel()
 	for message, want := range map[string]string{
-		"prod is free (epoch 1099511627783)":          "prod is free (epoch 1·7)",
-		"its last epoch is 1099511627783.":            "its last epoch is 1·7.",
+		"prod is free (epoch 1099511627783)":          "prod is free (epoch 1.7)",
+		"expected_version 1099511627783: too old":     "expected_version 1.7: too old",
+		"its last epoch is 1099511627783.":            "its last epoch is 1.7.",
 		"reopen prod --epoch 1099511627783 --seen x":  "reopen prod --epoch 1.7 --seen x",
 		"rows before epoch 1767225600000 are bad":     "rows before epoch 1767225600000 are bad",
 		"epoch 7, ordinal 1099511627783":              "epoch 7, ordinal 1099511627783",
