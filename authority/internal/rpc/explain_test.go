@@ -200,6 +200,9 @@ func TestExplain_BriefHasTheNextCommandAndNotTheReason(t *testing.T) {
 	}
 	x := explain()
 	require.Equal(t, fmt.Sprintf(`forgeyard force-release %s --epoch %d --reason "<why>"`, prod, x.GetEpoch()), x.GetBrief().GetCommand())
+	inOrder := strings.Join(x.GetBrief().GetAdvice(), "\n") + " " + x.GetBrief().GetCommand()
+	require.Equal(t, strings.Join(x.GetAdvice(), "\n"), inOrder, "no consequence comes before its proposal")
+	require.Regexp(t, `since \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC`, inOrder)
 
 	b.expire()
 	x = explain()

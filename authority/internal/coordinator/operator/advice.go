@@ -112,10 +112,13 @@ func adviseOwned(x Explanation) advice {
 		out = append(out, "The holder has not claimed the grant yet, so nothing runs under it. An unclaimed grant ends after "+x.Policy.ClaimTimeout.String()+".")
 	}
 	out = append(out, describeSidecarReport(x)...)
-	return append(plainAdvice(out...),
-		sentence{text: "Wait until the holder releases the scope."},
-		sentence{text: "If the holder is stuck, end its lease:", command: forceReleaseCommandLine(x)},
-		sentence{text: "After a force-release the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired." + mayBlockWarning(x)})
+	out = append(out, "Wait until the holder releases the scope.")
+	const ifStuck = "If the holder is stuck, a force-release ends its lease. " +
+		"The scope is then granted again when the holder's sidecar has stopped its requests, or when its session has expired."
+	return append(plainAdvice(out...), sentence{
+		text:    ifStuck + mayBlockWarning(x) + " To end the lease:",
+		command: forceReleaseCommandLine(x),
+	})
 }
 
 // describePlannedEnd is for a lease that was acquired for a time, such as the loan of a device.
@@ -272,8 +275,11 @@ func advisePipelineKeep(x Explanation) advice {
 	return advice{
 		{text: fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s. Nothing runs under the keep.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until))},
 		{text: "Wait until that job has ended, or until the keep has expired."},
-		{text: "If the pipeline will not continue, end the keep:", command: forceReleaseCommandLine(x)},
-		{text: "After a force-release the scope is free at once, and a job of that pipeline with --if-kept is refused."},
+		{
+			text: "If the pipeline will not continue, a force-release frees the scope at once. " +
+				"A job of that pipeline with --if-kept is then refused. To end the keep:",
+			command: forceReleaseCommandLine(x),
+		},
 	}
 }
 

@@ -13,7 +13,8 @@ type sentence struct {
 	isRepeat bool   // of the reason, the queue or the last holders
 }
 
-// advice is a list of sentences. A Brief ends with the first one that has a command.
+// advice is a list of sentences. A Brief ends with the first one that has a command. So that sentence
+// has to name the consequences of its command itself: a later one would be read before it.
 type advice []sentence
 
 func plainAdvice(texts ...string) advice {
