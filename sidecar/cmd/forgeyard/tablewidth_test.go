@@ -212,7 +212,7 @@ func TestTables_NoneIsLeftOut(t *testing.T) {
 
 func TestTables_SayWhoseJobItIs(t *testing.T) {
 	t.Parallel()
-	withJobs := []string{"leases", "scopes", "devices", "waiters", "blocked", "effects", "audit *", "explain", "evidence", "domains overlap", "sidecar status"}
+	withJobs := []string{"leases", "scopes", "devices", "waiters", "effects", "audit *", "explain", "evidence", "domains overlap", "sidecar status"}
 	for _, command := range listTableCommands(t) {
 		hasJobs := slices.ContainsFunc(withJobs, func(name string) bool { return strings.HasPrefix(command, name) })
 		if hasJobs && !strings.Contains(command, "--wide") {
@@ -220,6 +220,53 @@ func TestTables_SayWhoseJobItIs(t *testing.T) {
 			require.Contains(t, screen, "job: started by ada, "+longLink, command)
 		}
 	}
+}
+
+func TestTables_NodesAndBlockedHaveOneLineForEachRow(t *testing.T) {
+	t.Parallel()
+	config := serveLongValues(t)
+	for command, header := range map[string]string{
+		"nodes":          "^NODE +HEALTH ",
+		"nodes --health": "^NODE +HEALTH ",
+		"blocked":        "^SCOPE +REOPENS IN ",
+	} {
+		screen := readScreen(t, 100, append(strings.Fields(command), "--config", config)...)
+		require.Regexp(t, header, screen[0])
+		require.Contains(t, screen[2], "add `| cat` for", "it follows the only row")
+	}
+}
+
+// tenBlocked lists nine scopes that reopen by themselves, and then one that needs a check.
+type tenBlocked struct{ scripted }
+
+func (tenBlocked) ListBlocked(context.Context, *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
+	timed := &pb.ClosedState{
+		Scope:     longScope,
+		Reason:    longReason,
+		ReopensIn: durationpb.New(250 * time.Second),
+		Closure:   &pb.Closure{Verdict: &pb.Verdict{Step: "await-time"}},
+	}
+	unchecked := &pb.ClosedState{
+		Scope:  prod,
+		Reason: longReason,
+		Closure: &pb.Closure{
+			Last:    &pb.Lease{Origin: &pb.Origin{By: "ada"}},
+			Verdict: &pb.Verdict{Step: "check-provider", Command: "forgeyard reopen " + prod},
+		},
+	}
+	return &pb.ListBlockedResponse{Scopes: append(slices.Repeat([]*pb.ClosedState{timed}, 9), unchecked)}, nil
+}
+
+func TestBlocked_FitsTenScopesOnOneScreen(t *testing.T) {
+	t.Parallel()
+	screen := readScreen(t, 100, "blocked", "--config", serveService(t, tenBlocked{}))
+	require.Less(t, len(screen), 24)
+	require.Regexp(t, "^"+prod+` +\(check-provider\)`, screen[1])
+	for _, row := range screen[2:11] {
+		require.Regexp(t, "^"+longScope+" +4m10s", row)
+	}
+	require.Contains(t, screen, "  its job: started by ada")
+	require.Contains(t, screen, "  forgeyard reopen "+prod)
 }
 
 // blockedWithHistory explains a blocked scope with a queue and a history.

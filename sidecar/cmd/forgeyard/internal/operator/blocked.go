@@ -88,29 +88,67 @@ func compareByUrgency(a, b *pb.ClosedState) int {
 	return cmp.Or(cmp.Compare(len(y.GetCalls()), len(x.GetCalls())), cmp.Compare(y.GetWaiting(), x.GetWaiting()), cmp.Compare(y.GetTurnedAway(), x.GetTurnedAway()))
 }
 
-// writeBlockedRows keeps the released columns first.
+// writeBlockedRows keeps the released columns first. Only a terminal gets REOPENS IN.
 func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState, knowsQueues bool) {
-	g.Header("SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY")
-	for _, s := range scopes {
-		c := s.GetClosure()
-		if c == nil {
-			g.Row(s.GetScope(), s.GetState(), epoch.Epoch(s.GetEpoch()), s.GetReason())
-			continue
+	titles := []any{"SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY"}
+	if !g.IsTerminal() {
+		g.Header(titles...)
+		for _, s := range scopes {
+			g.Row(listBlockedCells(s, knowsQueues)...)
 		}
-		calls := fmt.Sprint(len(c.GetCalls())) + show.Yes(len(c.GetUnreportedNodes()) > 0, " known", "")
-		waiting, turnedAway := show.Yes(knowsQueues, fmt.Sprint(c.GetWaiting()), ""), show.Yes(knowsQueues, fmt.Sprint(c.GetTurnedAway()), "")
-		g.Row(s.GetScope(), s.GetState(), epoch.Epoch(s.GetEpoch()), s.GetReason(), c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, waiting, turnedAway)
-		g.Job(c.GetLast().GetOrigin())
+		return
 	}
+	g.Header(slices.Insert(titles, 0, "REOPENS IN")...)
+	g.RankColumns("SCOPE", "REOPENS IN", "CAUSE", "WAITING", "LAST HOLDER", "SINCE", "CALLS", "TURNED AWAY")
+	for _, s := range scopes {
+		g.Row(append([]any{formatReopensIn(s)}, listBlockedCells(s, knowsQueues)...)...)
+	}
+}
+
+func listBlockedCells(s *pb.ClosedState, knowsQueues bool) []any {
+	cells := []any{s.GetScope(), s.GetState(), epoch.Epoch(s.GetEpoch()), s.GetReason()}
+	c := s.GetClosure()
+	if c == nil {
+		return cells
+	}
+	calls := fmt.Sprint(len(c.GetCalls())) + show.Yes(len(c.GetUnreportedNodes()) > 0, " known", "")
+	waiting := show.Yes(knowsQueues, fmt.Sprint(c.GetWaiting()), "")
+	turnedAway := show.Yes(knowsQueues, fmt.Sprint(c.GetTurnedAway()), "")
+	return append(cells, c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, waiting, turnedAway)
+}
+
+// formatReopensIn is the cell for the time until s reopens by itself. Without such a time it has the next step.
+func formatReopensIn(s *pb.ClosedState) string {
+	if s.GetReopensIn() != nil {
+		return show.ShortDuration(s.GetReopensIn().AsDuration())
+	}
+	if step := readVerdict(s).GetStep(); step != "" {
+		return "(" + step + ")"
+	}
+	return ""
 }
 
 // printVerdicts prints the next step of the first scopes, unless a pattern reopens them.
 func printVerdicts(a *cli.App, scopes []*pb.ClosedState) {
-	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
+	limit := maxAdvisedScopes
+	if isOnTerminal(a) {
+		limit = 1 // more would push the table off the screen
+	}
+	advised := 0
+	for _, s := range scopes[:min(len(scopes), limit)] {
 		if !s.GetClosure().GetClean() {
 			printScopeAdvice(a, s)
+			advised++
 		}
 	}
+	if isOnTerminal(a) && advised < len(scopes) {
+		a.Say("for the reason, the job and the next step of any scope: forgeyard explain SCOPE")
+	}
+}
+
+// isOnTerminal reports whether both the table and the advice go to a terminal.
+func isOnTerminal(a *cli.App) bool {
+	return show.NewGrid(a.Out).IsTerminal() && show.NewGrid(a.Err).IsTerminal()
 }
 
 // printFailedResetAdvice says that one command reopens several devices after failed resets.
@@ -125,9 +163,10 @@ func printFailedResetAdvice(a *cli.App, scopes []*pb.ClosedState) {
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
 	verdict := readVerdict(s)
-	g := show.NewGrid(a.Err)
-	if g.IsTerminal() && show.NewGrid(a.Out).IsTerminal() { // the table above has the reason
+	if isOnTerminal(a) {
+		g := show.NewGrid(a.Err)
 		g.Line("\n%s:", s.GetScope())
+		writeReasonAndJob(g, s.GetReason(), s.GetClosure().GetLast().GetOrigin())
 		writeBrief(g, buildBrief(verdict, describeSeveralEffects(calls)...))
 		_ = g.Write(a.Err) // there is no other place to report a failure of standard error
 		return

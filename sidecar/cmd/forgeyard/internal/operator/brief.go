@@ -28,13 +28,7 @@ func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
 // writeBriefExplanation gives the state, the reason once, and the next command last.
 func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.Brief) {
 	g.Line("%s", formatScopeState(r))
-	if r.GetReason() != "" {
-		g.Paragraph("  because: ", r.GetReason())
-	}
-	job := wire.FromOrigin(r.GetHolder().GetOrigin()).String()
-	if job != "" {
-		g.Paragraph("  its job: ", job)
-	}
+	writeReasonAndJob(g, r.GetReason(), r.GetHolder().GetOrigin())
 	if len(r.GetFinished()) > 0 {
 		g.Line("  finished steps: %d. List them: forgeyard evidence %s", len(r.GetFinished()), r.GetScope())
 	}
@@ -42,6 +36,15 @@ func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.B
 	writeFirstWaiters(g, r)
 	g.Line("")
 	writeBrief(g, brief)
+}
+
+func writeReasonAndJob(g *show.Grid, reason string, origin *pb.Origin) {
+	if reason != "" {
+		g.Paragraph("  because: ", reason)
+	}
+	if job := wire.FromOrigin(origin).String(); job != "" {
+		g.Paragraph("  its job: ", job)
+	}
 }
 
 // writeBriefHistory lists the last leases only for a free scope, about which there is nothing else to know.

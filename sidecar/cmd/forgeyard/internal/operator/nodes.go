@@ -58,6 +58,7 @@ func listAllNodes(ctx context.Context, c pb.ConcurrencyServiceClient, r *pb.List
 
 func writeNodeRows(g *show.Grid, nodes []*pb.Node) {
 	g.Header("NODE", "STATE", "ALIVE", "CONNECTED VIA", "EXPIRES IN", "LEASES", "TTL", "SINCE", "CERTIFICATE UNTIL", "SOFTWARE", "TENANTS", "HEALTH", "LEASES END IN")
+	g.RankColumns("NODE", "HEALTH", "STATE", "LEASES", "LEASES END IN", "CONNECTED VIA", "TENANTS", "SOFTWARE", "CERTIFICATE UNTIL")
 	for _, n := range nodes {
 		g.Row(n.GetName(), n.GetState(), show.Yes(n.GetAlive(), "yes", "no"), formatConnectedReplica(n), show.Span(n.GetExpiresIn()),
 			n.GetLeases(), show.Span(n.GetTtl()), show.When(n.GetRegisteredAt()), show.When(n.GetCertificateExpiresAt()), n.GetSoftware(), strings.Join(n.GetTenants(), ","),
@@ -101,6 +102,7 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 		return cmp.Or(conditionOf(a).Compare(conditionOf(b)), cmp.Compare(a.GetHealth().GetPlace(), b.GetHealth().GetPlace()))
 	})
 	g.Header("NODE", "HEALTH", "PLACE", "LEASES", "RENEWED", "USUAL DELAY", "SLOWEST", "UNCERTAIN", "CLOCK", "LEASES END IN")
+	g.RankColumns("NODE", "HEALTH", "PLACE", "LEASES", "LEASES END IN", "RENEWED", "UNCERTAIN", "SLOWEST")
 	for _, n := range nodes {
 		h := n.GetHealth()
 		g.Row(n.GetName(), h.GetCondition(), h.GetPlace(), n.GetLeases(), show.Yes(h.GetRenewedAgo() == nil, "", show.Span(h.GetRenewedAgo())+" ago"),

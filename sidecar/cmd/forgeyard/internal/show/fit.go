@@ -12,6 +12,8 @@ const (
 	belowIndent = "    "
 	// maxNarrowColumn is the width above which a column holds sentences, links or long names.
 	maxNarrowColumn = 36
+	// minRankedColumns is how many columns a ranked table has at any width.
+	minRankedColumns = 2
 )
 
 // fitLines returns the lines as the text for a terminal of this width.
@@ -23,6 +25,8 @@ func fitLines(lines []line, width int) string {
 		case n == 0:
 			out = append(out, lines[0].text)
 			n = 1
+		case lines[0].ranking != nil:
+			out = append(out, fitRankedTable(lines[:n], width)...)
 		case lines[0].isHeader:
 			out = append(out, fitTable(lines[:n], width)...)
 		default:
@@ -64,6 +68,57 @@ func fitTable(rows []line, width int) []string {
 		out = append(out, packBelow(moved, width)...)
 		for _, job := range row.jobs {
 			out = append(out, packBelow([]string{"job: " + job}, width)...)
+		}
+	}
+	return out
+}
+
+// fitRankedTable lays out a table with the columns that fit, and names the others in a last line.
+func fitRankedTable(rows []line, width int) []string {
+	widths := measureColumns(rows)
+	ranked := sortColumnsByRank(rows[0])
+	kept := slices.Clone(ranked[:minRankedColumns])
+	isTooWide := sumWidths(ranked, widths) > width
+	var omitted []string
+	for _, column := range ranked[minRankedColumns:] {
+		switch {
+		case isTooWide && isEmptyColumn(rows[1:], column):
+		case sumWidths(kept, widths)+len(gap)+widths[column] <= width:
+			kept = append(kept, column)
+		default:
+			omitted = append(omitted, strings.ToLower(rows[0].cells[column]))
+		}
+	}
+	out := fitTable(selectColumns(rows, kept), width)
+	if len(omitted) == 0 {
+		return out
+	}
+	note := "(add `| cat` for: " + strings.Join(omitted, ", ") + ")"
+	return append(out, wrapPieces("", splitPieces(note), 1, width)...)
+}
+
+// sortColumnsByRank returns the ranked columns of a header, and then the others.
+func sortColumnsByRank(header line) []int {
+	var columns []int
+	for _, title := range slices.Concat(header.ranking, header.cells) {
+		column := slices.Index(header.cells, title)
+		if !slices.Contains(columns, column) {
+			columns = append(columns, column)
+		}
+	}
+	return columns
+}
+
+// selectColumns returns rows that have only these columns, in this order.
+func selectColumns(rows []line, columns []int) []line {
+	out := make([]line, len(rows))
+	for i, row := range rows {
+		for _, column := range columns {
+			cell := emptyCell
+			if column < len(row.cells) {
+				cell = row.cells[column]
+			}
+			out[i].cells = append(out[i].cells, cell)
 		}
 	}
 	return out

@@ -43,6 +43,22 @@ func TestWrite_KeepsEachRowInOneLineOfAPipe(t *testing.T) {
 		"acme/environment:prod  111092455847231503  gone  東京-1  -      01JF8Z6M000000000000000001\n", render(t, newBlockedTable(0, "gone")))
 }
 
+func TestRankColumns_NamesWhatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	const software = "forgeyard-sidecar v0.7.0 (51948b2c)"
+	for width, want := range map[int]string{
+		0:  "NODE  SOFTWARE                             TTL  PLACE  HEALTH\nr1    " + software + "  15s  -      silent\n",
+		40: "NODE  HEALTH  TTL\nr1    silent  15s\n(add `| cat` for: software)\n",
+		54: "NODE  HEALTH  SOFTWARE                             TTL\nr1    silent  " + software + "  15s\n",
+	} {
+		g := &Grid{Width: width}
+		g.Header("NODE", "SOFTWARE", "TTL", "PLACE", "HEALTH")
+		g.RankColumns("NODE", "HEALTH")
+		g.Row("r1", software, "15s", "", "silent")
+		require.Equal(t, want, render(t, g))
+	}
+}
+
 func TestFit_LosesNothingAtAnyWidth(t *testing.T) {
 	t.Parallel()
 	reason := strings.Repeat("デプロイは中止されました", 12) + strings.Repeat(" and more words", 20)

@@ -29,6 +29,9 @@ type line struct {
 	cells    []string
 	isHeader bool
 	jobs     []string // shown below the row, on a terminal only
+
+	// ranking has the arguments of RankColumns. Only a header has it.
+	ranking []string
 }
 
 // emptyCell stands for a cell without a value.
@@ -65,6 +68,12 @@ func (g *Grid) IsTerminal() bool { return g.Width > 0 }
 func (g *Grid) Header(titles ...any) {
 	g.Row(titles...)
 	g.lines[len(g.lines)-1].isHeader = true
+}
+
+// RankColumns follows Header, and gives each row of that table one line on a terminal. The columns with these
+// titles come first there. The first two always stay, and any other is left out if it does not fit.
+func (g *Grid) RankColumns(titles ...string) {
+	g.lines[len(g.lines)-1].ranking = titles
 }
 
 // Row adds a line of cells. An empty cell is shown as a dash. Rows without a Header are names with their values.
