@@ -63,9 +63,9 @@ func (l *Lease) noteRunner(p Policy, r AcquireRequest) {
 	}
 }
 
-// MayReopenWithoutReport reports whether the scope r gets the time of Policy.ReopenAfter if the runner of l is lost.
+// mayReopenWithoutReport reports whether the scope r gets the time of Policy.ReopenAfter if the runner of l is lost.
 // An effect that its heartbeats have reported can still call for a check.
-func (f Facts) MayReopenWithoutReport(p Policy, r Record, l Lease) bool {
+func (f Facts) mayReopenWithoutReport(p Policy, r Record, l Lease) bool {
 	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob)
 	return needsNoReport && !l.hasSurvivors() && f.mayTimeEndBlock(p, r, l)
 }
@@ -74,7 +74,7 @@ func (f Facts) MayReopenWithoutReport(p Policy, r Record, l Lease) bool {
 // audit line. A transaction has no evidence of a lease that it ends, so reviewLostRunners has to follow.
 func (f Facts) scheduleReopenWithoutReport(p Policy, r Record, l *Lease, s Session) []Audit {
 	isLost := f.isSessionSilent(s, f.scopeLockDelay(p))
-	if !isLost || !f.MayReopenWithoutReport(p, r, *l) {
+	if !isLost || !f.mayReopenWithoutReport(p, r, *l) {
 		return nil
 	}
 	// An early end, such as a force release, has not waited for the grace.

@@ -17,7 +17,7 @@ import (
 // Rows of the two small tables of the first page.
 const homeRows = 6
 
-// maxCaseNames is how many devices or hosts one case names.
+// maxCaseNames is how many scopes, devices or hosts one case names.
 const maxCaseNames = 10
 
 type homeData struct {
@@ -128,6 +128,9 @@ func (e caseView) Page() template.URL {
 	}
 	return "/blocked"
 }
+
+// FirstScopes returns the scopes that the case names.
+func (e caseView) FirstScopes() []*overview.Scope { return firstN(e.Scopes, maxCaseNames) }
 
 // DeviceNames lists the first devices among the scopes of the case. It is empty if there is none.
 func (e caseView) DeviceNames() string {

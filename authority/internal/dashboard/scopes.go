@@ -115,6 +115,9 @@ type scopeData struct {
 
 	Reopening operator.Forecast // of a closed scope that the user may reopen
 
+	// Silence is set on the page of a scope if the node of a holder is silent.
+	Silence *operator.SilenceForecast
+
 	r *request
 }
 
@@ -189,6 +192,9 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 	}
 	if s.Closure != nil {
 		return d.showClosedScope(r, s)
+	}
+	if s.Silence, err = d.Operator.ForecastSilence(r.Context(), r.Person, s.Held, s.Sessions); err != nil {
+		return view{}, err
 	}
 	if h := s.Only(); h != nil {
 		s.Calls, err = d.Operator.CallsOf(r.Context(), h.Lease)

@@ -53,6 +53,14 @@ func (d *DryRun) Clone() *DryRun {
 // Session returns the session with an id, or the zero one.
 func (d *DryRun) Session(id string) lease.Session { return d.sessions[id] }
 
+// Facts returns the facts of the copy, whose time Advance moves.
+func (d *DryRun) Facts() lease.Facts { return d.facts }
+
+// ListUnsettled returns the ended leases that keep a scope closed.
+func (d *DryRun) ListUnsettled(sc scope.Scope) []lease.Lease {
+	return d.buildLoaded().Unsettled[sc.ID()]
+}
+
 // IsOpen reports whether a scope is neither blocked nor quarantined. A takeover or a data loss can block it
 // without a record.
 func (d *DryRun) IsOpen(sc scope.Scope) bool {
@@ -302,16 +310,25 @@ func (d *DryRun) copySessions(ctx context.Context, s fullstore.Store, waiters []
 func (d *DryRun) copyUnsettled(ctx context.Context, s fullstore.Store, sc scope.Scope) error {
 	unsettled, err := s.Unsettled(ctx, sc, math.MaxInt32)
 	for _, l := range unsettled {
-		effects, err := s.EffectsUnder(ctx, l, maxDryRunEffects)
-		if err != nil {
+		d.Leases[l.ID] = l
+		if err := d.copyEffects(ctx, s, l); err != nil {
 			return err
 		}
-		effects = slices.DeleteFunc(effects, func(e lease.Evidence) bool { return !e.Unresolved() })
-		d.Leases[l.ID] = l
-		d.Partial = d.Partial || len(effects) == maxDryRunEffects
-		putAll(d.evidence, effects, evidenceID)
 	}
 	return err
+}
+
+func (d *DryRun) copyEffects(ctx context.Context, s fullstore.Store, l lease.Lease) error {
+	effects, err := s.EffectsUnder(ctx, l, maxDryRunEffects)
+	effects = slices.DeleteFunc(effects, func(e lease.Evidence) bool { return !e.Unresolved() })
+	d.Partial = d.Partial || len(effects) == maxDryRunEffects
+	putAll(d.evidence, effects, evidenceID)
+	return err
+}
+
+// AddEffects adds to a copy the open effects that the heartbeats have reported for a lease that has not ended.
+func (e *Engine) AddEffects(ctx context.Context, d *DryRun, l lease.Lease) error {
+	return d.copyEffects(ctx, e.store, l)
 }
 
 // AddDeadlockCandidates adds to a copy what an action needs that can cause a deadlock.

@@ -195,3 +195,23 @@ func TestABlockedScopeShowsItsPendingProbe(t *testing.T) {
 	require.Contains(t, text, "An operator is needed only if the scope is still blocked after")
 	require.NotContains(t, text, "if its route has")
 }
+
+func TestSilentHolder_PagesNameTheScopeAndWhatWillHappen(t *testing.T) {
+	t.Parallel()
+	c := &scene{stack: &stack{t: t}}
+	healthy := c.start(cluster.Serving{})
+	session := shortSession()
+	session.Grace = 30 * time.Minute
+	dying := c.startNode("node-b", "", session)
+	c.acquireScopes(dying, "run:web-6", prod)
+	c.startJobs(healthy, prod, "web-7", "web-8")
+	require.NoError(t, dying.Kill())
+
+	page := c.v.waitForText(scopePage(prod), "If node-b stays silent, web-6 loses its lease at")
+	require.Contains(t, page.Text(), "The scope is then blocked until an operator has checked")
+	require.NotContains(t, page.Text(), "Let it run")
+	require.Equal(t, outcome{jobsParked: {"web-7", "web-8"}}, onlyPreview(t, page))
+
+	home := c.v.waitForText("/", "It holds "+prod)
+	require.Contains(t, home.Text(), "2 jobs wait because of")
+}

@@ -48,7 +48,7 @@ func (e *refusedError) Error() string {
 		if h.GetAlive() {
 			text += "; its node is alive"
 		} else {
-			text += "; its node is silent, and the scope becomes free when the lease expires"
+			text += "; its node is silent"
 		}
 		if h.GetUntil() != nil {
 			text += "; its lease is due to end at " + moment.Format(h.GetUntil().AsTime())

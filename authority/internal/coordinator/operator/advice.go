@@ -22,6 +22,7 @@ func buildAdvice(x Explanation) advice {
 		plainAdvice(adviseSiteState(x)...),
 		plainAdvice(adviseReservations(x)...),
 		adviseHolder(x),
+		plainAdvice(adviseSilence(x)...),
 		adviseClosed(x),
 		plainAdvice(adviseApproval(x)...),
 		plainAdvice(adviseDevice(x)...),
@@ -156,8 +157,6 @@ func adviseExpired(x Explanation) []string {
 	}
 	if x.Policy.OnUncleanEnd == lease.FreeAfter {
 		out = append(out, fmt.Sprintf("You can acquire the scope: the lease ends %s after its expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay))
-	} else {
-		out = append(out, fmt.Sprintf("%s after the expiry %s", x.Policy.LockDelay, describeBlockAfterLoss(x)))
 	}
 	return append(out, "The node can still renew its lease until another request asks for the scope.")
 }
@@ -171,22 +170,7 @@ func adviseGrace(x Explanation) []string {
 			fmt.Sprintf("The node can still renew its lease until another request is granted the scope, or until its grace ends in %s.", left),
 		}
 	}
-	return []string{
-		fmt.Sprintf("The grace of its session ends in %s. Until then requests wait, and the node can still renew its lease.", left),
-		"After the grace " + describeBlockAfterLoss(x),
-	}
-}
-
-// describeBlockAfterLoss ends a sentence on what follows if the holder's node stays silent.
-func describeBlockAfterLoss(x Explanation) string {
-	if x.TimesLoss {
-		return fmt.Sprintf("the scope waits for %s (reopen_after). Then it reopens, unless the node has reported a write that needs a check.", x.Policy.ReopenAfter)
-	}
-	until := "an operator has checked what the holder left behind"
-	if x.Policy.OnUncleanEnd == lease.CleanAfter {
-		until = "it has been reset"
-	}
-	return fmt.Sprintf("the scope is blocked until %s (policy %s).", until, x.Policy.OnUncleanEnd)
+	return []string{fmt.Sprintf("The grace of its session ends in %s. Until then requests wait, and the node can still renew its lease.", left)}
 }
 
 func adviseDraining(x Explanation) []string {

@@ -44,7 +44,6 @@ type Explanation struct {
 	PlannedEnd time.Time     // of the holder's lease: that limit, or the end of a loan; zero: none
 	EndsIn     time.Duration // until the holder's lease ends if it is not renewed again
 	GraceLeft  time.Duration // until the grace of the holder's lease is over; zero: it has none
-	TimesLoss  bool          // the time of reopen_after follows if the holder's runner is lost
 	Drain      *Drain
 	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
 	Reached    bool                      // the holder's sidecar answered
@@ -69,6 +68,9 @@ type Explanation struct {
 	Site       SiteState
 	Advice     []string
 	Brief      Brief
+
+	// Silence is nil unless the node of a holder is silent.
+	Silence *SilenceForecast
 
 	// Of a blocked or quarantined scope:
 	OpenEffects []effect.Effect // without an outcome
@@ -127,6 +129,9 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, &x)); err != nil {
 		return Explanation{}, err
 	}
+	if x.Silence, err = c.ForecastSilence(ctx, p, view.Leases, view.Sessions); err != nil {
+		return Explanation{}, err
+	}
 	if x.Forces, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Explanation{}, err
 	}
@@ -167,7 +172,6 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	x.PlannedEnd = l.PlannedEnd()
 	x.EndsIn = max(f.ForecastEnd(x.Policy, l, s).Sub(f.Now), 0)
 	x.GraceLeft = f.GraceLeft(l, s)
-	x.TimesLoss = f.MayReopenWithoutReport(x.Policy, view.Record, l)
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}

@@ -213,10 +213,26 @@ func (b *Board) unhealthyNodeCases() []Case {
 			for _, n := range group {
 				c.Since = timeorder.PickEarlier(c.Since, n.unhealthySince(b.Now))
 			}
+			c.addStalledScopes()
 			out = append(out, c)
 		}
 	}
 	return out
+}
+
+// addStalledScopes adds the scopes that the nodes of c hold without renewing them, the longest wait first.
+func (c *Case) addStalledScopes() {
+	if c.State != Silent && c.State != Uncertain {
+		return
+	}
+	for _, n := range c.Nodes {
+		for _, h := range n.Held {
+			c.Scopes = append(c.Scopes, h.Of)
+		}
+	}
+	slices.SortFunc(c.Scopes, (*Scope).Compare)
+	c.Scopes = slices.Compact(c.Scopes)
+	c.Waiting = WaitingFor(c.Scopes)
 }
 
 func (n *Node) unhealthySince(now time.Time) time.Time {

@@ -21,10 +21,17 @@ type Node struct {
 
 // Register registers a node. software may be empty.
 func (r *Replica) Register(name, software string) Node {
+	return r.RegisterWith(name, nodes.Registration{Software: software})
+}
+
+// RegisterWith registers a node with the optional fields of a registration, and sets the others.
+func (r *Replica) RegisterWith(name string, registration nodes.Registration) Node {
 	n := Node{Caller: nodes.Caller{Node: name, Tenants: []string{"acme", "globex"}}, r: r}
-	a, _, err := r.Nodes.Register(r.t.Context(), n.Caller, nodes.Registration{
-		CommandID: ulid.Make().String(), Nonce: name, BootID: "boot", TTL: time.Minute, Software: software,
-	})
+	registration.CommandID = ulid.Make().String()
+	registration.Nonce = name
+	registration.BootID = "boot"
+	registration.TTL = time.Minute
+	a, _, err := r.Nodes.Register(r.t.Context(), n.Caller, registration)
 	require.NoError(r.t, err)
 	require.Equal(r.t, lease.Registered, a.Code, a.Detail)
 	n.Session = a.Session.ID

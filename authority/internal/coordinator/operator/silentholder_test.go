@@ -1,0 +1,146 @@
+package operator_test
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
+	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
+	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/policy"
+)
+
+const silentScope = "acme/environment:prod"
+
+// silenceCase is a holder whose node sends no heartbeat, with the request run:next behind it.
+type silenceCase struct {
+	rule         policy.Rule
+	hasNoGrace   bool
+	isUnconfined bool
+	hasOpenWrite bool
+	wait         time.Duration
+
+	want operator.Aftermath
+	// wantJobs is the sentence on run:next. TIME stands for DecidedAt.
+	wantJobs string
+}
+
+func listSilenceCases() map[string]silenceCase {
+	const starts = "Jobs that start at TIME"
+	const fails = "Jobs that fail at TIME, unless they have --patient"
+	timed := policy.Rule{ReopenAfter: new(time.Minute), ReopenCovers: policy.CoversInterruptions}
+	return map[string]silenceCase{
+		"default":           {want: operator.AftermathBlocked, wantJobs: fails},
+		"no grace":          {hasNoGrace: true, want: operator.AftermathBlocked, wantJobs: fails},
+		"free":              {rule: policy.Rule{OnUncleanEnd: lease.FreeAfter}, want: operator.AftermathOpen, wantJobs: starts},
+		"reset":             {rule: policy.Rule{OnUncleanEnd: lease.CleanAfter}, want: operator.AftermathReset, wantJobs: "Jobs that keep waiting"},
+		"timed":             {rule: timed, want: operator.AftermathTimed, wantJobs: starts},
+		"timed, short wait": {rule: timed, wait: 150 * time.Second, want: operator.AftermathTimed, wantJobs: "Jobs that fail by TIME"},
+		"timed, unconfined": {rule: timed, isUnconfined: true, want: operator.AftermathBlocked, wantJobs: fails},
+		"timed, open write": {rule: timed, hasOpenWrite: true, want: operator.AftermathBlocked, wantJobs: fails},
+	}
+}
+
+type silenceBench struct {
+	*replicatest.Replica
+	t       *testing.T
+	clock   *clocktest.Manual
+	sweeps  *sweeper.Maintenance
+	healthy replicatest.Node
+}
+
+func startSilenceBench(t *testing.T, c silenceCase) *silenceBench {
+	b := &silenceBench{t: t, clock: clocktest.New(time.Now().UTC())} // command ids have the real time
+	db := memory.New(memory.Config{Now: b.clock.Now})
+	c.rule.Match = silentScope
+	b.Replica = replicatest.Start(t, replicatest.Config{
+		Store: fullstore.Complete(db.Open(memory.Options{})),
+		Clock: b.clock,
+		Rules: []policy.Rule{c.rule},
+	})
+	b.sweeps = sweeper.NewMaintenance(b.Core)
+	b.healthy = b.Register("healthy", "")
+
+	grace := time.Minute
+	if c.hasNoGrace {
+		grace = 0
+	}
+	dying := b.RegisterWith("dying", nodes.Registration{Grace: grace})
+	request := dying.Acquisition(silentScope, "lost", 0)
+	request.Confined = !c.isUnconfined
+	held := dying.Claim(*dying.Acquire(request, lease.Acquired).Lease)
+	if c.hasOpenWrite {
+		require.NoError(t, b.Nodes.Report(t.Context(), dying.Caller, []effect.Effect{newOpenWrite(held)}))
+	}
+	b.healthy.Acquire(b.healthy.Acquisition(silentScope, "next", cmp.Or(c.wait, time.Hour)), lease.Queued)
+	return b
+}
+
+func newOpenWrite(l lease.Lease) effect.Effect {
+	return effect.Effect{
+		ID:        ulid.Make().String(),
+		Lease:     l.ID,
+		Scope:     l.Scope,
+		Epoch:     l.Epoch,
+		Provider:  "plans",
+		Operation: "POST /rollouts",
+		Key:       "build-7",
+		Safety:    effect.ManualOnly,
+		State:     effect.Started,
+		StartedAt: l.AcquiredAt,
+	}
+}
+
+// explainAt sweeps and renews the healthy node each second, until a time.
+func (b *silenceBench) explainAt(at time.Time) operator.Explanation {
+	ctx := b.t.Context()
+	for b.clock.Now().Before(at) {
+		b.clock.Advance(time.Second)
+		_, err := b.Engine.Beat(ctx, lease.Beat{Session: b.healthy.Session, Nonce: b.healthy.Node})
+		require.NoError(b.t, err)
+		require.NoError(b.t, b.sweeps.Sweep(ctx))
+	}
+	x, err := b.Operator.Explain(ctx, replicatest.Admin(), silentScope)
+	require.NoError(b.t, err)
+	return x
+}
+
+func TestForecastSilence_IsWhatThenHappens(t *testing.T) {
+	t.Parallel()
+	const sweepDelay = 3 * time.Second
+	for name, c := range listSilenceCases() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := startSilenceBench(t, c)
+			require.Nil(t, b.explainAt(b.clock.Now()).Silence)
+
+			x := b.explainAt(b.clock.Now().Add(time.Minute))
+			forecast := x.Silence
+			require.NotNil(t, forecast)
+			require.Equal(t, c.want, forecast.Aftermath)
+			advice := strings.Join(x.Brief.Advice, "\n")
+			require.Contains(t, advice, "If node dying stays silent, run:lost loses its lease at "+moment.Format(forecast.EndsAt))
+			require.Contains(t, advice, strings.ReplaceAll(c.wantJobs, "TIME", moment.Format(forecast.DecidedAt))+": run:next.")
+
+			x = b.explainAt(forecast.DecidedAt.Add(sweepDelay))
+			require.NotEmpty(t, x.Recent)
+			require.WithinDuration(t, forecast.EndsAt, x.Recent[0].EndedAt, sweepDelay)
+			require.Equal(t, len(forecast.Queue.Granted) > 0, x.Holder != nil)
+			staysBlocked := c.want == operator.AftermathBlocked || c.want == operator.AftermathReset
+			require.Equal(t, staysBlocked, x.State == string(lease.Blocked))
+			require.Zero(t, x.ReopensIn)
+		})
+	}
+}
