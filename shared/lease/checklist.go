@@ -120,9 +120,9 @@ func (k Checklist) DescribeOutcome(open []effect.Effect) string {
 	case at < 0:
 		return ""
 	case open[at].IsCommand():
-		return "OUTCOME is that of " + open[at].Name() + ". If it has succeeded, older builds are refused"
+		return "In the command, OUTCOME is that of " + open[at].Name() + ". If it has succeeded, older builds are refused"
 	}
-	return "OUTCOME is that of " + open[at].Name() + ". It decides what a retry with its idempotency key does"
+	return "In the command, OUTCOME is that of " + open[at].Name() + ". It decides what a retry with its idempotency key does"
 }
 
 // resolveLeftOut gives the outcome unknown to the effects that the reopening r does not name, and need not

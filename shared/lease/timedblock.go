@@ -243,7 +243,7 @@ func AdviseAtTimedBlock(reopensIn time.Duration) string {
 	if reopensIn == 0 {
 		return ""
 	}
-	return fmt.Sprintf("It reopens by itself in about %s (reopen_after). The next step is only needed to reopen it sooner", reopensIn)
+	return fmt.Sprintf("It reopens by itself in about %s (reopen_after). A check is only needed to reopen it sooner", reopensIn)
 }
 
 func describeReopenTime(at time.Time) string {
