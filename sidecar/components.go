@@ -249,7 +249,7 @@ func (s *Sidecar) newUplink(ctx context.Context, parts environment.Parts) (envir
 		return nil, err
 	}
 	options := tunnelOptions(s.cfg.Session, s.log)
-	dialer := lookup.Dialer{Cache: new(lookup.Cache)}
+	dialer := lookup.Dialer{Cache: new(lookup.Cache), Order: new(lookup.Order), Rotate: true}
 	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: dialer.DialContext, Clock: s.clock}
 	up := uplink.New(required.Fields(uplink.Config{
 		Addresses:        shuffledCopy(a.Addresses),
@@ -263,6 +263,7 @@ func (s *Sidecar) newUplink(ctx context.Context, parts environment.Parts) (envir
 		Clock:            s.clock,
 		Log:              s.log,
 		Tunnel:           options,
+		Order:            dialer.Order,
 		MaxPause:         min(s.cfg.Session.Interval, 3*time.Second),
 		HeartbeatTimeout: replicaTimeout(s.cfg.Session),
 		Site:             a.Site,

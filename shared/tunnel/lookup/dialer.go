@@ -29,6 +29,11 @@ type Dialer struct {
 	Cache *Cache
 	// InTurn forbids two attempts at the same time, so that a server never sees a connection that is not used.
 	InTurn bool
+	// Order sorts the addresses of a name. If it is nil, they keep the resolver's order.
+	Order *Order
+	// Rotate demotes the address of each new connection in Order, which must be set. It is for a caller that
+	// dials again only after a failure.
+	Rotate bool
 }
 
 // DialContext connects to an address. It resolves a name only for the network "tcp".
@@ -42,9 +47,16 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	return d.dialAny(ctx, addresses, func(ctx context.Context, to netip.Addr) (net.Conn, error) {
+	if d.Order != nil {
+		addresses = d.Order.sortAddresses(addresses, port)
+	}
+	conn, err := d.dialAny(ctx, addresses, func(ctx context.Context, to netip.Addr) (net.Conn, error) {
 		return plain.DialContext(ctx, network, net.JoinHostPort(to.String(), port))
 	})
+	if err == nil && d.Rotate {
+		d.Order.Demote(conn.RemoteAddr())
+	}
+	return conn, err
 }
 
 func isName(host string) bool {

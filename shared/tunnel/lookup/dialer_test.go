@@ -75,3 +75,21 @@ func TestDialer_ClosesAConnectionThatComesSecond(t *testing.T) {
 		require.Equal(t, io.EOF, err)
 	})
 }
+
+func TestOrder_GivesEachAddressItsTurn(t *testing.T) {
+	t.Parallel()
+	a, b, c := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("2001:db8::3")
+	var order Order
+	var tried []netip.Addr
+	for _, response := range [][]netip.Addr{{a, b, c}, {a, b, c}, {b, a, c}, {c, b, a}, {a, c, b}} {
+		first := order.sortAddresses(response, "7400")[0]
+		tried = append(tried, first)
+		order.Demote(net.TCPAddrFromAddrPort(netip.AddrPortFrom(first, 7400)))
+	}
+	require.Equal(t, []netip.Addr{a, b, c, a, b}, tried)
+
+	for port := range 2 * maxDemoted {
+		order.Demote(&net.TCPAddr{Port: port})
+	}
+	require.Len(t, order.demoted, maxDemoted)
+}

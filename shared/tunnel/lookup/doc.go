@@ -13,6 +13,8 @@
 //     result, and the late answer replaces that (TestCache_FallsBackWhileALookupIsLate).
 //   - An address that drops packets does not use up the time of the next one
 //     (TestDialer_PassesAnAddressThatIsSilent).
+//   - With an [Order], each address of a name gets its turn, however the name server sorts them
+//     (TestOrder_GivesEachAddressItsTurn).
 //
 // Not guaranteed: that an address from a Cache is current. Never decide by it what a job may reach. A deadline
 // of package context still counts lookups, as is right for one that a user sets for a whole call.

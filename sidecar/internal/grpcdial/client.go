@@ -1,6 +1,7 @@
 package grpcdial
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -18,6 +19,8 @@ import (
 type Config struct {
 	Address string            // host:port
 	Proxies *httpproxy.Config // nil: none
+	// Order lets a client begin at another address of the name than the client before it. It may be nil.
+	Order *lookup.Order
 }
 
 // NewClient is like grpc.NewClient. It connects with the first call.
@@ -33,7 +36,8 @@ func NewClient(cfg Config, options ...grpc.DialOption) (*grpc.ClientConn, error)
 		host = proxy.Hostname()
 	}
 	names := new(lookup.Cache)
-	dial := httptunnel.Through(proxy, lookup.Dialer{Cache: names}.DialContext)
+	dialer := lookup.Dialer{Cache: names, Order: cmp.Or(cfg.Order, new(lookup.Order)), Rotate: true}
+	dial := httptunnel.Through(proxy, dialer.DialContext)
 	awaitLookup := func(ctx context.Context, cc *grpc.ClientConn) {
 		if cc.GetState() != connectivity.Ready {
 			_, _ = names.Addresses(ctx, host) // the dial reports a failure

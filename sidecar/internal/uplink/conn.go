@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 
@@ -35,6 +36,8 @@ var errStreamEnded = fmt.Errorf("%w: stream ended", keeper.ErrUnreachable)
 // conn is one stream of frames.
 type conn struct {
 	addr    string
+	remote  net.Addr          // tells the replicas behind one name apart
+	attempt int               // the number by which Run has chosen addr
 	server  *x509.Certificate // of the replica
 	calls   pb.SessionServiceClient
 	history pb.HistoryServiceClient
@@ -77,9 +80,17 @@ func openSessionStream(ctx context.Context, t *tunnel.Tunnel, addr string) (*con
 		return nil, fmt.Errorf("open session stream: %w", err)
 	}
 	return &conn{
-		addr: addr, server: t.Peer(), calls: calls, history: pb.NewHistoryServiceClient(cc),
-		stream: stream, cancel: func() { cancel(); cc.Close() },
-		out: outbox.New[*pb.UpFrame](), done: make(chan struct{}), slowness: make(chan error, 1), waiting: map[uint64]func(*pb.DownFrame){},
+		addr:     addr,
+		remote:   t.RemoteAddr(),
+		server:   t.Peer(),
+		calls:    calls,
+		history:  pb.NewHistoryServiceClient(cc),
+		stream:   stream,
+		cancel:   func() { cancel(); cc.Close() },
+		out:      outbox.New[*pb.UpFrame](),
+		done:     make(chan struct{}),
+		slowness: make(chan error, 1),
+		waiting:  map[uint64]func(*pb.DownFrame){},
 	}, nil
 }
 

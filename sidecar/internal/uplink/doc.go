@@ -35,6 +35,9 @@
 //     (TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft,
 //     TestAReplicaThatRenewsNothingIsLeftForAnother, TestHeartbeat_TimesOutAfterItsCallerHasGivenUp,
 //     TestFC41_AnOverloadedReplicaIsGivenTheTimeThatItAsksFor).
+//   - That also holds behind one name or a load balancer (TestFailover_LeavesAReplicaBehindOneName,
+//     TestFailover_RetriesOneAddressAndKeepsItsConnection). A replica that has recovered gets no further
+//     registration (TestFailover_EndsWhenTheReplicaRenewsAgain).
 //   - A slow connection stays in use until another one has a session, and stays open until that has
 //     renewed it (TestSlowReplica_StaysInUseWhileNoOtherOneWorks).
 //   - Nothing is sent before the keeper has made a registration durable

@@ -80,8 +80,9 @@ func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued,
 	patience := max(e.Patience, issueTimeout)
 	deadline := e.Clock.Boot().Add(patience)
 	pauses := clock.NewBackoff(firstPause, maxEnrolPause, 0.5)
+	order := new(lookup.Order) // each round asks another replica of a name
 	for round := 0; ; round++ {
-		issued, err := e.askEachReplica(ctx, csrDER)
+		issued, err := e.askEachReplica(ctx, order, csrDER)
 		if !mayPass(err) {
 			return issued, err
 		}
@@ -98,9 +99,9 @@ func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued,
 
 // askEachReplica returns the first decision. Without one, it prefers an error that may pass: one replica
 // with a wrong certificate says nothing about the others.
-func (e Enrolment) askEachReplica(ctx context.Context, csr []byte) (_ credential.Issued, failure error) {
+func (e Enrolment) askEachReplica(ctx context.Context, order *lookup.Order, csr []byte) (_ credential.Issued, failure error) {
 	for _, address := range e.OperatorAddresses {
-		answer, err := e.callEnroll(ctx, address, csr)
+		answer, err := e.callEnroll(ctx, grpcdial.Config{Address: address, Order: order}, csr)
 		if err == nil && e.Site != "" && answer.GetSite() != e.Site { // such as from an authority that is no site
 			err = errors.New(lease.WrongSiteDetail(e.Site, answer.GetSite()))
 		}
@@ -125,7 +126,7 @@ func mayPass(err error) bool {
 	return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.ResourceExhausted
 }
 
-func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (*pb.EnrollResponse, error) {
+func (e Enrolment) callEnroll(ctx context.Context, server grpcdial.Config, csr []byte) (*pb.EnrollResponse, error) {
 	token, err := conffile.ReadSecret(e.TokenFile)
 	if err != nil {
 		return nil, fmt.Errorf("read join token: %w", err)
@@ -136,7 +137,6 @@ func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (
 	}
 	transport := &observedTLS{TransportCredentials: credentials.NewTLS(identity.ClientTLS(nil, pool, ""))}
 	timing := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}
-	server := grpcdial.Config{Address: address}
 	if !e.NoProxy {
 		server.Proxies = httpproxy.FromEnvironment()
 	}

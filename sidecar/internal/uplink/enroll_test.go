@@ -61,9 +61,13 @@ func (e enrolment) open(t *testing.T) (*credential.Credential, error) {
 
 func serveEnrolment(t *testing.T, token string) (*enroller, enrolment) {
 	t.Helper()
-	pki := tunneltest.NewPKI(t)
+	return serveEnrolmentAt(t, tunneltest.NewPKI(t), "127.0.0.1:0", token)
+}
+
+func serveEnrolmentAt(t *testing.T, pki tunneltest.PKI, address, token string) (*enroller, enrolment) {
+	t.Helper()
 	e := &enroller{ca: pki.CA, asked: make(chan *pb.EnrollRequest, 16)}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", address)
 	require.NoError(t, err)
 	srv := grpc.NewServer(grpc.Creds(credentials.NewTLS(identity.ServerTLS(pki.Server, pki.CA.Pool(), false))))
 	pb.RegisterEnrollmentServiceServer(srv, e)
@@ -173,4 +177,19 @@ func TestListOperatorAddresses_AddsTheOtherReplicasUnlessItNamesABalancer(t *tes
 
 	require.Equal(t, []string{"b:7401", "a:7401", "[::1]:7401"}, uplink.ListOperatorAddresses("b:7401", replicas))
 	require.Equal(t, []string{"balancer:443"}, uplink.ListOperatorAddresses("balancer:443", replicas))
+}
+
+func TestEnrolment_PassesAFailingReplicaBehindOneName(t *testing.T) {
+	pki := startSharedName(t)
+	failing, enrolment := serveEnrolmentAt(t, pki, "127.0.0.1:0", "join-1")
+	failing.outages.Store(5)
+	_, port, err := net.SplitHostPort(enrolment.OperatorAddresses[0])
+	require.NoError(t, err)
+	healthy, _ := serveEnrolmentAt(t, pki, "127.0.0.2:"+port, "join-1")
+	enrolment.OperatorAddresses = []string{sharedName + ":" + port}
+
+	_, err = enrolment.open(t)
+
+	require.NoError(t, err)
+	require.NotEmpty(t, healthy.asked)
 }

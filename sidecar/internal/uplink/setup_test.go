@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -76,7 +77,12 @@ func patientTunnel() tunnel.Options {
 
 func serveReplica(t *testing.T, pki tunneltest.PKI) *replica {
 	t.Helper()
-	inner, err := net.Listen("tcp", "127.0.0.1:0")
+	return serveReplicaAt(t, pki, "127.0.0.1:0")
+}
+
+func serveReplicaAt(t *testing.T, pki tunneltest.PKI, address string) *replica {
+	t.Helper()
+	inner, err := net.Listen("tcp", address)
 	require.NoError(t, err)
 	r := &replica{addr: inner.Addr().String(), tunnels: make(chan *tunnel.Tunnel, 16), streams: make(chan *stream, 16)}
 	srv := grpc.NewServer(tunnel.ServerOptions()...)
@@ -292,7 +298,9 @@ func runNew(t *testing.T, pki tunneltest.PKI, r *registrar, build func(uplink.Co
 	cfg := uplink.Config{
 		Credential: f.credential, Node: nodeName, Software: "test", Registrar: r, Inspector: r, Clock: f.clock, Log: zaptest.NewLogger(t), MaxPause: maxPause,
 		Tunnel: patientTunnel(),
+		Order:  new(lookup.Order),
 	}
+	cfg.Tunnel.Dialer = lookup.Dialer{Order: cfg.Order, Rotate: true, InTurn: true}
 	configure(&cfg)
 	f.Uplink = build(cfg)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -132,9 +132,9 @@ func (u *Uplink) startHeartbeatTimer(c *conn) (answered func(renewed bool)) {
 	}
 }
 
-// failOverIfNotRenewing tries another replica, if there is one and this one has renewed nothing for
-// too long. The replica does respond, so the next heartbeat may succeed: after a Postgres
-// outage of a few seconds, staying is faster.
+// failOverIfNotRenewing tries another connection if this one has renewed nothing for too long. It does so
+// even with one address, which may be a load balancer or a name for several replicas. It first waits, because
+// the replica does respond: after a Postgres outage of a few seconds, staying is faster.
 func (u *Uplink) failOverIfNotRenewing(c *conn, served bool) {
 	now := u.cfg.Clock.Boot()
 	c.mu.Lock()
@@ -143,7 +143,7 @@ func (u *Uplink) failOverIfNotRenewing(c *conn, served bool) {
 	}
 	silent := now.Sub(c.lastRenewed)
 	c.mu.Unlock()
-	if u.cfg.HeartbeatTimeout > 0 && len(u.cfg.Addresses) > 1 && silent >= u.scaleTimeout(2*u.cfg.HeartbeatTimeout) {
+	if u.cfg.HeartbeatTimeout > 0 && silent >= u.scaleTimeout(2*u.cfg.HeartbeatTimeout) {
 		u.markSlow(c, errNoRenewals)
 	}
 }

@@ -2,17 +2,20 @@ package uplink_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
-	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 const patience = 20 * time.Second
@@ -113,47 +116,118 @@ func (f *fixture) requireResponse(s *stream) {
 	require.NoError(f.t, receive(f.t, sent).err)
 }
 
-// A replica without its store answers every heartbeat with a fault. With
-// another one to try it is left; alone it is all there is.
-func TestAReplicaThatRenewsNothingIsLeftForAnother(t *testing.T) {
-	t.Parallel()
-	for name, alone := range map[string]bool{"of two": false, "alone": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			pki := tunneltest.NewPKI(t)
-			first, second := serveReplica(t, pki), serveReplica(t, pki)
-			addresses := []string{first.addr, second.addr}
-			if alone {
-				addresses = addresses[:1]
-			}
-			f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(addresses...))
-			s := first.register(t, "s1")
-			f.connected(s)
-			for range 2 {
-				sent := f.beat(t.Context())
-				s.answer(fault(s.frame().GetSeq(), false))
-				require.Error(t, receive(t, sent).err)
-				require.Equal(t, patience, receive(t, f.clock.asked))
-				f.clock.Advance(patience) // between heartbeats
-			}
-			sent := f.beat(t.Context())
-			s.answer(fault(s.frame().GetSeq(), false))
-			require.Error(t, receive(t, sent).err)
-			if alone {
-				f.connected(s.same(f))
-				return
-			}
-			receive(t, f.clock.asked) // of the last heartbeat
-			f.pass()
-			f.connected(second.register(t, "s1"))
-		})
+// failHeartbeats plays a replica without its store, until the uplink wants another one. It returns the pause
+// that the uplink has then begun.
+func (f *fixture) failHeartbeats(s *stream) time.Duration {
+	f.t.Helper()
+	for _, sinceLast := range []time.Duration{0, patience, patience} {
+		f.clock.Advance(sinceLast)
+		sent := f.beat(f.t.Context())
+		s.answer(fault(s.frame().GetSeq(), false))
+		require.Error(f.t, receive(f.t, sent).err)
+		require.Equal(f.t, patience, receive(f.t, f.clock.asked))
 	}
+	return receive(f.t, f.clock.asked)
 }
 
-// same is the stream again, as if it had registered just now.
-func (s *stream) same(f *fixture) *stream {
-	f.registrar.registered <- node.Registered{}
-	return s
+func (r *replica) failRegistration(t *testing.T) {
+	t.Helper()
+	s := r.next(t)
+	s.answer(fault(s.frame().GetSeq(), false))
+}
+
+func TestAReplicaThatRenewsNothingIsLeftForAnother(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	first, second := serveReplica(t, pki), serveReplica(t, pki)
+	f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(first.addr, second.addr))
+	s := first.register(t, "s1")
+	f.connected(s)
+	f.clock.Advance(f.failHeartbeats(s))
+	f.connected(second.register(t, "s1"))
+}
+
+const sharedName = "authority.example"
+
+// startSharedName gives sharedName two addresses, and returns a PKI for it.
+func startSharedName(t *testing.T) tunneltest.PKI {
+	t.Helper()
+	lookuptest.Start(t).SetAddresses("127.0.0.1", "127.0.0.2")
+	pki := tunneltest.NewPKI(t)
+	server, err := pki.CA.IssueServer([]string{sharedName}, nil, time.Now(), time.Hour)
+	require.NoError(t, err)
+	pki.Server = server
+	return pki
+}
+
+// serveBehindOneName returns two replicas, and the address that stands for both.
+func serveBehindOneName(t *testing.T) (pki tunneltest.PKI, first, second *replica, address string) {
+	t.Helper()
+	pki = startSharedName(t)
+	first = serveReplica(t, pki)
+	port := strings.TrimPrefix(first.addr, "127.0.0.1")
+	return pki, first, serveReplicaAt(t, pki, "127.0.0.2"+port), sharedName + port
+}
+
+func TestFailover_LeavesAReplicaBehindOneName(t *testing.T) {
+	pki, first, second, address := serveBehindOneName(t)
+	f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(address))
+	first.failRegistration(t)
+	f.pass()
+	s := second.register(t, "s1")
+	f.connected(s)
+	f.clock.Advance(f.failHeartbeats(s))
+	f.connected(first.register(t, "s1"))
+}
+
+// The uplink cannot tell a load balancer from a single replica.
+func TestFailover_RetriesOneAddressAndKeepsItsConnection(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	balancer := serveReplica(t, pki)
+	f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(balancer.addr))
+	s := balancer.register(t, "s1")
+	f.connected(s)
+	pause := f.failHeartbeats(s)
+	for range 12 {
+		f.clock.Advance(pause)
+		balancer.failRegistration(t)
+		pause = receive(t, f.clock.asked)
+		f.requireResponse(s)
+	}
+	require.GreaterOrEqual(t, pause, maxPause/4, "the attempts back off")
+
+	f.clock.Advance(pause)
+	healthy := balancer.register(t, "s1")
+	f.connected(healthy)
+	f.renew(healthy)
+	receive(t, s.gone)
+	require.Empty(t, f.registrar.disconnected)
+}
+
+func TestFailover_EndsWhenTheReplicaRenewsAgain(t *testing.T) {
+	pki, first, second, address := serveBehindOneName(t)
+	core, logs := observer.New(zap.InfoLevel)
+	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) {
+		withHeartbeatTimeout(address)(c)
+		c.Log = zap.New(core)
+	})
+	s := first.register(t, "s1")
+	f.connected(s)
+	f.clock.Advance(f.failHeartbeats(s))
+	second.failRegistration(t)
+	pause := receive(t, f.clock.asked)
+
+	f.renew(s)
+	receive(t, f.clock.asked) // the timeout of that heartbeat
+	f.clock.Advance(pause)
+	hasStayed := func() bool { return logs.FilterMessage("the uplink renews again").Len() == 1 }
+	require.Eventually(t, hasStayed, time.Minute, time.Millisecond)
+	require.Empty(t, first.streams)
+
+	// The next failover begins at the other replica, although that was tried last.
+	f.clock.Advance(f.failHeartbeats(s))
+	f.connected(second.register(t, "s1"))
 }
 
 // FC-41: those that a replica sends away together do not come back together.

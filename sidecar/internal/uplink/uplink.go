@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -81,9 +82,10 @@ type Config struct {
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Tunnel     tunnel.Options
+	Order      *lookup.Order // the one that Tunnel.Dialer uses
 	MaxPause   time.Duration // longest pause between two attempts to connect
 	// HeartbeatTimeout is how long a replica may take to respond to a heartbeat before the next one
-	// is tried. If there are other replicas, the same happens after twice this time of faults.
+	// is tried. The same happens after twice this time of faults.
 	// 0: no timeout.
 	HeartbeatTimeout time.Duration
 }
@@ -139,10 +141,20 @@ func (u *Uplink) Run(ctx context.Context) error {
 	for n, down := 0, 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]
 		wait := pause.NextBackOff()
-		err := u.connect(ctx, addr)
+		var err error
+		if u.hasPromptConn() { // a replica that has recovered during the pause is spared the registration
+			u.cfg.Log.Info("the uplink renews again", zap.String("node", u.cfg.Node))
+		} else {
+			err = u.connect(ctx, addr, n)
+		}
 		registered := err == nil || u.hasPromptConn()
 		if registered {
 			err = u.awaitSlownessOrEnd()
+			// All other replicas come first, whichever of them were tried since this one was connected.
+			left := u.currentConn()
+			u.cfg.Order.Demote(left.remote)
+			n = left.attempt
+			addr = left.addr
 			pause.Reset()
 			fast = 0
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
@@ -231,11 +243,12 @@ func (e *registrationRefusedError) Error() string {
 }
 
 // connect opens a connection, and makes it the current one if it gets a session.
-func (u *Uplink) connect(ctx context.Context, addr string) error {
+func (u *Uplink) connect(ctx context.Context, addr string, attempt int) error {
 	c, err := u.dial(ctx, addr)
 	if err != nil {
 		return err
 	}
+	c.attempt = attempt
 	declared := u.resetHooks.Load()
 	if err := u.registerSession(ctx, c); err != nil {
 		c.closeWithError(errStreamEnded)
@@ -249,7 +262,7 @@ func (u *Uplink) connect(ctx context.Context, addr string) error {
 		u.Reregister()
 	}
 	u.cfg.Log.Info("uplink registered", zap.String("node", u.cfg.Node), zap.String("address", addr),
-		zap.Strings("authority_lacks", ability.Lacking(c.abilities)))
+		zap.Stringer("remote", c.remote), zap.Strings("authority_lacks", ability.Lacking(c.abilities)))
 	return nil
 }
 

@@ -16,20 +16,21 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// Server says that every name has the address 127.0.0.1.
+// Server says that every name has the address 127.0.0.1, until SetAddresses is called.
 type Server struct {
 	ended context.Context
 
-	mu      sync.Mutex
-	delay   time.Duration
-	lost    dnsmessage.Type // of the queries that time out
-	refuses bool
+	mu        sync.Mutex
+	delay     time.Duration
+	lost      dnsmessage.Type // of the queries that time out
+	refuses   bool
+	addresses []string
 }
 
 // Start makes a new Server the only name server, until the test ends.
 func Start(t *testing.T) *Server {
 	t.Setenv("LOOKUPTEST", "1") // it fails in a parallel test
-	s := &Server{ended: t.Context()}
+	s := &Server{ended: t.Context(), addresses: []string{"127.0.0.1"}}
 	if net.DefaultResolver.Dial == nil {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: new(router).dial}
 	}
@@ -54,6 +55,13 @@ func (r *router) dial(ctx context.Context, network, address string) (net.Conn, e
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
 	return s.dial()
+}
+
+// SetAddresses gives every name these IPv4 addresses.
+func (s *Server) SetAddresses(addresses ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.addresses = addresses
 }
 
 // Refuse makes each later lookup fail at once, without an answer.
@@ -85,6 +93,7 @@ func (s *Server) dial() (net.Conn, error) {
 	delay := s.delay
 	lost := s.lost
 	refuses := s.refuses
+	addresses := s.addresses
 	s.mu.Unlock()
 	if refuses {
 		return nil, syscall.ECONNREFUSED
@@ -97,7 +106,7 @@ func (s *Server) dial() (net.Conn, error) {
 	client, server := net.Pipe()
 	go func() {
 		defer server.Close()
-		if err := respond(server, lost); err != nil {
+		if err := respond(server, lost, addresses); err != nil {
 			_ = client.SetDeadline(time.Unix(1, 0)) // the resolver may have closed it
 			_, _ = io.Copy(io.Discard, server)
 		}
@@ -111,7 +120,7 @@ type patientConn struct{ net.Conn }
 func (patientConn) SetDeadline(time.Time) error { return nil }
 
 // respond serves one query, framed as over TCP.
-func respond(c net.Conn, lost dnsmessage.Type) error {
+func respond(c net.Conn, lost dnsmessage.Type, addresses []string) error {
 	var size uint16
 	if err := binary.Read(c, binary.BigEndian, &size); err != nil {
 		return err
@@ -130,10 +139,12 @@ func respond(c net.Conn, lost dnsmessage.Type) error {
 	m.Response = true
 	m.RecursionAvailable = true
 	if q := m.Questions[0]; q.Type == dnsmessage.TypeA {
-		m.Answers = []dnsmessage.Resource{{
-			Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
-			Body:   &dnsmessage.AResource{A: netip.MustParseAddr("127.0.0.1").As4()},
-		}}
+		for _, address := range addresses {
+			m.Answers = append(m.Answers, dnsmessage.Resource{
+				Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
+				Body:   &dnsmessage.AResource{A: netip.MustParseAddr(address).As4()},
+			})
+		}
 	}
 	response, err := m.Pack()
 	if err != nil {
