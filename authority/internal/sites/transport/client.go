@@ -10,8 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
@@ -147,9 +149,29 @@ func addCertificateHint(to domain.Peer, err error) error {
 	return err
 }
 
-// doRequest uses a connection of its own: calls are rare, and one that a broken link has left behind would
-// delay the next question.
+// doRequest makes the next call begin at another replica if this one fails. A site has one name for all of them.
 func (l *Link) doRequest(ctx context.Context, tlsConfig *tls.Config, q request) ([]byte, error) {
+	dialer := lookup.Dialer{Timeout: stepTimeout, Cache: &l.names, Order: &l.order}
+	var reached atomic.Value // a dial can outlast its request
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dialer.DialContext(ctx, network, address)
+		if err == nil {
+			reached.Store(conn.RemoteAddr())
+		}
+		return conn, err
+	}
+	text, err := sendRequest(ctx, dial, tlsConfig, q)
+	if remote, hasConnected := reached.Load().(net.Addr); err != nil && hasConnected {
+		l.order.Demote(remote)
+	}
+	return text, err
+}
+
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// sendRequest uses a connection of its own: calls are rare, and one that a broken link has left behind would
+// delay the next question.
+func sendRequest(ctx context.Context, dial dialFunc, tlsConfig *tls.Config, q request) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, q.method, q.address, bytes.NewReader(q.body))
 	if err != nil || r.URL.Scheme != "https" {
 		return nil, errors.New("the address must begin with https://")
@@ -161,7 +183,7 @@ func (l *Link) doRequest(ctx context.Context, tlsConfig *tls.Config, q request) 
 	client := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext:            lookup.Dialer{Timeout: stepTimeout, Cache: &l.names}.DialContext,
+			DialContext:            dial,
 			TLSClientConfig:        tlsConfig,
 			TLSHandshakeTimeout:    stepTimeout,
 			ResponseHeaderTimeout:  stepTimeout,

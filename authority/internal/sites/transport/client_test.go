@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -135,4 +136,24 @@ func TestHello_OutlastsSlowLookups(t *testing.T) {
 	eventually(t, sayHello)
 	names.Silence()
 	eventually(t, sayHello)
+}
+
+func TestHello_PassesAFailingReplicaBehindOneName(t *testing.T) {
+	west, keys := link(t, 2), link(t, 1).Credentials()
+	failing := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
+	port := strings.TrimPrefix(failing.Address, "https://127.0.0.1")
+	listener, err := net.Listen("tcp", "127.0.0.2"+port)
+	require.NoError(t, err)
+	sendCard := func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, card(1, keys, r.FormValue("nonce"))) }
+	healthy := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(sendCard)}}
+	healthy.StartTLS()
+	t.Cleanup(healthy.Close)
+	lookuptest.Start(t).SetAddresses("127.0.0.1", "127.0.0.2")
+
+	eventually(t, func(c *assert.CollectT) {
+		for range 3 { // the calls stay with the replica that works
+			_, err := west.Hello(t.Context(), "https://east.example"+port)
+			require.NoError(c, err)
+		}
+	})
 }

@@ -43,6 +43,7 @@ type Link struct {
 	roots []*x509.Certificate
 	clock clock.Clock
 	names lookup.Cache // of the other sites
+	order lookup.Order // puts the replicas last at which a call has failed
 }
 
 var _ sites.Link = (*Link)(nil)
