@@ -106,10 +106,16 @@ func (s StoreConfig) configuredMarkerPath() string {
 	return filepath.Join(folder, "memory", setup.PostgresMarkerFile)
 }
 
-// Migrate brings the schema of the configured store up to this program.
+// Migrate brings the schema of the configured store up to this program. While a table of Postgres is
+// locked, it retries until ctx ends.
 func Migrate(ctx context.Context, cfg Config) error {
+	return MigrateWithProgress(ctx, cfg, io.Discard)
+}
+
+// MigrateWithProgress is like Migrate, and prints which sessions of Postgres block it.
+func MigrateWithProgress(ctx context.Context, cfg Config, progress io.Writer) error {
 	if cfg.Store.Kind == StorePostgres {
-		return postgres.Migrate(ctx, cfg.Store.URL)
+		return postgres.MigrateWithProgress(ctx, cfg.Store.URL, progress)
 	}
 	s, err := openUncheckedStore(ctx, cfg, clock.System())
 	if err != nil {

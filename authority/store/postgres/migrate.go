@@ -3,8 +3,10 @@ package postgres
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"embed"
 	"fmt"
+	"io"
 	"io/fs"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 //go:embed migrations/*.sql
@@ -25,8 +28,14 @@ const deadlockRetries = 8
 func migrationFiles() (fs.FS, error) { return fs.Sub(migrations, "migrations") }
 
 // Migrate brings the schema up to date, forward only. It must not run concurrently with itself, so
-// run it as a step of its own.
+// run it as a step of its own. Replicas keep granting meanwhile: a migration waits at most 1 s for a table
+// lock, and is retried every 5 s until ctx ends. A concurrent index build blocks no grant, and has no timeout.
 func Migrate(ctx context.Context, url string) error {
+	return MigrateWithProgress(ctx, url, io.Discard)
+}
+
+// MigrateWithProgress is like Migrate, and prints which sessions block it.
+func MigrateWithProgress(ctx context.Context, url string, progress io.Writer) error {
 	if err := Check(ctx, url); err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
@@ -34,7 +43,10 @@ func Migrate(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	db := stdlib.OpenDB(*pc.ConnConfig, stdlib.OptionAfterConnect(detectPooler))
+	application := "forgeyard migrate " + rand.Text()
+	pc.ConnConfig.RuntimeParams["application_name"] = application
+	connector := stdlib.GetConnector(*pc.ConnConfig, stdlib.OptionAfterConnect(detectPooler))
+	db := sql.OpenDB(lockTimeoutConnector{connector})
 	defer db.Close()
 	files, err := migrationFiles()
 	if err != nil {
@@ -47,7 +59,8 @@ func Migrate(ctx context.Context, url string) error {
 	if _, err := db.ExecContext(ctx, advanceMigrationSequence); err != nil && sqlState(err) != undefinedTable {
 		return fmt.Errorf("migrate: %w", err)
 	}
-	if err := applyMigrations(ctx, p); err != nil {
+	waiter := lockWaiter{db: db, application: application, clock: clock.System(), progress: progress}
+	if err := waiter.retryLockTimeouts(ctx, func() error { return applyMigrations(ctx, p) }); err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
 	id, err := ulid.New(ulid.Now(), rand.Reader)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 	"strings"
@@ -98,11 +99,11 @@ func (t *moveTarget) ReadState(ctx context.Context) (move.Database, error) {
 }
 
 // Begin implements move.Target.
-func (t *moveTarget) Begin(ctx context.Context) (_ []move.Column, err error) {
+func (t *moveTarget) Begin(ctx context.Context, progress io.Writer) (_ []move.Column, err error) {
 	if err := t.exec(ctx, `ROLLBACK`); err != nil { // the migrations would wait for this transaction
 		return nil, err
 	}
-	if err := Migrate(ctx, t.cfg.URL); err != nil {
+	if err := MigrateWithProgress(ctx, t.cfg.URL, progress); err != nil {
 		return nil, err
 	}
 	if err := t.exec(ctx, beginReadCommitted, moveSettings); err != nil {

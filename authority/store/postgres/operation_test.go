@@ -2,6 +2,7 @@ package postgres_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -133,4 +134,26 @@ func TestASessionThatIsEndedInItsCommitHasAnUnknownOutcome(t *testing.T) {
 	go func() { saved <- s.SaveCopies(context.Background(), "", "V", "{}") }()
 	awaitTrue(t, db.watch, `SELECT count(pg_terminate_backend(pid)) > 0 FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
 	require.ErrorIs(t, <-saved, store.ErrOutcomeUnknown)
+}
+
+func TestEnlist_DelaysNoGrantWhileItWaitsForAVacuum(t *testing.T) {
+	t.Parallel()
+	url := newMigratedDatabase(t)
+	s := open(t, url)
+	vacuum, grant := connectClient(t, url), connectClient(t, url)
+	execSQL(t, vacuum, `BEGIN`, `ANALYZE scope`)
+	registered := make(chan error, 1)
+	go func() {
+		err := store.ErrConflict
+		for errors.Is(err, store.ErrConflict) { // as the start of a replica does
+			_, err = s.Enlist(t.Context(), firstReplica)
+		}
+		registered <- err
+	}()
+	awaitTrue(t, grant, `EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation')`)
+
+	execSQL(t, grant, `BEGIN`, `LOCK TABLE scope IN ROW EXCLUSIVE MODE NOWAIT`, `COMMIT`)
+
+	execSQL(t, vacuum, `COMMIT`)
+	require.NoError(t, <-registered)
 }

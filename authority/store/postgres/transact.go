@@ -363,6 +363,8 @@ func readStoredResults(r pgx.BatchResults, cmds []store.Command) (map[int]store.
 // longer than that, and at most 15 s.
 func queueScopeTableLock(p *pgx.Batch) {
 	p.Queue(`SELECT set_config('lock_timeout', least(extract(epoch FROM current_setting('deadlock_timeout')::interval) * 1000 + 1000, 15000)::integer::text, true)`)
+	// This weaker lock waits for a vacuum or an index build, and no grant queues behind it.
+	p.Queue(`LOCK TABLE scope IN SHARE UPDATE EXCLUSIVE MODE`)
 	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
 	p.Queue(`SELECT set_config('lock_timeout', '1s', true)`)
 }

@@ -20,7 +20,14 @@ BEGIN
 END $$;
 -- +goose StatementEnd
 
-DROP TRIGGER IF EXISTS older_program_in_recovery ON incarnation;
-CREATE TRIGGER older_program_in_recovery AFTER INSERT ON incarnation FOR EACH ROW
-    WHEN (current_setting('forgeyard.registers', true) = 'on' AND current_setting('forgeyard.closes_idle_scopes', true) IS DISTINCT FROM 'on')
-    EXECUTE FUNCTION refuse_during_recovery();
+-- These statements lock the table, and only a migration in a transaction gets its lock timeout from Migrate.
+-- +goose StatementBegin
+DO $$
+BEGIN
+    SET LOCAL lock_timeout = '1s';
+    DROP TRIGGER IF EXISTS older_program_in_recovery ON incarnation;
+    CREATE TRIGGER older_program_in_recovery AFTER INSERT ON incarnation FOR EACH ROW
+        WHEN (current_setting('forgeyard.registers', true) = 'on' AND current_setting('forgeyard.closes_idle_scopes', true) IS DISTINCT FROM 'on')
+        EXECUTE FUNCTION refuse_during_recovery();
+END $$;
+-- +goose StatementEnd
