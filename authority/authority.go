@@ -56,6 +56,7 @@ type Authority struct {
 	clock    clock.Clock
 	registry *prometheus.Registry
 	traces   *otlp.Provider // while it runs; nil: off
+	certs    *certs.InUse   // set by Run
 	users    *access.Users
 	former   []Addresses
 	serving  chan Addresses
@@ -172,7 +173,10 @@ func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name
 	if err != nil {
 		return components{}, err
 	}
-	issuer, err := certs.NewIssuer(certs.Config(a.cfg.TLS))
+	if a.certs, err = certs.Load(certs.Config(a.cfg.TLS)); err != nil {
+		return components{}, err
+	}
+	issuer, err := certs.NewIssuer(certs.Config(a.cfg.TLS), a.certs)
 	if err != nil {
 		return components{}, err
 	}
@@ -219,10 +223,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name
 	if err != nil {
 		return components{}, err
 	}
-	checks, err := a.newDoctor(c, f, rights.webhooks)
-	if err != nil {
-		return components{}, err
-	}
+	checks := a.newDoctor(c, f, rights.webhooks)
 	apiServers, err := a.newServers(c, site, checks, nodes, sealer.Authority, l)
 	if err != nil {
 		return components{}, err

@@ -162,7 +162,7 @@ func listNodesOfFormerCA(ctx context.Context, cfg Config, ca *identity.CA, now t
 }
 
 // RenewServer replaces the server's certificate and key by new ones of the CA that issues. They are valid
-// for the hosts of the present certificate and for the given ones. An authority uses them at its next start.
+// for the hosts of the present certificate and for the given ones. An authority uses them after a reload.
 // It fails with *StillNeededError while a node trusts the former CA only: that node could not connect any more.
 //
 // With force it does not check the nodes, and the given hosts, if there are any, replace the present ones.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
@@ -32,18 +31,26 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 }
 
 // newDoctor also gives the doctor to the ops port.
-func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier, webhooks *webhook.Sender) (*doctor.Doctor, error) {
+func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier, webhooks *webhook.Sender) *doctor.Doctor {
 	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Webhooks: webhooks.ReadHealth, Log: a.log.Named("doctor")}
 	cfg.Failover = doctor.FailoverSettings{Lossless: a.cfg.Store.Failover == losslessFailover, RestoreMarker: a.cfg.Store.MemoryPath != ""}
-	for _, cert := range certs.LoadStatic(certs.Config(a.cfg.TLS)) {
-		if cert.Err != nil {
-			return nil, cert.Err
-		}
-		cfg.Certificates = append(cfg.Certificates, doctor.Certificate{Field: cert.Field, ExpiresAt: cert.ExpiresAt, Command: cert.Command})
-	}
+	cfg.Certificates = a.listCertificates
 	d := doctor.New(cfg)
 	a.state.doctor.Store(d)
-	return d, nil
+	return d
+}
+
+func (a *Authority) listCertificates() []doctor.Certificate {
+	var list []doctor.Certificate
+	for _, cert := range a.certs.ListStatic() {
+		list = append(list, doctor.Certificate{
+			Field:        cert.Field,
+			ExpiresAt:    cert.ExpiresAt,
+			Command:      cert.Command,
+			IsReloadable: cert.IsReloadable,
+		})
+	}
+	return list
 }
 
 // withHealthCheckRoutes adds the routes of the health checks to those of the ops port.

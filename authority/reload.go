@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
@@ -19,13 +20,14 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/policy"
 )
 
 // Reload makes the authority read its configuration again and use the policies, roles, join rules,
-// quotas, devices and webhooks in it. Where one of them is not valid, the present one stays. Everything else
-// takes a restart. Leases keep their units, their limits and the labels of their devices.
+// quotas, devices, webhooks and server certificate in it. Where one of them is not valid, the present one
+// stays. Everything else takes a restart. Leases keep their units, their limits and the labels of their devices.
 func (a *Authority) Reload(read func() (Config, error)) {
 	select {
 	case a.reloads <- read:
@@ -136,23 +138,30 @@ func (r *reloader) warnOfUnappliedChanges(cfg Config) {
 }
 
 // reloadable lists the fields that a reload applies.
-var reloadable = []string{"policy", "people.tokens", "people.users", "people.groups", "nodes", "join", "roles_file", "quotas", "devices", "webhooks"}
+var reloadable = []string{
+	"policy", "people.tokens", "people.users", "people.groups", "nodes", "join", "roles_file", "quotas", "devices", "webhooks",
+	"tls.certificate", "tls.key",
+}
 
 // The parts of the rights. A reload applies each one by itself, so that a mistake in a quota
 // does not keep a removed token alive.
 const (
-	partRoles   = "roles"
-	partQuotas  = "quotas"
-	partJoin    = "join"
-	partDevices = "devices"
+	partRoles       = "roles"
+	partQuotas      = "quotas"
+	partJoin        = "join"
+	partDevices     = "devices"
+	partCertificate = "certificate"
 )
 
-// rights puts roles, join rules, quotas, devices and webhooks in force. Only one goroutine at a time may call its methods.
+// rights puts roles, join rules, quotas, devices, webhooks and the server certificate in force.
+// Only one goroutine at a time may call its methods.
 type rights struct {
 	users   *access.Users
 	nodes   *access.Nodes
 	join    *join.Rules
 	limiter *quota.Limiter
+	certs   *certs.InUse
+	clock   clock.Clock
 	log     *zap.Logger
 	reloads *prometheus.CounterVec
 	stale   *prometheus.GaugeVec
@@ -169,15 +178,21 @@ type rights struct {
 func (a *Authority) newRights(s fullstore.Store) *rights {
 	f, log := promauto.With(a.registry), a.log.Named("rights")
 	r := &rights{
-		users: a.users, nodes: &access.Nodes{}, join: join.NewRules(a.clock, log), limiter: quota.New(s, a.clock, log, a.registry), log: log,
+		users:   a.users,
+		nodes:   &access.Nodes{},
+		join:    join.NewRules(a.clock, log),
+		limiter: quota.New(s, a.clock, log, a.registry),
+		certs:   a.certs,
+		clock:   a.clock,
+		log:     log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules, the quotas, the devices and the webhooks, by result.",
+			Name: "forgeyard_rights_reloads_total", Help: "Reloads of roles, join rules, quotas, devices, webhooks and the server certificate, by result.",
 		}, []string{"part", "result"}),
 		stale: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_rights_refused", Help: "1 if the last reload rejected the new roles, join rules, quotas, devices or webhooks; the former ones stay in force.",
+			Name: "forgeyard_rights_refused", Help: "1 if the last reload rejected this part of the configuration; the former one stays in force.",
 		}, []string{"part"}),
 	}
-	for _, part := range []string{partRoles, partQuotas, partJoin, partDevices, partWebhooks} {
+	for _, part := range []string{partRoles, partQuotas, partJoin, partDevices, partWebhooks, partCertificate} {
 		r.stale.WithLabelValues(part)
 		for _, result := range reloadResults() {
 			r.reloads.WithLabelValues(part, result)
@@ -215,6 +230,8 @@ func (r *rights) reload(ctx context.Context, cfg Config) {
 	r.reportReloadResult(partDevices, changed, err)
 	changed, err = r.applyWebhooks(ctx, cfg)
 	r.reportReloadResult(partWebhooks, changed, err)
+	changed, err = r.certs.ReloadServer(certs.Config(cfg.TLS), r.clock.Now())
+	r.reportReloadResult(partCertificate, changed, err)
 }
 
 // reportUnreadableConfig reports that a reload could not read the configuration.
@@ -224,6 +241,7 @@ func (r *rights) reportUnreadableConfig(err error) {
 	r.reportReloadResult(partQuotas, false, err)
 	r.reportReloadResult(partDevices, false, err)
 	r.reportReloadResult(partWebhooks, false, err)
+	r.reportReloadResult(partCertificate, false, err)
 }
 
 func (r *rights) applyRoles(cfg Config) (changed bool, err error) {
@@ -264,8 +282,11 @@ func (r *rights) applyQuotas(ctx context.Context, cfg Config) (changed bool, err
 
 func (r *rights) reportReloadResult(part string, changed bool, err error) {
 	result, stale, name := "unchanged", 0.0, part
-	if part == partJoin {
+	switch part {
+	case partJoin:
 		name = "join rules"
+	case partCertificate:
+		name = "server certificate and key"
 	}
 	switch {
 	case err != nil:

@@ -2,7 +2,6 @@ package authority
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -39,15 +38,7 @@ type servers struct {
 }
 
 func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Registry, authorityID string, l listeners) (servers, error) {
-	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
-	if err != nil {
-		return servers{}, err
-	}
-	pool, err := identity.LoadPool(a.cfg.TLS.CA)
-	if err != nil {
-		return servers{}, err
-	}
-	if err := certs.MonitorExpiry(certs.Config(a.cfg.TLS), a.clock, a.registry, a.log); err != nil {
+	if err := a.certs.MonitorExpiry(a.clock, a.registry, a.log); err != nil {
 		return servers{}, err
 	}
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
@@ -60,10 +51,19 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	if err != nil {
 		return servers{}, err
 	}
-	endpoint, withRoot := describeJoinEndpoint(cert, pool, l)
 	operatorServer, err := operatorapi.NewServer(operatorapi.Config{
-		Certificate: withRoot, Users: a.users, Operator: operatorCoordinator, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
-		SiteName: a.cfg.Site.Name, Sites: site.service, SiteLink: site.link, JoinEndpoint: endpoint,
+		Certificate:  func() tls.Certificate { return a.certs.Server().PairWithRoot },
+		Users:        a.users,
+		Operator:     operatorCoordinator,
+		Dashboard:    pages,
+		Nodes:        sessions.Coordinator,
+		Doctor:       checks,
+		Tracer:       a.traces.Tracer(),
+		Log:          a.log,
+		SiteName:     a.cfg.Site.Name,
+		Sites:        site.service,
+		SiteLink:     site.link,
+		JoinEndpoint: func() operatorapi.JoinEndpoint { return describeJoinEndpoint(a.certs.Server(), l) },
 	})
 	if err != nil {
 		return servers{}, err
@@ -73,23 +73,20 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 		return servers{}, err
 	}
 	return servers{doctor: checks, health: health, operators: operatorServer, nodes: nodeapi.NewServer(
-		identity.ServerTLS(cert, pool, true), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
+		a.certs.NewNodeTLSConfig(), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
 }
 
-// describeJoinEndpoint returns what a new node must know, and the certificate with which the operator API
-// shows it the CA.
-func describeJoinEndpoint(cert tls.Certificate, nodeCAs *x509.CertPool, l listeners) (operatorapi.JoinEndpoint, tls.Certificate) {
+// describeJoinEndpoint returns what a new node must know.
+func describeJoinEndpoint(server *certs.Server, l listeners) operatorapi.JoinEndpoint {
 	endpoint := operatorapi.JoinEndpoint{
-		Hosts:        certs.ListRemoteHosts(cert.Leaf),
+		Hosts:        certs.ListRemoteHosts(server.Pair.Leaf),
 		NodePort:     l.nodes.Addr().(*net.TCPAddr).Port,
 		OperatorPort: l.operators.Addr().(*net.TCPAddr).Port,
 	}
-	root := certs.FindServerRoot(cert, nodeCAs)
-	if root == nil {
-		return endpoint, cert
+	if server.Root != nil {
+		endpoint.CAFingerprint = identity.Fingerprint(server.Root)
 	}
-	endpoint.CAFingerprint = identity.Fingerprint(root)
-	return endpoint, certs.AppendRoot(cert, root)
+	return endpoint
 }
 
 // serveOps serves health and metrics from the first moment on.

@@ -123,9 +123,9 @@ func newRenewServerCommand(l *configLoader) *cobra.Command {
 			out := cmd.OutOrStdout()
 			fmt.Fprintf(out, "The new certificate is valid for %s.\n", to)
 			if !to.Contain(former) {
-				fmt.Fprintf(out, "It is no longer valid for %s. After the restart, nobody can connect by such a name or address.\n", former.Without(to))
+				fmt.Fprintf(out, "It is no longer valid for %s. Once it is in use, nobody can connect by such a name or address.\n", former.Without(to))
 			}
-			fmt.Fprintf(out, "Next: copy %s and %s to every replica and restart them.\n", cfg.TLS.Certificate, cfg.TLS.Key)
+			fmt.Fprintf(out, "Next: copy %s and %s to every replica, and reload or restart them.\n", cfg.TLS.Certificate, cfg.TLS.Key)
 			return nil
 		})
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`name` or address to add to those of the present certificate; separate several by commas")

@@ -104,8 +104,8 @@ func newServeCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cmdline.NoArgs,
 		Long: "Serve sidecars, the operator API and the dashboard until SIGTERM.\n\n" +
 			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles,\n" +
-			"join rules, quotas, devices and webhooks if they are valid, and keeps the present ones\n" +
-			"otherwise. Other changes need a restart.\n\n" +
+			"join rules, quotas, devices, webhooks and server certificate if they are valid, and keeps\n" +
+			"the present ones otherwise. Other changes need a restart.\n\n" +
 			"While Postgres is away or fails over, a stop waits for it, so that running jobs go on.\n" +
 			"With the default times that takes up to 65 s. A second SIGTERM or SIGINT ends the wait.",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -23,7 +23,7 @@ func TestTheDashboardGetsFormsWithoutATokenAndDoesNotDelayAStop(t *testing.T) {
 	})
 	nobody, err := access.NewUsers(nil)
 	require.NoError(t, err)
-	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: nobody, Log: zap.NewNop(), Dashboard: pages})
+	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert, Users: nobody, Log: zap.NewNop(), Dashboard: pages})
 	require.NoError(t, err)
 	l := listen(t)
 	b.operatorAddr = l.Addr().String()

@@ -1,7 +1,9 @@
 // Package certs reads the certificates of the authority. It issues those of nodes with the node CA, and
 // watches the expiry of the two that only an operator renews: the server's and the CA's.
 //
-// Not guaranteed: that a file is read again. A replica uses a new certificate after its restart.
+// A reload replaces the server's certificate, unless the new one is broken (TestReloadServer_KeepsThePresentPair).
+//
+// Not guaranteed: that the files of the CA are read again. A replica uses a new CA after its restart.
 //
 // To test it:
 //

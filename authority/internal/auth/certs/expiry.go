@@ -17,6 +17,8 @@ type Static struct {
 	ExpiresAt time.Time
 	Command   string // that replaces it
 	Err       error  // it could not be read. ExpiresAt is zero then
+	// IsReloadable is true if a reload reads the file again. Otherwise only a restart does.
+	IsReloadable bool
 
 	file   string
 	metric string // its name in the metric
@@ -26,14 +28,19 @@ type Static struct {
 // LoadStatic returns the certificate that clients check, and the CA that is trusted for nodes the longest.
 func LoadStatic(c Config) []Static { return []Static{loadServer(c), loadLongestValidCA(c)} }
 
-func loadServer(c Config) Static {
-	out := Static{
-		Field:   "tls.certificate",
-		Command: "forgeyard-authority ca renew-server",
-		file:    c.Certificate,
-		metric:  "server",
-		remedy:  "No client can connect. Replace it, for example with `forgeyard-authority ca renew-server`",
+func describeServer(file string) Static {
+	return Static{
+		Field:        "tls.certificate",
+		Command:      "forgeyard-authority ca renew-server",
+		IsReloadable: true,
+		file:         file,
+		metric:       "server",
+		remedy:       "No client can connect. Replace it, for example with `forgeyard-authority ca renew-server`",
 	}
+}
+
+func loadServer(c Config) Static {
+	out := describeServer(c.Certificate)
 	pair, err := identity.LoadPair(c.Certificate, c.Key)
 	if err != nil {
 		out.Err = err
@@ -78,18 +85,15 @@ func (s Static) Check(now time.Time) error {
 
 // MonitorExpiry exports the remaining life of the server's certificate and of the CA as a
 // metric, and logs a warning if one has expired.
-func MonitorExpiry(c Config, clk clock.Clock, reg prometheus.Registerer, log *zap.Logger) error {
-	for _, cert := range LoadStatic(c) {
-		if cert.Err != nil {
-			return cert.Err
-		}
+func (u *InUse) MonitorExpiry(clk clock.Clock, reg prometheus.Registerer, log *zap.Logger) error {
+	for i, cert := range u.ListStatic() {
 		if err := cert.Check(clk.Now()); err != nil {
 			log.Warn("a certificate has expired", zap.String("field", cert.Field), zap.Error(err))
 		}
 		gauge := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "forgeyard_certificate_expires_seconds", Help: "Seconds until a certificate of the authority expires; below 0: it has.",
 			ConstLabels: prometheus.Labels{"certificate": cert.metric},
-		}, func() float64 { return cert.ExpiresAt.Sub(clk.Now()).Seconds() })
+		}, func() float64 { return u.ListStatic()[i].ExpiresAt.Sub(clk.Now()).Seconds() })
 		if err := reg.Register(gauge); err != nil {
 			return err
 		}

@@ -22,13 +22,13 @@ type Config struct {
 type issuer struct {
 	ca    *identity.CA
 	life  time.Duration
-	roots [][]byte
+	inUse *InUse
 }
 
 var _ coordinator.Issuer = (*issuer)(nil)
 
 // NewIssuer returns nil when no key is configured: nodes cannot enrol here.
-func NewIssuer(t Config) (coordinator.Issuer, error) {
+func NewIssuer(t Config, inUse *InUse) (coordinator.Issuer, error) {
 	if t.NodeCAKey == "" {
 		return nil, nil
 	}
@@ -36,15 +36,7 @@ func NewIssuer(t Config) (coordinator.Issuer, error) {
 	if err != nil {
 		return nil, err
 	}
-	server, err := identity.LoadPair(t.Certificate, t.Key)
-	if err != nil {
-		return nil, err
-	}
-	i := &issuer{ca: ca, life: t.NodeLife}
-	if IsServerTrustedBy(server, ca.Pool()) {
-		i.roots = ca.Roots()
-	}
-	return i, nil
+	return &issuer{ca: ca, life: t.NodeLife, inUse: inUse}, nil
 }
 
 // Check implements coordinator.Issuer by a trial that nobody gets to see.
@@ -57,7 +49,12 @@ func (i *issuer) Issue(csrDER []byte, node identity.Node, now time.Time, life ti
 	return i.ca.IssueNode(csrDER, node, now, min(cmp.Or(life, i.life), i.life))
 }
 
-func (i *issuer) Roots() [][]byte { return i.roots }
+func (i *issuer) Roots() [][]byte {
+	if !IsServerTrustedBy(i.inUse.Server().Pair, i.ca.Pool()) {
+		return nil
+	}
+	return i.ca.Roots()
+}
 
 func (i *issuer) KeyID() string { return i.ca.KeyID() }
 

@@ -133,8 +133,12 @@ func checkCertificates(f *facts) verdict {
 				if left < f.limits.Certificate/4 {
 					severity = Critical
 				}
+				advice := "Replace it, then restart the replica."
+				if c.IsReloadable {
+					advice = "Replace it, then reload the replica."
+				}
 				v.addFinding(severity, "The certificate in %s of replica %s %s.", c.Field, p.Name, formatExpiry(left)).
-					setAdvice("Replace it, then restart the replica.", c.Command)
+					setAdvice(advice, c.Command)
 			}
 		}
 	}

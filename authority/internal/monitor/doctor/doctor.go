@@ -27,7 +27,7 @@ type Config struct {
 	Timing       replica.Timing
 	Limits       Limits
 	Failover     FailoverSettings
-	Certificates []Certificate
+	Certificates func() []Certificate        // returns those in use; nil: none
 	Echo         func(context.Context) error // tests whether notifications arrive; nil: the store has none
 	Log          *zap.Logger                 // nil: no log
 

@@ -155,6 +155,8 @@ type Certificate struct {
 	Field     string    `json:"field"` // of the configuration
 	ExpiresAt time.Time `json:"expires_at"`
 	Command   string    `json:"command"` // that replaces it
+	// IsReloadable is true if the replica needs no restart to use a new one.
+	IsReloadable bool `json:"reloadable,omitempty"`
 }
 
 // hold is what a node says that it owns.

@@ -273,7 +273,8 @@ func replicaFaults() []fault {
 			b.sql(`INSERT INTO goose_db_version (version_id, is_applied) VALUES (9999, true)`)
 		}},
 		{"the certificate of the server", "certificates", Critical, "tls.certificate of replica replica-1 expires in 3 days", func(b *bench) {
-			b.doctor.cfg.Certificates = []Certificate{{Field: "tls.certificate", ExpiresAt: time.Now().Add(73 * time.Hour), Command: "renew"}}
+			server := Certificate{Field: "tls.certificate", ExpiresAt: time.Now().Add(73 * time.Hour), Command: "renew"}
+			b.doctor.cfg.Certificates = func() []Certificate { return []Certificate{server} }
 		}},
 		{"a changed line of the audit log", "audit-chain", Critical, "differs from its chain in 1 place", func(b *bench) {
 			b.reserve(fleet, 1)

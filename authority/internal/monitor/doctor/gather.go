@@ -70,9 +70,13 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 
 // localPeer is this replica, as far as it is known without the store.
 func (d *Doctor) localPeer() peer {
+	var certificates []Certificate
+	if d.cfg.Certificates != nil {
+		certificates = d.cfg.Certificates()
+	}
 	return peer{
 		id: d.core.Incarnation, started: incarnationStartTime(d.core.Incarnation), seenAt: d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
-		replicaNote: replicaNote{Name: d.core.Replica, Software: d.core.Software, Certificates: d.cfg.Certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version},
+		replicaNote: replicaNote{Name: d.core.Replica, Software: d.core.Software, Certificates: certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version},
 	}
 }
 

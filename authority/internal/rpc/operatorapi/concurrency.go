@@ -25,7 +25,7 @@ type ConcurrencyService struct {
 	pb.UnsafeConcurrencyServiceServer
 
 	Coordinator  *operator.Coordinator
-	JoinEndpoint JoinEndpoint
+	JoinEndpoint func() JoinEndpoint
 }
 
 var _ pb.ConcurrencyServiceServer = (*ConcurrencyService)(nil)

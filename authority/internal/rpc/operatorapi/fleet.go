@@ -113,7 +113,7 @@ func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJo
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	return &pb.CreateJoinTokenResponse{Token: token, Fingerprint: fingerprint, Endpoint: s.JoinEndpoint.toProto()}, nil
+	return &pb.CreateJoinTokenResponse{Token: token, Fingerprint: fingerprint, Endpoint: s.JoinEndpoint().toProto()}, nil
 }
 
 // ListJoinTokens implements the service.

@@ -79,10 +79,13 @@ func NewServer(c Config) (*Server, error) {
 
 // newTLSConfig accepts TLS 1.2 for proxies: by default, nginx before 1.23.4 offers its backend nothing
 // newer. The cipher suites have forward secrecy and authenticated encryption, like those of TLS 1.3.
-func newTLSConfig(cert tls.Certificate) *tls.Config {
+func newTLSConfig(current func() tls.Certificate) *tls.Config {
 	return &tls.Config{
-		Certificates: []tls.Certificate{cert},
-		MinVersion:   tls.VersionTLS12,
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			cert := current()
+			return &cert, nil
+		},
+		MinVersion: tls.VersionTLS12,
 		CipherSuites: []uint16{
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
@@ -158,7 +161,7 @@ func (s *Server) Close(ctx context.Context) {
 
 // Config is what the operator API serves, and to whom.
 type Config struct {
-	Certificate tls.Certificate
+	Certificate func() tls.Certificate // is called for each handshake
 	Users       *access.Users
 	Operator    *operator.Coordinator
 	Nodes       *nodes.Coordinator // nodes enrol on this port too
@@ -169,7 +172,7 @@ type Config struct {
 	Tracer      *tracing.Tracer // nil: off
 	Log         *zap.Logger
 
-	JoinEndpoint JoinEndpoint // is sent with each new join token
+	JoinEndpoint func() JoinEndpoint // is sent with each new join token
 
 	// Dashboard gets every path outside /v1/ and /openapi.json; without it they get 404. It
 	// authenticates its callers itself, and should do so before it reads a body. A body is limited
