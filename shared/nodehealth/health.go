@@ -19,6 +19,8 @@ type Health struct {
 	Uncertain      []Period       `json:"uncertain,omitempty"`   // oldest first
 	DiskFull       bool           `json:"disk_full,omitempty"`
 	MissingPorts   []string       `json:"missing_ports,omitempty"`
+	DiskFailing    bool           `json:"disk_failing,omitempty"`
+	Restarts       []Restart      `json:"restarts,omitempty"` // oldest first
 }
 
 // Period is a time in which a sidecar could not rely on its session, and let no new call leave.
@@ -43,7 +45,8 @@ func (h Health) Merge(r Report, at time.Time) Health {
 	}
 	next := Health{
 		ReportedAt: at, UncertainAfter: max(r.UncertainAfter, 0), ClockAhead: r.ClockAhead, Address: r.Address, DiskFull: r.DiskFull,
-		Renewal: Renewal{Usual: max(r.Renewal.Usual, 0), Slowest: max(r.Renewal.Slowest, r.Renewal.Usual, 0)},
+		DiskFailing: r.DiskFailing,
+		Renewal:     Renewal{Usual: max(r.Renewal.Usual, 0), Slowest: max(r.Renewal.Slowest, r.Renewal.Usual, 0)},
 	}
 	if CheckPlace(r.Place) == nil {
 		next.Place = r.Place
@@ -70,6 +73,7 @@ func (h Health) Merge(r Report, at time.Time) Health {
 	}
 	slices.SortStableFunc(next.Uncertain, func(a, b Period) int { return a.Start.Compare(b.Start) })
 	next.Uncertain = recentPeriods(next.Uncertain, at)
+	next.Restarts = listRestartsWithin(mergeRestart(h.Restarts, r, started), restartRetention, at)
 	return next
 }
 

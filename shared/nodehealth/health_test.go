@@ -99,3 +99,47 @@ func TestFailoversDoNotMakeANodeFlap(t *testing.T) {
 	require.Equal(t, nodehealth.Recovered, st.Condition)
 	require.Len(t, st.Uncertain, 3)
 }
+
+func assessRenewed(h nodehealth.Health, now time.Time) nodehealth.Status {
+	return h.Assess(lease.Session{ID: "s", TTL: time.Minute, ExpiresAt: now.Add(time.Minute)}, now)
+}
+
+func TestAssess_NamesWhatFailsJobs(t *testing.T) {
+	t.Parallel()
+	for want, r := range map[nodehealth.Condition]nodehealth.Report{
+		nodehealth.DiskFull:    {DiskFull: true, RestartCause: nodehealth.AfterCrash},
+		nodehealth.DiskFailing: {DiskFailing: true},
+		nodehealth.WrongClock:  {ClockAhead: new(11 * time.Minute)},
+		nodehealth.Crashed:     {RestartCause: "of a later release"},
+		nodehealth.Stalled:     {RestartCause: nodehealth.AfterStall},
+		nodehealth.Rebooted:    {RestartCause: nodehealth.AfterReboot},
+	} {
+		status := assessRenewed(nodehealth.Health{}.Merge(r, noon()), noon())
+		require.Equal(t, want, status.Condition)
+		require.Contains(t, status.Fault.Describe("n1"), "ode n1 ")
+		require.Contains(t, nodehealth.Conditions(), want)
+	}
+}
+
+func TestAssess_ARestartFadesByItself(t *testing.T) {
+	t.Parallel()
+	crash := nodehealth.Report{RestartCause: nodehealth.AfterCrash, Process: 1}
+	h := nodehealth.Health{}.Merge(crash, noon())
+	h = h.Merge(crash, noon().Add(time.Second))
+	h = h.Merge(nodehealth.Report{}, noon().Add(time.Minute))
+	require.Len(t, h.Restarts, 1, "a repeated report adds none, and a clean restart hides none")
+	after := func(d time.Duration) nodehealth.Status { return assessRenewed(h, noon().Add(d)) }
+	require.Equal(t, nodehealth.Crashed, after(4*time.Minute).Condition)
+	require.Equal(t, nodehealth.Recovered, after(6*time.Minute).Condition)
+	require.Equal(t, nodehealth.Well, after(2*time.Hour).Condition)
+	require.Len(t, after(23*time.Hour).Restarts, 1)
+	require.Empty(t, after(25*time.Hour).Restarts)
+
+	for range 100 {
+		crash.Process++
+		h = h.Merge(crash, noon().Add(time.Minute))
+	}
+	require.Len(t, h.Restarts, nodehealth.MaxPeriods)
+	require.Equal(t, nodehealth.Crashed, after(time.Hour).Condition, "repeated crashes count for longer")
+	require.Equal(t, nodehealth.Well, after(2*time.Hour).Condition)
+}

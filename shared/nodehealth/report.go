@@ -39,6 +39,9 @@ type Report struct {
 	Uncertain      []Past         // oldest first
 	DiskFull       bool           // the disk of its data directory has no space left
 	MissingPorts   []string       // the paths in the labels of its devices that it does not see
+	DiskFailing    bool           // writes to its data directory fail for another reason than space, or hang
+	RestartCause   RestartCause   // empty: the previous process has stopped cleanly
+	Process        int64          // with a RestartCause: the same in all reports of one process
 }
 
 // Renewal is how long the recent renewals took, from when a heartbeat was due to its

@@ -13,18 +13,24 @@ type Condition string
 
 // The conditions. The first one that applies counts. A period with the cause Failover counts for none.
 const (
-	Stopped   Condition = "stopped"   // it has no session: it was stopped cleanly, revoked, or never connected
-	Silent    Condition = "silent"    // its session has expired
-	Uncertain Condition = "uncertain" // its last renewal is so old that it lets no new call leave
-	Flapping  Condition = "flapping"  // it was uncertain more than once within the Window
-	Slow      Condition = "slow"      // its renewals use up much of the time until it is uncertain
-	Recovered Condition = "recovered" // it was uncertain once within the Window
-	Well      Condition = "well"
+	Stopped     Condition = "stopped"      // it has no session: it was stopped cleanly, revoked, or never connected
+	Silent      Condition = "silent"       // its session has expired
+	Uncertain   Condition = "uncertain"    // its last renewal is so old that it lets no new call leave
+	DiskFull    Condition = "disk-full"    // the disk of its data directory has no space left
+	DiskFailing Condition = "disk-failing" // writes to that disk fail or hang
+	WrongClock  Condition = "wrong-clock"  // its clock is ahead by more than MaxClockAhead
+	Crashed     Condition = "crashed"      // it had a Restart just now, or several within the Window
+	Stalled     Condition = "stalled"      // like Crashed, if the last Restart was after a stall
+	Rebooted    Condition = "rebooted"     // like Crashed, if the last Restart was after a reboot
+	Flapping    Condition = "flapping"     // it was uncertain more than once within the Window
+	Slow        Condition = "slow"         // its renewals use up much of the time until it is uncertain
+	Recovered   Condition = "recovered"    // it was uncertain once, or had one Restart, within the Window
+	Well        Condition = "well"
 )
 
 // Conditions returns all conditions, the worst first.
 func Conditions() []Condition {
-	return []Condition{Silent, Uncertain, Flapping, Slow, Recovered, Well, Stopped}
+	return []Condition{Silent, Uncertain, DiskFull, DiskFailing, WrongClock, Crashed, Stalled, Rebooted, Flapping, Slow, Recovered, Well, Stopped}
 }
 
 // Compare orders conditions, the worst first.
@@ -41,28 +47,33 @@ type Status struct {
 	Health
 	Condition  Condition
 	RenewedAgo time.Duration // zero for a node that is Stopped
+	Fault      Fault         // zero for a node that is Stopped; an Uncertain or Silent one keeps its last
 }
 
 // Assess returns the status of a node at now, by the store's clock. s is its session, or the zero
 // value if it has none.
 func (h Health) Assess(s lease.Session, now time.Time) Status {
 	h.Uncertain = recentPeriods(h.Uncertain, now)
+	h.Restarts = listRestartsWithin(h.Restarts, restartRetention, now)
 	if s.ID == "" || s.End != lease.SessionOpen {
 		return Status{Health: h, Condition: Stopped}
 	}
 	h.UncertainAfter = cmp.Or(h.UncertainAfter, s.TTL*3/5) // as in the default budget
 	out := Status{Health: h, Condition: Well, RenewedAgo: max(now.Sub(s.ExpiresAt.Add(-s.TTL)), 0)}
 	own := len(slices.DeleteFunc(slices.Clone(h.Uncertain), func(p Period) bool { return p.Cause == Failover }))
+	out.Fault = h.findFault(now)
 	switch {
 	case out.RenewedAgo >= s.TTL:
 		out.Condition = Silent
 	case out.RenewedAgo >= h.UncertainAfter:
 		out.Condition = Uncertain
+	case out.Fault.Condition != "":
+		out.Condition = out.Fault.Condition
 	case own > 1:
 		out.Condition = Flapping
 	case h.Renewal.Slow(h.UncertainAfter):
 		out.Condition = Slow
-	case own == 1:
+	case own == 1, len(listRestartsWithin(h.Restarts, Window, now)) > 0:
 		out.Condition = Recovered
 	}
 	return out

@@ -18,6 +18,9 @@ func ToHealthReport(r *nodehealth.Report) *pb.HealthReport {
 		Place: r.Place, Host: sanitizeText(r.Host), Observed: durationpb.New(r.Observed), UncertainAfter: durationpb.New(r.UncertainAfter),
 		RenewalUsual: durationpb.New(r.Renewal.Usual), RenewalSlowest: durationpb.New(r.Renewal.Slowest), ClockAhead: optionalDurationToProto(r.ClockAhead),
 		DiskFull: r.DiskFull, MissingPorts: r.MissingPorts,
+		DiskFailing:  r.DiskFailing,
+		RestartCause: string(r.RestartCause),
+		Process:      r.Process,
 	}
 	for _, p := range r.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.ReportedUncertainty{
@@ -34,6 +37,9 @@ func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 		Renewal: nodehealth.Renewal{Usual: m.GetRenewalUsual().AsDuration(), Slowest: m.GetRenewalSlowest().AsDuration()},
 	}
 	out.DiskFull = m.GetDiskFull()
+	out.DiskFailing = m.GetDiskFailing()
+	out.RestartCause = nodehealth.RestartCause(m.GetRestartCause())
+	out.Process = m.GetProcess()
 	out.MissingPorts = m.GetMissingPorts()
 	if m.GetClockAhead() != nil {
 		out.ClockAhead = new(m.GetClockAhead().AsDuration())
@@ -54,6 +60,9 @@ func ToNodeHealth(s nodehealth.Status) *pb.NodeHealth {
 	}
 	if !s.ReportedAt.IsZero() {
 		out.RenewalUsual, out.RenewalSlowest = durationpb.New(s.Renewal.Usual), durationpb.New(s.Renewal.Slowest)
+	}
+	for _, r := range s.Restarts {
+		out.Restarts = append(out.Restarts, &pb.UncleanRestart{StartedAt: ToTime(r.At), Cause: string(r.Cause)})
 	}
 	for _, p := range s.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.UncertainPeriod{

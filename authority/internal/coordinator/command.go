@@ -21,10 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
-
-// maxCommandClockSkew is how far a caller's clock may run ahead of the authority's.
-const maxCommandClockSkew = 10 * time.Minute
 
 // keyPrefix begins the ids of commands that an operator names by an idempotency key.
 const keyPrefix = "key:"
@@ -41,7 +39,7 @@ func checkCommandID(id string, now time.Time, keep time.Duration) error {
 		return &input.Error{Field: "command_id", Value: input.Clip(id), Problem: "must be a ULID"}
 	}
 	made := ulid.Time(parsed.Time())
-	if made.After(now.Add(maxCommandClockSkew)) {
+	if made.After(now.Add(nodehealth.MaxClockAhead)) {
 		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", moment.Format(made.UTC()))}
 	}
 	// Half of the retention is left as a margin, so that a result is never

@@ -263,6 +263,7 @@ func cloneKeyRecord(k idempotency.Record) idempotency.Record {
 func cloneNode(n nodeRow) nodeRow {
 	n.Tenants, n.ResetHooks = slices.Clone(n.Tenants), slices.Clone(n.ResetHooks)
 	n.Health.Uncertain, n.Health.ClockAhead = slices.Clone(n.Health.Uncertain), clonePointer(n.Health.ClockAhead)
+	n.Health.Restarts = slices.Clone(n.Health.Restarts)
 	return n
 }
 

@@ -1,0 +1,87 @@
+package nodehealth
+
+import (
+	"fmt"
+	"time"
+)
+
+// MaxClockAhead is how far a caller's clock may run ahead of the store's. Beyond it, the authority rejects its commands.
+const MaxClockAhead = 10 * time.Minute
+
+// Fault is what makes the jobs of a node fail although it renews its session. Every view prints its texts.
+type Fault struct {
+	Condition Condition // empty: there is no fault
+	Since     time.Time // zero: unknown
+	Advice    string    // the consequence and the next step, in whole sentences
+	Command   string    // to run on the node
+
+	summary string // a format for the name of the node
+}
+
+// Describe says what is wrong with the node, as a sentence without its full stop.
+func (f Fault) Describe(node string) string { return fmt.Sprintf(f.summary, node) }
+
+const statusCommand = "forgeyard sidecar status"
+
+// findFault returns the worst fault. One that still lasts comes before a restart.
+func (h Health) findFault(now time.Time) Fault {
+	switch {
+	case h.DiskFull:
+		return Fault{
+			Condition: DiskFull,
+			summary:   "The disk of node %s is full",
+			Advice:    "Its sidecar may reject writes, and can lose its leases. Free space in its data directory.",
+			Command:   statusCommand,
+		}
+	case h.DiskFailing:
+		return Fault{
+			Condition: DiskFailing,
+			summary:   "The disk of node %s fails or hangs",
+			Advice:    "Its jobs may not start or write. Repair the disk of its data directory.",
+			Command:   statusCommand,
+		}
+	case h.ClockAhead != nil && *h.ClockAhead > MaxClockAhead:
+		return Fault{
+			Condition: WrongClock,
+			summary:   "The clock of node %s is far ahead",
+			Advice:    "The authority rejects the requests of its jobs. Check its time service.",
+			Command:   "timedatectl timesync-status",
+		}
+	}
+	recent := listRestartsWithin(h.Restarts, Window, now)
+	if len(recent) == 0 {
+		return Fault{}
+	}
+	last := recent[len(recent)-1]
+	if len(recent) == 1 && now.Sub(last.At) > restartFaultTime {
+		return Fault{}
+	}
+	return last.Fault()
+}
+
+// Fault describes the restart.
+func (r Restart) Fault() Fault {
+	const consequence = "Its jobs of that time may have failed. "
+	f := Fault{
+		Condition: Crashed,
+		Since:     r.At,
+		Advice:    consequence + "Look for a kill or a lack of memory in its log.",
+		Command:   "journalctl -u forgeyard-sidecar",
+	}
+	switch r.Cause {
+	case AfterCrash:
+		f.summary = "The sidecar of node %s crashed"
+	case AfterStall:
+		f.Condition = Stalled
+		f.summary = "The sidecar of node %s stalled until its kill timer ended it"
+		f.Advice = consequence + "Check steal time, memory pressure and the limits of its container."
+	case AfterReboot:
+		f.Condition = Rebooted
+		f.summary = "Node %s rebooted without a clean shutdown"
+		f.Advice = consequence + "Check its power supply, and the log of its previous boot."
+		f.Command = "journalctl -b -1 -e"
+	default:
+		f.summary = "The sidecar of node %s ended without a clean stop"
+	}
+	return f
+}
