@@ -14,6 +14,9 @@ const startSidecar = "`forgeyard dev`"
 // inspectService is the next step on a machine whose sidecar is a service.
 const inspectService = "see `systemctl status forgeyard-sidecar`"
 
+// inspectLog is the next step for a sidecar that was installed in another way.
+const inspectLog = "see the log of the installed sidecar, and start it again"
+
 // NoSidecar says why nothing responds at a socket, and which command helps. err is that
 // of the attempt to connect.
 func NoSidecar(socket string, err error) string {
@@ -22,8 +25,11 @@ func NoSidecar(socket string, err error) string {
 
 // SidecarAdvice is the next step of NoSidecar alone, as a clause, for a socket at which nothing listens.
 func SidecarAdvice(socket string) string {
-	if isSocketOfUnit(socket) {
-		return inspectService
+	switch {
+	case isSocketOfUnit(socket):
+		return inspectService + describeStartError(socket)
+	case isInstalledAt(socket):
+		return inspectLog + describeStartError(socket)
 	}
 	return "start a sidecar with " + startSidecar
 }
@@ -40,7 +46,10 @@ func describeNoSidecar(socket string, err error, isOfUnit bool) string {
 		return text + "run this as " + owner + ", or start a sidecar of your own with " + startSidecar
 	}
 	if isOfUnit {
-		return text + ". The service is stopped or still starting: " + inspectService
+		return text + ". The service is stopped or still starting: " + inspectService + describeStartError(socket)
+	}
+	if isInstalledAt(socket) {
+		return text + ". It is stopped or still starting: " + SidecarAdvice(socket)
 	}
 	return text + ". Start one with " + startSidecar + ", or the service forgeyard-sidecar of this machine"
 }

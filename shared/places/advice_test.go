@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -49,5 +50,21 @@ func TestADevAuthorityThatStoppedIsStartedAgain(t *testing.T) {
 		require.Empty(t, p.StartAuthority(file), "it is of no dev authority")
 		require.NoError(t, os.WriteFile(filepath.Join(dir, places.AddressesFile), nil, 0o600))
 		require.Equal(t, want, p.StartAuthority(file))
+	}
+}
+
+func TestNoSidecar_SendsNoJobOfAnInstalledSidecarToDev(t *testing.T) {
+	t.Parallel()
+	for _, trace := range []string{"s", "s.error", "node.pem"} {
+		dir := t.TempDir()
+		socket := filepath.Join(dir, "sidecar", "s")
+		require.NoError(t, os.Mkdir(filepath.Dir(socket), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "sidecar", trace), []byte("expired\x1b"), 0o600))
+		for _, text := range []string{places.NoSidecar(socket, fs.ErrNotExist), places.SidecarAdvice(socket)} {
+			require.NotRegexp(t, "forgeyard dev|\x1b", text)
+			require.Equal(t, trace == "s.error", strings.Contains(text, "Its last start failed: expired"), text)
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, places.AddressesFile), nil, 0o600))
+		require.Contains(t, places.SidecarAdvice(socket), "`forgeyard dev`")
 	}
 }

@@ -155,6 +155,17 @@ func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 	require.ErrorContains(t, err, "the certificate of node node-a expired on")
 	require.ErrorContains(t, err, "enrol again with a fresh join token")
 	require.ErrorContains(t, err, "join token unknown, spent or expired")
+	for _, wayIn := range []string{
+		"forgeyard run --scope acme/environment:prod true",
+		"forgeyard acquire --for 1h --scope acme/environment:prod",
+		"forgeyard sidecar status",
+		"forgeyard-sidecar status",
+		`PYTHONPATH=../../../sidecar/client/python python3 -Bc 'import forgeyard; forgeyard.hold("acme/environment:prod").__enter__()'`,
+	} {
+		said := b.runAsJob(s, 0, "! "+wayIn)
+		require.Contains(t, said, "the certificate of node node-a expired on", wayIn)
+		require.NotContains(t, said, "forgeyard dev", wayIn)
+	}
 
 	require.NoError(t, os.WriteFile(b.authority.JoinTokenFile, token, 0o600))
 	require.NoError(t, s.Restart(t.Context()))

@@ -50,6 +50,7 @@ __all__ = ["BusyError", "Error", "Hold", "LostError", "RefusedError", "Supersede
 
 __tracebackhide__ = True  # pytest prints the arguments of each frame, and some contain the hold key
 
+_POD_SOCKET = "/run/forgeyard/sidecar.sock"
 _UNIT_SOCKET = "/run/forgeyard-sidecar/local.sock"
 _UNIT_FILES = [
     "/run/forgeyard-sidecar/local.sock",
@@ -144,7 +145,7 @@ def _find_socket() -> str:
     state = os.environ.get("XDG_STATE_HOME", "")
     if not os.path.isabs(state):
         state = os.path.join(os.environ.get("HOME", ""), ".local/state")
-    for path in (_UNIT_SOCKET, "/run/forgeyard/sidecar.sock"):
+    for path in (_UNIT_SOCKET, _POD_SOCKET):
         if os.access(path, os.W_OK):
             return path
     for folder in (os.environ.get("XDG_RUNTIME_DIR", ""), state):
@@ -156,9 +157,12 @@ def _find_socket() -> str:
 
 def _is_hidden_dev_socket(path: str) -> bool:
     """Report whether path leads to a dev sidecar beside a team. That would grant the team's scopes a second time."""
+    return _is_dev_socket(path) and _has_team()
+
+
+def _is_dev_socket(path: str) -> bool:
     sidecar_dir = os.path.dirname(os.path.realpath(path))
-    is_dev = _is_dev_dir(sidecar_dir) or _is_dev_dir(os.path.dirname(sidecar_dir))
-    return is_dev and _has_team()
+    return _is_dev_dir(sidecar_dir) or _is_dev_dir(os.path.dirname(sidecar_dir))
 
 
 def _has_team() -> bool:
@@ -190,8 +194,31 @@ def _may_exist(path: str) -> bool:
 def _advise_on_sidecar(path: str) -> str:
     """Return the next step when no sidecar responds at path, as the command forgeyard does."""
     if path == _UNIT_SOCKET and _is_unit_set_up():
-        return "See `systemctl status forgeyard-sidecar`"
+        return "See `systemctl status forgeyard-sidecar`" + _describe_start_error(path)
+    if _is_installed_at(path):
+        return "See the log of the installed sidecar, and start it again" + _describe_start_error(path)
     return "Start one with `forgeyard dev`, or set FORGEYARD_SOCKET"
+
+
+def _is_installed_at(path: str) -> bool:
+    """Report whether a sidecar other than that of dev belongs at path."""
+    if _is_dev_socket(path):
+        return False
+    traces = [path, f"{path}.error", os.path.join(os.path.dirname(path), "node.pem")]
+    return path == _POD_SOCKET or any(os.path.exists(trace) for trace in traces)
+
+
+def _describe_start_error(path: str) -> str:
+    """Return a sentence with the error that the sidecar at path has left, or nothing."""
+    try:
+        with open(os.open(f"{path}.error", os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
+            content = file.read(4096)
+    except OSError:
+        return ""
+    if not content:
+        return ""
+    text = "".join(c if c.isprintable() else " " for c in content.decode(errors="replace"))
+    return f". Its last start failed: {text}"
 
 
 def _describe_holder(summary: _Message) -> str:

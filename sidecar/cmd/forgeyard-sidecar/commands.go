@@ -10,12 +10,14 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
@@ -25,6 +27,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 )
 
 // runCLI is the program without the process around it.
@@ -106,8 +109,24 @@ func newRunCommand(environ []string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runSidecar(cmd.Context(), cfg, environ, reloader{hangups: hangups, load: load}, func(sidecar.Ready) {})
+			return runInstalledSidecar(cmd.Context(), cfg, environ, reloader{hangups: hangups, load: load})
 		}})
+}
+
+// runInstalledSidecar is runSidecar, and leaves the error of a failed start where jobs find it. That file is only
+// a hint, so a failure to write or remove it is ignored.
+func runInstalledSidecar(ctx context.Context, cfg loadedConfig, environ []string, reloads reloader) error {
+	path := places.StartErrorPath(cfg.Socket())
+	var hasServed atomic.Bool
+	err := runSidecar(ctx, cfg, environ, reloads, func(sidecar.Ready) {
+		hasServed.Store(true)
+		_ = os.Remove(path)
+	})
+	hasFailed := err != nil && ctx.Err() == nil && !hasServed.Load()
+	if hasFailed && !errors.Is(err, cache.ErrInUse) { // with ErrInUse, the socket is that of another process
+		_ = atomicfile.WriteUnsynced(path, []byte(err.Error()), 0o600)
+	}
+	return err
 }
 
 // reloader reads the configuration again at each SIGHUP. The zero value never does.

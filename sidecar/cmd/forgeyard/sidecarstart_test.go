@@ -29,7 +29,7 @@ func startWaitingForSidecar(t *testing.T, variables []string, line string, more 
 	self, err := os.Executable()
 	require.NoError(t, err)
 	p := startProgram(t, slices.Concat([]string{"env"}, variables, []string{self}, strings.Fields(line), more))
-	require.Regexp(t, `^forgeyard: waiting up to \S+: no sidecar responds at .*; it may still be starting\. If not, start a sidecar with .forgeyard dev.$`, p.hear(p.errs))
+	require.Regexp(t, `^forgeyard: waiting up to \S+: no sidecar responds at .*; it may still be starting\. If not, (start a sidecar with .forgeyard dev.|see the log of the installed sidecar.*)$`, p.hear(p.errs))
 	return p
 }
 
