@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/lastrun"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
@@ -28,13 +29,60 @@ func (s *Sidecar) openCacheAndJournal() error {
 	if damage.SetAside != "" {
 		s.log.Error("cache was damaged: set aside, starting with nothing", zap.String("file", damage.SetAside), zap.Error(damage.Cause))
 	}
-	if s.journal, err = journal.Open(journal.Config{Path: filepath.Join(s.cfg.DataDir, "journal.db"), Clock: s.env.EffectClock, Log: s.log}); err != nil {
+	last, err := s.readLastRun()
+	if err != nil {
+		return err
+	}
+	s.journal, err = journal.Open(journal.Config{
+		Path:          filepath.Join(s.cfg.DataDir, "journal.db"),
+		Clock:         s.env.EffectClock,
+		Log:           s.log,
+		RestartReason: last.FindEffectReason(),
+	})
+	if err != nil {
 		return err
 	}
 	if d := s.journal.Damage(); d.Cause != nil {
 		s.log.Error("journal was damaged: set aside; what it knew of open effects is lost", zap.String("file", d.SetAside), zap.Error(d.Cause))
 	}
+	s.restartCause = last.FindCause(len(s.journal.ListInterrupted()) > 0)
+	if s.restartCause != "" {
+		s.log.Warn("the previous process has not stopped cleanly", zap.String("cause", string(s.restartCause)))
+	}
 	return nil
+}
+
+func (s *Sidecar) readLastRun() (lastrun.Facts, error) {
+	boot, err := clock.BootID()
+	if err != nil {
+		return lastrun.Facts{}, err
+	}
+	session, err := s.cache.LoadSession()
+	return lastrun.Facts{
+		WasRunning: lastrun.IsMarkedRunning(s.cfg.DataDir),
+		Session:    session,
+		BootID:     boot,
+		Now:        s.clock.Boot(),
+		Interval:   s.cfg.Session.Interval,
+		KillGrace:  s.env.WatchdogGrace,
+	}, err
+}
+
+// markRunning lets the next process notice an unclean end. A start that fails earlier leaves the mark as it was.
+func (s *Sidecar) markRunning() {
+	if err := lastrun.MarkRunning(s.cfg.DataDir); err != nil {
+		s.log.Warn("a crash of this process will not be reported", zap.Error(err))
+	}
+}
+
+// markStoppedIfAsked records a clean stop. If ctx has not ended, a server has failed, and that counts as a crash.
+func (s *Sidecar) markStoppedIfAsked(ctx context.Context) {
+	if ctx.Err() == nil {
+		return
+	}
+	if err := lastrun.MarkStopped(s.cfg.DataDir); err != nil {
+		s.log.Warn("this stop will be reported as a crash", zap.Error(err))
+	}
 }
 
 // newCacheLogReporter returns the function that reports when the cache loses its log, and has one again.
@@ -101,10 +149,14 @@ func (s *Sidecar) checkDiskSpace() error {
 	return fmt.Errorf("the disk of %s is full: changes can be refused until there is space", s.cfg.DataDir)
 }
 
-// watchDiskSpace lets the heartbeats report a full disk. They do not check it themselves, because the disk may hang.
+// watchDiskSpace lets the heartbeats report a full disk and a failed journal. They do not check that themselves,
+// because the disk may hang.
 func (s *Sidecar) watchDiskSpace(ctx context.Context) {
 	for {
-		s.health.SetDiskFull(errors.Is(s.journal.Err(), journal.ErrFull) || s.checkDiskSpace() != nil)
+		err := s.journal.Err()
+		isJournalFull := errors.Is(err, journal.ErrFull)
+		s.health.SetJournalFailed(err != nil && !isJournalFull)
+		s.health.SetDiskFull(isJournalFull || s.checkDiskSpace() != nil)
 		if clock.Wait(ctx, s.clock, s.cfg.Session.Interval) != nil {
 			return
 		}
@@ -116,6 +168,9 @@ func hasDiskSpace(dir string) bool {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil || s.Blocks == 0 { // some file systems do not count
 		return true
+	}
+	if s.Files > 0 && s.Ffree == 0 { // without an inode, a hold gets no socket
+		return false
 	}
 	if os.Geteuid() == 0 {
 		return s.Bfree > 0

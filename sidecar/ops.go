@@ -58,6 +58,8 @@ func (s *Sidecar) formatWarnings() string {
 	default:
 		if err := s.checkDiskSpace(); err != nil {
 			all = append(all, err.Error())
+		} else if s.health != nil && s.health.IsDiskFailing(s.clock.Boot()) {
+			all = append(all, fmt.Sprintf("writes to %s fail or hang: jobs may not start until its disk is repaired", s.cfg.DataDir))
 		}
 	}
 	if text := s.watchdogCheck.warningText(); text != "" {
@@ -107,7 +109,12 @@ func (t *watchdogCheck) warningText() string {
 func (s *Sidecar) newRenewalMonitor() *renewals.Monitor {
 	host, _ := os.Hostname() // for users only, so it may be missing
 	return renewals.New(renewals.Config{
-		Place: s.cfg.Place, Host: host, Budget: s.cfg.sessionBudget(), Log: s.log.With(zap.String("node", s.cfg.Node)), Metrics: s.reg,
+		Place:        s.cfg.Place,
+		Host:         host,
+		Budget:       s.cfg.sessionBudget(),
+		Log:          s.log.With(zap.String("node", s.cfg.Node)),
+		Metrics:      s.reg,
+		RestartCause: s.restartCause,
 	}, s.clock.Boot())
 }
 

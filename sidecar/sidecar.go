@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -54,6 +55,7 @@ type Sidecar struct {
 	keeper        *keeper.Keeper
 	keptReleases  *localapi.KeptReleases
 	health        *renewals.Monitor
+	restartCause  nodehealth.RestartCause
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck
 	sockets       *hotrestart.Sockets // for calls to providers
@@ -130,6 +132,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 		return err
 	}
 	s.reopenHoldListeners()
+	s.markRunning()
 	// The keeper and its uplink outlive the servers: holds that end with those are still released.
 	inner, stopInner := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopInner()
@@ -176,6 +179,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 		s.releaseAll(inner)
 	}
 	err = servers.Wait()
+	s.markStoppedIfAsked(ctx)
 	s.passSocketsToNextProcess()
 	s.reportLastStaleWrites(inner)
 	s.closeSession(inner)

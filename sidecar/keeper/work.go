@@ -368,6 +368,7 @@ func (d *diskWriter) commitPending() {
 
 // writeCache is one transaction on the cache.
 func (k *Keeper) writeCache(w node.Write) error {
+	k.cfg.Health.Writing(k.cfg.Clock.Boot())
 	err := k.flushKilledWork()
 	if err == nil {
 		err = k.cfg.Cache.Write(w)
@@ -377,7 +378,8 @@ func (k *Keeper) writeCache(w node.Write) error {
 		k.log.Error("write cache", zap.Error(err))
 	}
 	if errors.Is(err, cache.ErrNoCopy) {
-		return nil
+		err = nil
 	}
+	k.cfg.Health.Wrote(err, k.cfg.Clock.Boot())
 	return err
 }

@@ -18,7 +18,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-const frozenLine = "forgeyard: acme/environment:prod cannot be confirmed (not confirmed by the authority in time): the command is paused until it is"
+const frozenLine = "^forgeyard: acme/environment:prod cannot be confirmed " + unconfirmedReason + ": the command is paused until it is$"
+
+// unconfirmedReason has two forms, because the timer of a run can fire before the event of its sidecar arrives.
+const unconfirmedReason = `\((not confirmed by the authority|the sidecar has reported no renewal) in time\)`
 
 func TestFC26_FreezeOnUncertainStopsAndContinuesTheCommand(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
@@ -26,7 +29,7 @@ func TestFC26_FreezeOnUncertainStopsAndContinuesTheCommand(t *testing.T) {
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, "sh", "-c", `echo command $$; while :; do sleep 0.02; done`)
 		pid := p.hearPID()
 		s.BeginOutage()
-		require.Equal(t, frozenLine, p.hear(p.errs))
+		require.Regexp(t, frozenLine, p.hear(p.errs))
 		w.awaitFrozen(p, pid, true)
 		s.Authority.SetSilent(false)
 		require.Equal(t, "forgeyard: acme/environment:prod is confirmed: the command continues", p.hear(p.errs))
@@ -43,7 +46,7 @@ func TestTermOfARunnerReachesAFrozenCommand(t *testing.T) {
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, waiter("trap 'exit 7' TERM")...)
 		pid := p.hearPID()
 		s.BeginOutage()
-		require.Equal(t, frozenLine, p.hear(p.errs))
+		require.Regexp(t, frozenLine, p.hear(p.errs))
 		require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
 		awaitGone(t, pid)
 		s.Authority.SetSilent(false) // the run waits for its release
@@ -58,7 +61,7 @@ func TestFC25_FrozenFamilyHearsTermAndIsKilledByTheDeadline(t *testing.T) {
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, stubborn()...)
 		pids := p.pids()
 		s.BeginOutage()
-		require.Equal(t, frozenLine, p.hear(p.errs))
+		require.Regexp(t, frozenLine, p.hear(p.errs))
 		require.Equal(t, "heard TERM", p.hear(p.lines))
 		code, line := p.end()
 		require.Equal(t, cli.ExitLost, code, line)
@@ -74,7 +77,7 @@ func TestFC104_KilledRunEndsItsFrozenFamilyToo(t *testing.T) {
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, stubborn()...)
 		pids := p.pids()
 		s.BeginOutage()
-		require.Equal(t, frozenLine, p.hear(p.errs))
+		require.Regexp(t, frozenLine, p.hear(p.errs))
 		require.NoError(t, p.cmd.Process.Kill())
 		for _, pid := range pids {
 			awaitGone(t, pid)
@@ -156,7 +159,7 @@ func TestFC25_SidecarThatStandsStillMeansFreezeTermAndKillByOurOwnClock(t *testi
 	p := startRun(t, socket, []string{"--freeze-on-uncertain"}, stubborn()...)
 	p.pids()
 	close(still.last)
-	require.Equal(t, frozenLine, p.hear(p.errs))
+	require.Regexp(t, frozenLine, p.hear(p.errs))
 	require.Equal(t, "heard TERM", p.hear(p.lines))
 	require.Contains(t, p.hear(p.errs), "TERM to the command, KILL in ")
 	code, line := p.end()

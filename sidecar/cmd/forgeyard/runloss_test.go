@@ -150,8 +150,8 @@ func TestFC25_CommandThatObeysTermInTimeEndsWithTheCodeOfALossToo(t *testing.T) 
 			s.BeginOutage()
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code, "a runner must not take half a job for a whole one")
-			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1.1 could not be confirmed (not confirmed by the authority in time): "+
-				"the command got TERM before the hard deadline, and has ended", line)
+			require.Regexp(t, "^forgeyard: acme/environment:prod with epoch 1[.]1 could not be confirmed "+unconfirmedReason+
+				": the command got TERM before the hard deadline, and has ended$", line)
 			require.Equal(t, "authority-unreachable", p.status().Reason)
 			require.Equal(t, name == "in order", *p.status().CommandExitCode == 0)
 		})

@@ -17,13 +17,19 @@ func (c *Cache) Load() (node.Stored, error) {
 	var s node.Stored
 	var errs [7]error
 	errs[0] = c.get(bucketState, keyNonce, &s.Nonce)
-	errs[1] = c.get(bucketState, keySession, &s.Session)
+	s.Session, errs[1] = c.LoadSession()
 	s.Holds, errs[2] = readBucket[node.HoldRecord](c, bucketHolds, "hold")
 	s.Waiting, errs[3] = readBucket[node.WaitingRecord](c, bucketWaiting, "request")
 	s.Covers, errs[4] = c.Covers()
 	s.Results, errs[5] = readBucket[node.LeaseResult](c, bucketResults, "result")
 	s.Uses, errs[6] = readBucket[node.UseRecord](c, bucketUses, "use")
 	return s, errors.Join(errs[:]...)
+}
+
+// LoadSession returns the stored session, or the zero value.
+func (c *Cache) LoadSession() (s node.SessionRecord, err error) {
+	err = c.get(bucketState, keySession, &s)
+	return s, err
 }
 
 // Apply makes changes durable, all of them or none. They are durable also if it returns ErrNoCopy.

@@ -9,6 +9,8 @@
 //   - A report is resent until a heartbeat with it succeeds (TestAReportIsRepeatedUntilItArrives).
 //   - An uncertain period is reported with the next heartbeat after its end, with the cause that took
 //     much of its time (TestAnUncertainPeriodNamesItsCause).
+//   - A disk that fails or hangs is reported with the next heartbeat, and so is its repair
+//     (TestDisk_IsJudgedByRealWrites).
 //   - A node that becomes slow says so with the next heartbeat. Other changes of the delay are
 //     reported once in 20 intervals at most (TestChangesOfTheDelayAreReportedRarely).
 //

@@ -22,6 +22,8 @@ type Config struct {
 	Budget      lease.Budget
 	Log         *zap.Logger
 	Metrics     prometheus.Registerer // nil: none is exported
+
+	RestartCause nodehealth.RestartCause // empty: the previous process has stopped cleanly
 }
 
 // Monitor observes the renewals of one process. It is safe for concurrent use. The methods of a
@@ -40,7 +42,7 @@ type Monitor struct {
 	samples       []time.Duration
 	due           boottime.Instant // of the next heartbeat; zero: unknown
 	ahead         *time.Duration
-	isDiskFull    bool
+	disk          diskState
 	missingPorts  []string
 	reported      Delivery         // the last one that was answered
 	urgentChanges uint64           // counts what must be reported at once
@@ -119,19 +121,6 @@ func (m *Monitor) endUncertainPeriod(now boottime.Instant) {
 	m.urgentChanges++
 	m.cfg.Log.Warn("the session was uncertain, and is confirmed again", zap.Duration("lasted", p.end.Sub(p.start)),
 		zap.String("cause", string(p.cause)), zap.Bool("past_hard_deadline", p.lost))
-}
-
-// SetDiskFull says whether the disk of the data directory is full. The next heartbeat reports a change.
-func (m *Monitor) SetDiskFull(isFull bool) {
-	if m == nil {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.isDiskFull != isFull {
-		m.isDiskFull = isFull
-		m.urgentChanges++
-	}
 }
 
 // SetMissingPorts takes the sorted ports of devices that this node does not see. The next heartbeat reports a change.

@@ -1,6 +1,7 @@
 package renewals_test
 
 import (
+	"syscall"
 	"testing"
 	"time"
 
@@ -195,4 +196,28 @@ func TestSetDiskFull_IsReportedWithTheNextHeartbeat(t *testing.T) {
 		k.SetDiskFull(isFull)
 		require.Nil(t, k.beat(ms))
 	}
+}
+
+func TestDisk_IsJudgedByRealWrites(t *testing.T) {
+	t.Parallel()
+	k := newKeeper()
+	k.beats(100, ms)
+	for _, err := range []error{syscall.EIO, syscall.EDQUOT} {
+		k.Wrote(err, k.now)
+		k.Wrote(nil, k.now)
+		sent := k.beats(10, ms)
+		require.Len(t, sent, 2)
+		require.Equal(t, err == syscall.EIO, sent[0].DiskFailing)
+		require.Equal(t, err == syscall.EDQUOT, sent[0].DiskFull)
+		require.False(t, sent[1].DiskFailing || sent[1].DiskFull)
+	}
+
+	k.Writing(k.now)
+	require.Empty(t, k.beats(4, ms), "a slow write is no fault")
+	require.True(t, k.beat(ms).DiskFailing)
+	k.Wrote(nil, k.now)
+	require.False(t, k.beat(ms).DiskFailing)
+
+	k.SetJournalFailed(true)
+	require.True(t, k.beat(ms).DiskFailing)
 }

@@ -73,12 +73,19 @@ func (m *Monitor) Pending(now boottime.Instant) Delivery {
 	}
 	sorted := slices.Sorted(slices.Values(m.samples))
 	renewal := nodehealth.Renewal{Usual: sorted[(len(sorted)-1)/2], Slowest: sorted[len(sorted)-1]}
+	m.noteDiskChange(now)
 	if !m.isReportDue(renewal, now) {
 		return Delivery{}
 	}
 	r := &nodehealth.Report{
 		Place: m.cfg.Place, Host: m.cfg.Host, Observed: now.Sub(m.started), UncertainAfter: m.cfg.Budget.UncertainAfter,
-		Renewal: renewal, ClockAhead: m.ahead, DiskFull: m.isDiskFull, MissingPorts: m.missingPorts,
+		Renewal: renewal, ClockAhead: m.ahead, MissingPorts: m.missingPorts,
+		DiskFull:    m.disk.isFull(now),
+		DiskFailing: m.disk.isFailing(now),
+	}
+	if m.cfg.RestartCause != "" {
+		r.RestartCause = m.cfg.RestartCause
+		r.Process = int64(m.started)
 	}
 	for _, p := range m.past {
 		r.Uncertain = append(r.Uncertain, nodehealth.Past{Ago: now.Sub(p.start), Lasted: p.end.Sub(p.start), Cause: p.cause, Lost: p.lost})

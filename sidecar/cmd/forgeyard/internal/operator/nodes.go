@@ -40,6 +40,7 @@ func newNodesCommand(a *cli.App) *cobra.Command {
 	return makeListCommand(a, cmd, "nodes", r, listNodes, func(g *show.Grid, list *pb.ListNodesResponse) {
 		if *health {
 			writeHealthRows(g, list.GetNodes())
+			writeRestartRows(g, list.GetNodes())
 		} else {
 			writeNodeRows(g, list.GetNodes())
 		}
@@ -117,6 +118,20 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 	for _, n := range nodes {
 		for _, p := range n.GetHealth().GetUncertain() {
 			g.Row(n.GetName(), show.When(p.GetStartedAt()), show.Span(p.GetLasted()), p.GetCause(), show.Yes(p.GetLost(), "yes", "no"))
+		}
+	}
+}
+
+// writeRestartRows lists the starts of sidecars after a crash, a stall or a reboot.
+func writeRestartRows(g *show.Grid, nodes []*pb.Node) {
+	if !slices.ContainsFunc(nodes, func(n *pb.Node) bool { return len(n.GetHealth().GetRestarts()) > 0 }) {
+		return
+	}
+	g.Line("\nunclean restarts in the last 24 hours:")
+	g.Header("NODE", "STARTED", "CAUSE")
+	for _, n := range nodes {
+		for _, r := range n.GetHealth().GetRestarts() {
+			g.Row(n.GetName(), show.When(r.GetStartedAt()), r.GetCause())
 		}
 	}
 }

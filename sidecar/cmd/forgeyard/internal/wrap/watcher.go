@@ -283,7 +283,8 @@ func (w *Watcher) nonRenewalReason() string {
 	if w.overdue {
 		return cmp.Or(w.Timeline.Hold.EndsWhy, "held for as long as the policy allows")
 	}
-	return cmp.Or(w.Timeline.Hold.Detail, "not confirmed by the authority in time")
+	// A sidecar that gives no reason may have stalled itself, so the authority is not blamed.
+	return cmp.Or(w.Timeline.Hold.Detail, "the sidecar has reported no renewal in time")
 }
 
 // setCommandFrozen freezes or resumes the command. A frozen process handles TERM when it resumes.
