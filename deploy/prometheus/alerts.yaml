@@ -397,7 +397,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A node keeps renewing slowly, was uncertain several times, or has a full disk."
+          summary: "A node keeps renewing slowly, was uncertain or has crashed several times, or cannot write."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
       - alert: ForgeyardNodeFlaps
         expr: sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2

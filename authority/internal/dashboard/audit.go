@@ -241,7 +241,10 @@ func isRedundantLine(a lease.Audit, decided map[auditStep]string) bool {
 	return strings.HasPrefix(a.Action, "lease-") || a.Action == "session-revoked" || a.Action == "reconcile-claimed" && reopened
 }
 
-const forceReleaseTopic = "force-release"
+const (
+	forceReleaseTopic = "force-release"
+	nodesTopic        = "nodes and tokens"
+)
 
 // auditTopic is an option of the filter.
 type auditTopic struct {
@@ -283,7 +286,7 @@ func allAuditTopics() []auditTopic {
 			{"ordinal-passed", "rolled back past a higher ordinal of"}, {"ordinal-recorded", "reported a successful ordinal of"},
 			{"ordinal-not-recorded", "could not record a successful ordinal of"},
 		}},
-		{"nodes and tokens", [][2]string{
+		{nodesTopic, [][2]string{
 			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
 			{"node-enrolled", "enrolled the node"}, {"join-token-made", "made a join token"}, {"join-token-revoked", "revoked a join token"},
 		}},

@@ -112,12 +112,13 @@ func (d *Dashboard) showHealthPage(r *request) (view, error) {
 
 // Page returns the page on which a user takes the next step.
 func (e caseView) Page() template.URL {
+	isAboutNodes := e.Kind == overview.UnwellNodes || e.Kind == overview.FaultyNodes
 	switch {
 	case e.Kind == overview.UnknownKeys:
 		return "/calls?state=unknown#keys"
-	case e.Kind == overview.UnwellNodes && len(e.Nodes) == 1:
+	case isAboutNodes && len(e.Nodes) == 1:
 		return pageURL("/node", "n", e.Nodes[0].Name, "t", e.Nodes[0].Tenant())
-	case e.Kind == overview.UnwellNodes:
+	case isAboutNodes:
 		return "/nodes"
 	case len(e.Scopes) == 1:
 		return scopePageURL(e.Scopes[0].Name)

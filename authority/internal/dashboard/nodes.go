@@ -198,11 +198,6 @@ func (d *Dashboard) loadNodeData(r *request) (nodeData, error) {
 	return data, nil
 }
 
-func (d *Dashboard) showNodePage(r *request) (view, error) {
-	data, err := d.loadNodeData(r)
-	return view{Template: "node", Nav: "nodes", Shape: fixedShape, Data: data}, err
-}
-
 // Lane draws when the node was sure of its leases.
 func (n nodeData) Lane() template.HTML { return drawOwnershipTimeline(n.Window, n.Node, "own", 34) }
 

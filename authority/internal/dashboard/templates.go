@@ -158,9 +158,9 @@ func stateCSSClass(state any) string {
 		return "st closed"
 	case "overdue", "warning", "unfetched", "pausing":
 		return "st late"
-	case "uncertain", "flapping", "slow", "unreachable":
+	case "uncertain", "flapping", "slow", "unreachable", "crashed", "stalled", "rebooted":
 		return "st shaky"
-	case "quarantined":
+	case "quarantined", "disk-full", "disk-failing", "wrong-clock":
 		return "st broken"
 	case "frozen", "drained", "revoked", "removed":
 		return "st shut"

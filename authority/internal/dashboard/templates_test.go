@@ -28,7 +28,7 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 		"find": typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
 		"freeze": typeChecked[*freezeData]{}, "home": typeChecked[homeData]{}, "job": typeChecked[jobData]{}, "job-ended": typeChecked[jobData]{},
 		"key": typeChecked[keyData]{}, "leases": typeChecked[*leasesData]{}, "legend": frame{}, "lift": typeChecked[liftData]{},
-		"message": typeChecked[message]{}, "node": typeChecked[nodeData]{}, "nodes": typeChecked[nodesData]{}, "open-unchecked": typeChecked[releaseData]{},
+		"message": typeChecked[message]{}, "node": typeChecked[nodePageData]{}, "nodes": typeChecked[nodesData]{}, "open-unchecked": typeChecked[releaseData]{},
 		"priority": typeChecked[priorityData]{}, "reopened": typeChecked[reopenedData]{}, "reservations": typeChecked[reservationsData]{},
 		"reserve": typeChecked[reserveData]{}, "revoke": typeChecked[revokeData]{}, "scope": typeChecked[*scopeData]{},
 		"scope-closed": typeChecked[*scopeData]{}, "sign-in": typeChecked[struct{ OIDC bool }]{}, "waiting": typeChecked[waitingData]{},

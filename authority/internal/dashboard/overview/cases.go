@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -30,6 +31,7 @@ const (
 	ClosedScopes   Kind = "closed"        // by one event
 	SlowHolders    Kind = "holders"       // are overdue or have been waited for very long
 	UnwellNodes    Kind = "nodes"         // are silent with leases, uncertain or flapping
+	FaultyNodes    Kind = "faults"        // renew, but fail their jobs
 	DeadHosts      Kind = "hosts"         // of devices
 	FailingResets  Kind = "resets"        // of devices that are still left to their hooks
 	SecondOperator Kind = "second-person" // must confirm a force release
@@ -60,7 +62,7 @@ func (b *Board) buildCases(pending []lease.PendingForce) []Case {
 			out = append(out, c)
 		}
 	}
-	out = slices.Concat(out, b.deviceCases(out), b.slowHolderCases(), b.unhealthyNodeCases(), b.unknownKeyCases())
+	out = slices.Concat(out, b.deviceCases(out), b.slowHolderCases(), b.unhealthyNodeCases(), b.faultyNodeCases(), b.unknownKeyCases())
 	slices.SortStableFunc(out, func(x, y Case) int { return cmp.Or(x.State.Compare(y.State), cmp.Compare(y.Waiting, x.Waiting)) })
 	return out
 }
@@ -240,6 +242,24 @@ func (n *Node) unhealthySince(now time.Time) time.Time {
 		return n.OwnUncertain()[0].Start
 	}
 	return now.Add(-n.Health.RenewedAgo)
+}
+
+// faultyNodeCases also names nodes without a lease, because the next job can go to any of them.
+func (b *Board) faultyNodeCases() []Case {
+	byState := map[State][]*Node{}
+	for _, n := range b.Nodes {
+		if n.HasFault() {
+			byState[n.State] = append(byState[n.State], n)
+		}
+	}
+	var out []Case
+	for _, state := range slices.Sorted(maps.Keys(byState)) {
+		for _, group := range splitUnlessMany(byState[state]) {
+			first := slices.MinFunc(group, func(x, y *Node) int { return x.Health.Fault.Since.Compare(y.Health.Fault.Since) })
+			out = append(out, Case{Kind: FaultyNodes, State: state, Nodes: group, Since: first.Health.Fault.Since})
+		}
+	}
+	return out
 }
 
 func (b *Board) unknownKeyCases() []Case {

@@ -58,8 +58,11 @@ func (b *Board) findNodeInTenant(name, tenant string) *Node {
 // Tenant returns a tenant that tells the node from its namesakes.
 func (n *Node) Tenant() string { return strings.Join(n.Tenants[:min(len(n.Tenants), 1)], "") }
 
-// Shaky reports whether the node is alive, but does not renew as it should.
+// Shaky reports whether the node is alive, but not healthy.
 func (n *Node) Shaky() bool { return n.Health.Condition.Unwell() && n.State != Silent }
+
+// HasFault reports whether the state of the node is that of Health.Fault.
+func (n *Node) HasFault() bool { return n.State == State(n.Health.Fault.Condition) }
 
 // OwnUncertain returns the periods in which the node was uncertain, without those of a failover of the authority.
 func (n *Node) OwnUncertain() []nodehealth.Period {

@@ -1,6 +1,10 @@
 package overview
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/forgeyard/concurrency/shared/nodehealth"
+)
 
 // State is the one word that a list says about a lease, a scope or a node.
 type State string
@@ -40,13 +44,13 @@ func (s State) urgencyRank() int {
 	switch s {
 	case Blocked, Asked:
 		return 0
-	case Silent:
+	case Silent, State(nodehealth.DiskFull), State(nodehealth.DiskFailing), State(nodehealth.WrongClock):
 		return 1
 	case Overdue:
 		return 2
 	case Uncertain:
 		return 3
-	case Flapping:
+	case Flapping, State(nodehealth.Crashed), State(nodehealth.Stalled), State(nodehealth.Rebooted):
 		return 4
 	case Quarantined:
 		return 5

@@ -36,10 +36,7 @@ func checkNodeRenewals(f *facts) verdict {
 	for _, s := range f.Sessions {
 		if f.rules.Alive(s) {
 			alive++
-			if f.nodeOf(s).Health.DiskFull {
-				v.addFinding(Warning, "The disk of node %s is full. Its sidecar may reject writes, and can lose its leases.", s.Node).
-					withNode(s).setAdvice("Free space on the node. This names the folder there:", sidecarStatus)
-			}
+			v.addNodeFault(f, s)
 		}
 		st := f.nodeOf(s).Health.Assess(s, f.Now)
 		switch {
@@ -61,6 +58,19 @@ func checkNodeRenewals(f *facts) verdict {
 	}
 	v.summary = fmt.Sprintf("Checked %s.", formatCount(alive, "live node"))
 	return v
+}
+
+// addNodeFault reports what fails the jobs of a live node. A wrong clock is left to checkClocks.
+func (v *verdict) addNodeFault(f *facts, s lease.Session) {
+	fault := f.nodeOf(s).Health.Assess(s, f.Now).Fault
+	if fault.Condition == "" || fault.Condition == nodehealth.WrongClock {
+		return
+	}
+	evidence := fault.Describe(s.Node)
+	if !fault.Since.IsZero() {
+		evidence += ", and started again " + formatDuration(f.Now.Sub(fault.Since)) + " ago"
+	}
+	v.addFinding(Warning, "%s.", evidence).withNode(s).setAdvice(fault.Advice+" Run this on the node:", fault.Command)
 }
 
 func isNotRenewing(st nodehealth.Status) bool {

@@ -246,6 +246,9 @@ func nodeFaults() []fault {
 		{"a node with a full disk", "renewals", Warning, "The disk of node node-a is full", func(b *bench) {
 			b.storeHealthReport(nodehealth.Report{DiskFull: true})
 		}},
+		{"a node with a failing disk", "renewals", Warning, "The disk of node node-a fails", func(b *bench) {
+			b.storeHealthReport(nodehealth.Report{DiskFailing: true})
+		}},
 		{"a flapping node", "renewals", Warning, "was uncertain 2 times", func(b *bench) {
 			b.storeHealthReport(nodehealth.Report{Uncertain: []nodehealth.Past{once}})
 			b.requireNoFindings()
