@@ -18,7 +18,8 @@ import (
 
 // Server says that every name has the address 127.0.0.1, until SetAddresses is called.
 type Server struct {
-	ended context.Context
+	ended  context.Context
+	codeOf atomic.Pointer[func(dnsmessage.Question) dnsmessage.RCode]
 
 	mu        sync.Mutex
 	delay     time.Duration
@@ -88,6 +89,11 @@ func (s *Server) TimeOutFor(queries dnsmessage.Type) {
 	s.lost = queries
 }
 
+// SetResponseCodes lets codeOf choose the code of each later response. Only a success has an address.
+func (s *Server) SetResponseCodes(codeOf func(dnsmessage.Question) dnsmessage.RCode) {
+	s.codeOf.Store(&codeOf)
+}
+
 func (s *Server) dial() (net.Conn, error) {
 	s.mu.Lock()
 	delay := s.delay
@@ -106,7 +112,7 @@ func (s *Server) dial() (net.Conn, error) {
 	client, server := net.Pipe()
 	go func() {
 		defer server.Close()
-		if err := respond(server, lost, addresses); err != nil {
+		if err := s.respond(server, lost, addresses); err != nil {
 			_ = client.SetDeadline(time.Unix(1, 0)) // the resolver may have closed it
 			_, _ = io.Copy(io.Discard, server)
 		}
@@ -120,7 +126,7 @@ type patientConn struct{ net.Conn }
 func (patientConn) SetDeadline(time.Time) error { return nil }
 
 // respond serves one query, framed as over TCP.
-func respond(c net.Conn, lost dnsmessage.Type, addresses []string) error {
+func (s *Server) respond(c net.Conn, lost dnsmessage.Type, addresses []string) error {
 	var size uint16
 	if err := binary.Read(c, binary.BigEndian, &size); err != nil {
 		return err
@@ -138,7 +144,11 @@ func respond(c net.Conn, lost dnsmessage.Type, addresses []string) error {
 	}
 	m.Response = true
 	m.RecursionAvailable = true
-	if q := m.Questions[0]; q.Type == dnsmessage.TypeA {
+	q := m.Questions[0]
+	if codeOf := s.codeOf.Load(); codeOf != nil {
+		m.RCode = (*codeOf)(q)
+	}
+	if q.Type == dnsmessage.TypeA && m.RCode == dnsmessage.RCodeSuccess {
 		for _, address := range addresses {
 			m.Answers = append(m.Answers, dnsmessage.Resource{
 				Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},

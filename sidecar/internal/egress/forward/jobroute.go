@@ -58,7 +58,13 @@ func (w destination) dialForJob(ctx context.Context, control socketControl) (soc
 // network that the job has not.
 func (w destination) dialCheckedAddress(ctx context.Context, control socketControl) (socketConn, error) {
 	host, _, _ := net.SplitHostPort(w.address) // chooseProvider has joined it
-	addresses, err := lookup.Addresses(ctx, "ip", host)
+
+	// Go ignores `options no-aaaa`, so a lookup of both families would wait for queries that a firewall drops.
+	addresses, err := lookup.Addresses(ctx, string(familyOf(w.job.address.Addr())), host)
+	if err != nil {
+		// If the name has an address of the other family, the job must not choose one.
+		addresses, err = lookup.Addresses(ctx, "ip", host)
+	}
 	if slices.Contains(addresses, w.job.address.Addr()) {
 		return w.dialFromSidecar(ctx, w.job.address.String(), control)
 	}

@@ -3,6 +3,7 @@ package forward
 import (
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -39,4 +40,34 @@ func TestDialCheckedAddress_LetsNoJobChooseAListedAddressAfterAFailure(t *testin
 	}
 	require.ErrorAs(t, dial("127.0.0.1:22"), new(*net.DNSError))
 	require.ErrorAs(t, dial("127.0.0.2:22"), new(*gate.Refusal), "no other scope has this address")
+}
+
+func TestDialCheckedAddress_AsksForTheOtherFamilyOnlyWithoutAnAddress(t *testing.T) {
+	var askedForIPv6 atomic.Bool
+	lookuptest.Start(t).SetResponseCodes(func(q dnsmessage.Question) dnsmessage.RCode {
+		if q.Type == dnsmessage.TypeAAAA {
+			askedForIPv6.Store(true)
+		}
+		return dnsmessage.RCodeSuccess
+	})
+
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer server.Close()
+	_, port, _ := net.SplitHostPort(server.Addr().String())
+
+	// Both addresses are refused as this machine before any connection. The refusal names the chosen one.
+	dial := func(address string) error {
+		w := destination{
+			network:  "tcp",
+			address:  "web.example:" + port,
+			provider: Provider{URL: "connect://web.example:" + port},
+			job:      &jobRoute{address: netip.MustParseAddrPort(net.JoinHostPort(address, port))},
+		}
+		_, err := w.dialCheckedAddress(t.Context(), nil)
+		return err
+	}
+	require.ErrorContains(t, dial("127.0.0.1"), "127.0.0.1")
+	require.False(t, askedForIPv6.Load())
+	require.ErrorContains(t, dial("::1"), "127.0.0.1", "the sidecar knows the name, so the job does not choose")
 }
