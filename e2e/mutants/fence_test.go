@@ -7,6 +7,7 @@ func fenceGuards() []mutant {
 	const (
 		jobs, permit, release = "sidecar/node/jobs.go", "sidecar/internal/egress/permit.go", "sidecar/internal/egress/release.go"
 		book, resolver        = "sidecar/internal/egress/forward/addressbook.go", "sidecar/internal/egress/forward/hostresolver.go"
+		localNames            = "sidecar/internal/egress/forward/localnames.go"
 		forwarder, proxy      = "./sidecar/internal/egress/forward -run=", "./sidecar/internal/egress/proxy -run="
 	)
 	return []mutant{
@@ -44,6 +45,12 @@ func fenceGuards() []mutant {
 		{"a confined job passes no listed host that is unresolved", "sidecar/internal/egress/forward/choose.go", "t.unresolved = unresolved", "_ = unresolved", forwarder + "TestAddressBook_Refuses"},
 		{"a failed lookup is no answer", resolver, "if result.err == nil || isAbsent {", "if result.err == nil || isAbsent || problem == noResponse {", forwarder + "TestAddressBook_"},
 		{"a reload keeps the addresses of listed hosts", resolver, "maps.Copy(addresses, former.addresses)", "maps.Copy(addresses, hostAddresses{})", forwarder + "TestAddressBook_Keeps"},
+		{"only a local name is presumed absent", resolver, "if isLocalName(host) {", "if true {", forwarder + "TestLocalName_"},
+		{"a presumed absence keeps known addresses", resolver, "isAbsent = !wasResolved", "isAbsent = true", forwarder + "TestLocalName_"},
+		{"a failed search domain is no denial", localNames, "!isForHostItself || !isError", "!isForHostItself && !isError", forwarder + "TestLocalName_"},
+		{"a silent name server is no denial", localNames, "return false // a silent", "continue // a silent", forwarder + "TestLocalName_"},
+		{"a name with an address is not presumed absent", localNames, "len(otherFamily) > 0", "len(otherFamily) < 0", forwarder + "TestLocalName_"},
+		{"a job chooses no address of the other family", "sidecar/internal/egress/forward/jobroute.go", `addresses, err = lookup.Addresses(ctx, "ip", host)`, "addresses = nil", forwarder + "TestDialCheckedAddress_"},
 		{"a lookup that times out lets no job choose an address", "sidecar/internal/egress/forward/jobroute.go", "if lookup.IsTimeout(err) {", "if false {", forwarder + "TestDialCheckedAddress_"},
 		{"a lookup that fails lets no job choose a listed address", "sidecar/internal/egress/forward/jobroute.go", " && w.mayBeAddressOfOthers() {", " && false {", forwarder + "TestDialCheckedAddress_"},
 	}

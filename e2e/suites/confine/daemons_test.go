@@ -1,6 +1,7 @@
 package confine_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -50,10 +51,35 @@ func TestResolverDaemons_SystemdResolved(t *testing.T) {
 	if m == nil {
 		return
 	}
+	m.startResolved(packages)
+	m.compareLookups()
+}
+
+// systemd-resolved responds to both names with an error, and not with a denial.
+func TestResolverDaemons_UnknownNameClosesNoPort(t *testing.T) {
+	packages := findResolvedPackages(t)
+	m := enterMachine(t, nil)
+	if m == nil {
+		return
+	}
+	m.startResolved(packages)
+	for i, host := range []string{"board7", "board7.local"} {
+		provider := fmt.Sprintf(`{name: board%d, url: "tcp://%s:22", scopes: ["acme/device:board7"]}`, i, host)
+		m.run("sed", "-i", `/^providers:/a\  - `+provider, sidecarConfig)
+	}
+	// After a reload, the sidecar would use the former resolv.conf for up to 5 s.
+	require.NoError(t, m.sidecar.Stop())
+	m.startSidecar()
+
+	got, log := m.runScript(t, m.confineCommand(), "ssh -o HostKeyAlias=web1 192.0.2.10 true")
+	require.Zero(t, got.exitCode, got.output+log)
+	m.awaitLog(m.sidecar, "the host of a provider does not exist")
+}
+
+func (m *machine) startResolved(packages string) {
 	m.run("sh", "-ec", setUpResolved, packages)
 	resolved := m.start(cluster.Command{Name: "resolved", Path: "env", Args: []string{"SYSTEMD_LOG_TARGET=console", "/usr/lib/systemd/systemd-resolved"}})
 	m.awaitSuccess(resolved, "getent", "-s", "resolve", "hosts", "web1")
-	m.compareLookups()
 }
 
 // compareLookups also checks that the sidecar learns the name which the daemon has resolved.

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/netip"
 	"sync"
@@ -75,11 +76,15 @@ func lookUpListedHost(ctx context.Context, network, host string) ([]netip.Addr, 
 		return addresses, err
 	}
 	// A server has reported a failure for one search domain. The name may be in a later one.
-	addresses, laterErr := lookup.Addresses(ctx, network, host)
-	if laterErr != nil {
-		return nil, err
+	lookUpAgain := lookup.Addresses
+	if isLocalName(host) {
+		lookUpAgain = lookUpLocalName
 	}
-	return addresses, nil
+	addresses, laterErr := lookUpAgain(ctx, network, host)
+	if laterErr == nil || errors.Is(laterErr, errPresumedAbsent) {
+		return addresses, laterErr
+	}
+	return nil, err
 }
 
 // resolveHosts returns the addresses in the order of the hosts.
@@ -120,6 +125,9 @@ func (r *hostResolver) resolveHost(host string) hostAddresses {
 		_, wasResolved := addresses[result.family]
 		// The absence of one family is believed at once only if the name has an address of the other.
 		isAbsent := lookup.IsNotFound(result.err) && (problem == noProblem || !wasResolved)
+		if errors.Is(result.err, errPresumedAbsent) {
+			isAbsent = !wasResolved
+		}
 		if result.err == nil || isAbsent {
 			addresses[result.family] = result.addresses
 		}
@@ -137,7 +145,7 @@ func findProblem(results []lookupResult) (problem lookupProblem, err error) {
 		if result.err == nil {
 			return noProblem, nil
 		}
-		if !lookup.IsNotFound(result.err) {
+		if !lookup.IsNotFound(result.err) && !errors.Is(result.err, errPresumedAbsent) {
 			problem = noResponse
 			err = result.err
 		}
