@@ -76,6 +76,22 @@ func TestUnlisted_NoHookFollowsAnUncleanEnd(t *testing.T) {
 	require.Equal(t, lease.ScopeBlocked, l.askFor("rack1", toClean).Reason)
 }
 
+func TestUnlisted_ExplainShowsThatTheInventoryOverridesARule(t *testing.T) {
+	t.Parallel()
+	rule := policy.Rule{Match: anyDevices[0], MaxHold: time.Hour, OnUncleanEnd: lease.CleanAfter}
+	l := newLabWithHook(t, inmemory.Config{
+		Devices: []inmemory.Device{rack1},
+		Policy:  policy.Config{Version: 1, Rules: []policy.Rule{rule}},
+	})
+	l.holdDevice("rack1", toWork)
+	x, err := l.at.People.Explain(t.Context(), admin(), "acme/device:rack1")
+	require.NoError(t, err)
+	require.Subset(t, x.PolicyValues, []policy.Value{
+		{Key: "max_hold", Text: "1h0m0s", From: "policy.rules[0]"},
+		{Key: "on_unclean_end", Text: "reconcile", From: "devices"},
+	})
+}
+
 func TestUnlisted_IsResetOnceItIsListed(t *testing.T) {
 	t.Parallel()
 	for name, isHeld := range map[string]bool{"while free": false, "while held": true} {

@@ -156,6 +156,21 @@ func (f Found) Values(k scope.Kind) []Value {
 	return out
 }
 
+// ListSetValues lists each key that the configuration sets, also if it sets the default.
+func (f Found) ListSetValues() []Value {
+	var out []Value
+	for _, v := range listKeyValues(f.Policy) {
+		from, isSet := f.From[v.key]
+		if v.key == "capacity" && f.Policy.Capacity > 0 { // it is set with the requirement
+			from, isSet = f.From["requirement"]
+		}
+		if isSet {
+			out = append(out, Value{Key: v.key, Text: v.formatForUsers(), From: from})
+		}
+	}
+	return out
+}
+
 func (v keyValue) formatForUsers() string {
 	switch v.listing {
 	case asNone:

@@ -68,7 +68,27 @@ func TestKeys_TableHasEveryKeyOfRule(t *testing.T) {
 		require.Equal(t, want, changed, "Rule.%s needs a row in visitKeys", field.Name)
 		found := policy.Config{Rules: []policy.Rule{rule}}.ApplyRules(scope.Environment, []int{0})
 		require.Equal(t, policy.RulePath(0), found.From[key], field.Name)
+
+		var shown []string
+		for _, v := range found.ListSetValues() {
+			shown = append(shown, v.Key)
+		}
+		require.Subset(t, shown, want, "preview and explain must show Rule.%s", field.Name)
 	}
+}
+
+func TestListSetValues_HasTheLastRuleOfEachKey(t *testing.T) {
+	t.Parallel()
+	c := policy.Config{Rules: []policy.Rule{
+		{Capacity: 3, MaxHold: time.Hour, Confine: policy.ConfineRequired},
+		{Requirement: lease.Exclusive, Confine: policy.ConfineOptional},
+	}}
+	require.Empty(t, c.ApplyRules(scope.Environment, nil).ListSetValues())
+	require.Equal(t, []policy.Value{
+		{Key: "requirement", Text: "exclusive", From: "policy.rules[1]"},
+		{Key: "max_hold", Text: "1h0m0s", From: "policy.rules[0]"},
+		{Key: "confine", Text: "optional", From: "policy.rules[1]"},
+	}, c.ApplyRules(scope.Environment, []int{0, 1}).ListSetValues())
 }
 
 func twoRules() policy.Config {

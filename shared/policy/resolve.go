@@ -52,6 +52,8 @@ type Decision struct {
 	// Why says for requirement, mode, max_priority, wait_timeout and supersedable
 	// what decided, for pass_for if a rule sets it, and for confine if a rule requires it.
 	Why map[string]string `json:"why"`
+	// SetValues has the keys that the configuration sets. Only a preview fills it, because Resolve runs for each request.
+	SetValues []Value `json:"set_values,omitempty"`
 }
 
 // InvalidError says which part of a request its scopes do not admit.

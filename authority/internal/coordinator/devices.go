@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -24,6 +25,20 @@ func (c *Core) Inventory() *inventory.Inventory { return c.cfg.Devices.Load() }
 // FindPolicyInForce returns the configured policy of a scope, without the reset that an unlisted device skips.
 func (c *Core) FindPolicyInForce(r lease.Record) lease.Policy {
 	return c.Inventory().AdjustPolicy(r, c.cfg.Policies.Find(r.Scope).Policy)
+}
+
+// ListPolicyValues returns the keys that the configuration sets for a scope, with the values of FindPolicyInForce.
+func (c *Core) ListPolicyValues(r lease.Record) []policy.Value {
+	found := c.cfg.Policies.Find(r.Scope)
+	configured := found.ListSetValues()
+	found.Policy = c.Inventory().AdjustPolicy(r, found.Policy)
+	inForce := found.ListSetValues()
+	for i, v := range inForce {
+		if !slices.Contains(configured, v) {
+			inForce[i].From = "devices" // the inventory overrides the rule
+		}
+	}
+	return inForce
 }
 
 // DeviceRules returns the rules that say which devices a request may have.

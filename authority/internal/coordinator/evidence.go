@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -56,6 +57,9 @@ type Left struct {
 	Finished  []lease.Evidence // the effects that have succeeded or failed, also those of earlier jobs
 	Checklist *lease.Checklist
 	ReopensIn time.Duration // see TimeUntilReopen
+
+	// PolicyValues has the keys that the configuration sets for the scope.
+	PolicyValues []policy.Value
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -65,7 +69,7 @@ func (l Left) Complete() bool {
 
 // Left reads what the former holders of a scope left behind.
 func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
-	l := Left{Record: view.Record}
+	l := Left{Record: view.Record, PolicyValues: c.ListPolicyValues(view.Record)}
 	if len(view.Leases) > 0 {
 		l.Holder = &view.Leases[0]
 	}

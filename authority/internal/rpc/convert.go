@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
@@ -47,6 +48,16 @@ func ToEvidence(l coordinator.Left, closure *operator.Closure, now time.Time) *p
 	}
 	out.Effects = wire.ToReportedEffects(l.Effects)
 	out.Finished = wire.ToReportedEffects(l.Finished)
+	out.PolicyValues = ToPolicyValues(l.PolicyValues)
+	return out
+}
+
+// ToPolicyValues converts the keys of a policy. It names a rule only by its path, because its pattern and its
+// reason may be about other tenants.
+func ToPolicyValues(values []policy.Value) (out []*pb.PolicyValue) {
+	for _, v := range values {
+		out = append(out, &pb.PolicyValue{Key: v.Key, Value: v.Text, Source: v.From})
+	}
 	return out
 }
 

@@ -19,4 +19,5 @@ func TestQueue_ShowsAnEarlierPositionAndWhichSetCanBePassed(t *testing.T) {
 	require.Eventually(t, func() bool { return regexp.MustCompile(`older waits \d`).MatchString(v.open(scopePage(pool)).Text()) }, waitTimeout, often)
 	s.startJob(node, "run:newer", pool, "--scope", prod, "--mode", "latest")
 	require.Regexp(t, `newer waits .* its position counts from [^;]+; jobs that need only this scope may pass it until`, v.open(scopePage(pool)).Text())
+	require.Contains(t, v.open(scopePage(pool)).Text(), "pass_for: 1h0m0s from policy.rules[0]")
 }

@@ -28,6 +28,7 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	b.signIn(tokenOf("oncall-1"))
 	b.visitPage("/blocked", "blocked-timed", "1 scope reopens by itself.")
 	b.visitPage(scopePage(prod), "scope-timed", "It reopens by itself in about")
+	b.runStep("see", "reopen_after: 30m0s")
 	b.runStep("click", "What its job sees")
 	b.runStep("see", "It reopens in about")
 	require.NotContains(t, b.runStep("run", "document.body.innerText"), "operator")

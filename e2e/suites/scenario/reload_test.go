@@ -68,3 +68,24 @@ func (b *bench) readMetrics() string {
 	require.NoError(b.t, err)
 	return string(text)
 }
+
+func TestPolicyValues_ReachAJobAndAnOperatorOfTheTenant(t *testing.T) {
+	t.Parallel()
+	const prod = "acme/environment:prod"
+	b := startReconcilingBench(t,
+		map[string]any{"match": "*/environment:*", "max_hold": "2h", "why": "globex has asked for it"},
+		map[string]any{"match": prod, "reopen_after": "5m"},
+		map[string]any{"match": "globex/environment:prod", "queue_limit": 7},
+	)
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	b.runAsJob(node, 0, runAsAda+prod+" true")
+	asOperator := " -c " + b.authority.OperatorConfig
+	for _, command := range []string{"explain", "explain" + asOperator, "preview" + asOperator} {
+		for _, format := range []string{"", " -o json"} {
+			printed := b.runAsJob(node, 0, "forgeyard "+command+" "+prod+format)
+			require.Regexp(t, `(?s)max_hold\W+(value\W+)?2h0m0s.*reopen_after\W+(value\W+)?5m0s`, printed, command+format)
+			require.NotRegexp(t, "globex|queue_limit", printed, command+format)
+		}
+	}
+	require.NotContains(t, b.runAsJob(node, 0, "! forgeyard explain globex/environment:prod"), "queue_limit")
+}

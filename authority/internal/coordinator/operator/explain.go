@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -71,6 +72,8 @@ type Explanation struct {
 
 	// Silence is nil unless the node of a holder is silent.
 	Silence *SilenceForecast
+	// PolicyValues has the keys that the configuration sets for the scope.
+	PolicyValues []policy.Value
 
 	// Of a blocked or quarantined scope:
 	OpenEffects []effect.Effect // without an outcome
@@ -115,6 +118,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = c.core.Inventory().AdjustPolicy(view.Record, found.Policy), found.Source
+	x.PolicyValues = c.core.ListPolicyValues(view.Record)
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
 	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten
 	x.HookNodes = c.core.ListResetNodes(x.Scope)
@@ -242,6 +246,9 @@ type Situation struct {
 	Closure  *Closure                  // nil: it is open
 
 	Rejections []lease.Audit // the first stale writes of the latest leases that had one, the newest first
+
+	// PolicyValues has the keys that the configuration sets for the scope.
+	PolicyValues []policy.Value
 }
 
 // Situation reads a scope for a user.
@@ -255,6 +262,7 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 	}
 	sc := view.Record.Scope
 	s := Situation{Record: view.Record, Policy: c.cfg.Policies.Find(sc).Policy, Held: view.Leases, Sessions: view.Sessions}
+	s.PolicyValues = c.core.ListPolicyValues(view.Record)
 	x := Explanation{Scope: sc}
 	if err := errors.Join(c.explainReservations(ctx, ViewOf(p), &x), c.addEndedLeases(ctx, ViewOf(p), &s), c.addClosure(ctx, &s)); err != nil {
 		return Situation{}, err

@@ -319,6 +319,9 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s})
 	}
 	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)
+	for i, d := range found.Scopes {
+		found.Scopes[i].SetValues = c.cfg.Policies.Find(d.Scope).ListSetValues()
+	}
 	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
 	for _, a := range wanted.Asks {
 		err = cmp.Or(err, c.core.CheckScopeListed(a.Scope, mayRead))

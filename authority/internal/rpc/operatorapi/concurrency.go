@@ -116,6 +116,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	}
 	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
 	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
+	out.PolicyValues = rpc.ToPolicyValues(x.PolicyValues)
 	out.Finished = wire.ToReportedEffects(x.Finished)
 	out.ReopensIn = wire.ToDuration(x.ReopensIn)
 	out.Brief = &pb.Brief{Advice: x.Brief.Advice, Command: x.Brief.Command}
@@ -243,7 +244,8 @@ func (s *ConcurrencyService) Preview(ctx context.Context, r *pb.PreviewRequest) 
 		out.Decisions = append(out.Decisions, &pb.Decision{
 			Scope: d.Scope.String(), Requirement: string(d.Requirement), Units: int32(d.Units), Of: int32(d.Of), Mode: string(d.Mode),
 			Supersedable: d.Supersedable, MaxPriority: int32(d.MaxPriority), MaxWait: durationpb.New(d.MaxWait), Why: d.Why,
-			PassFor: durationpb.New(d.PassFor),
+			PassFor:      durationpb.New(d.PassFor),
+			PolicyValues: rpc.ToPolicyValues(d.SetValues),
 		})
 	}
 	return out, nil

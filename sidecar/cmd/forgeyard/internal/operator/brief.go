@@ -2,6 +2,7 @@ package operator
 
 import (
 	"slices"
+	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -32,6 +33,7 @@ func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.B
 	if len(r.GetFinished()) > 0 {
 		g.Line("  finished steps: %d. List them: forgeyard evidence %s", len(r.GetFinished()), r.GetScope())
 	}
+	writeBriefPolicy(g, r.GetPolicyValues())
 	writeBriefHistory(g, r)
 	writeFirstWaiters(g, r)
 	g.Line("")
@@ -44,6 +46,17 @@ func writeReasonAndJob(g *show.Grid, reason string, origin *pb.Origin) {
 	}
 	if job := wire.FromOrigin(origin).String(); job != "" {
 		g.Paragraph("  its job: ", job)
+	}
+}
+
+// writeBriefPolicy puts all keys into one paragraph, so that they do not push the state off the screen.
+func writeBriefPolicy(g *show.Grid, values []*pb.PolicyValue) {
+	var pairs []string
+	for _, v := range values {
+		pairs = append(pairs, v.GetKey()+"="+v.GetValue())
+	}
+	if len(pairs) > 0 {
+		g.Paragraph("  policy: ", strings.Join(pairs, ", "))
 	}
 }
 

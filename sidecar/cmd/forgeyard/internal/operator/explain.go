@@ -26,7 +26,7 @@ import (
 func newExplainCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope and what you can do, or what has become of a request", Args: cobra.ExactArgs(1),
 		Long: "For a scope, shows its holder, whether that is alive, its queue, and what you can do.\n" +
-			"A terminal gets a summary that ends with the next command. A pipe also gets the policy and the history.\n" +
+			"A terminal gets a summary that ends with the next command. A pipe also gets the history.\n" +
 			"The argument can also be the id of a request or a lease. For a request that was refused or\n" +
 			"still waits, the command shows which job waited for which.\n\n" + sidecarHelp + "\n" +
 			"It then explains the requests and leases of this machine, the leases that block a scope,\n" +
@@ -88,6 +88,9 @@ func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
 	}
 	if p := r.GetPolicy(); p != nil {
 		g.Line("  policy: %s, after an unclean end: %s (%s)", p.GetRequirement(), p.GetOnUncleanEnd(), p.GetSource())
+	}
+	for _, v := range r.GetPolicyValues() {
+		g.Line("  %s sets %s: %s", v.GetSource(), v.GetKey(), v.GetValue())
 	}
 	for _, text := range r.GetAdvice() {
 		g.Line("  - %s", text)
@@ -227,17 +230,20 @@ func writePreview(g *show.Grid, r *pb.PreviewResponse) {
 			need = fmt.Sprintf("%s, %d of %d", need, d.GetUnits(), d.GetOf())
 		}
 		g.Line("\n%s", d.GetScope())
-		why := d.GetWhy()
-		g.Row("  requirement", need, why["requirement"])
-		g.Row("  mode", d.GetMode(), why["mode"])
-		g.Row("  supersedable", show.Yes(d.GetSupersedable(), "yes", "no"), why["supersedable"])
-		g.Row("  priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()), why["max_priority"])
-		g.Row("  wait", "up to "+show.Span(d.GetMaxWait()), why["wait_timeout"])
-		if from, set := why["confine"]; set {
-			g.Row("  confine", "required", from)
+		isShown := map[string]bool{}
+		writeRow := func(key, title, text string) {
+			g.Row("  "+title, text, d.GetWhy()[key])
+			isShown[key] = true
 		}
-		if from, set := why["pass_for"]; set {
-			g.Row("  pass_for", show.Span(d.GetPassFor()), from)
+		writeRow("requirement", "requirement", need)
+		writeRow("mode", "mode", d.GetMode())
+		writeRow("supersedable", "supersedable", show.Yes(d.GetSupersedable(), "yes", "no"))
+		writeRow("max_priority", "priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()))
+		writeRow("wait_timeout", "wait", "up to "+show.Span(d.GetMaxWait()))
+		for _, v := range d.GetPolicyValues() {
+			if !isShown[v.GetKey()] {
+				g.Row("  "+v.GetKey(), v.GetValue(), v.GetSource())
+			}
 		}
 	}
 }

@@ -172,6 +172,7 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	x.Finished, _ = splitFinishedSteps(e)
 	x.Resetting = s.GetClosure().GetResetting()
 	x.ReopensIn = s.GetReopensIn()
+	x.PolicyValues = e.GetPolicyValues()
 	return printExplanation(a, x)
 }
 
