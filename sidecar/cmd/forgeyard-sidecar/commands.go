@@ -123,7 +123,8 @@ func runInstalledSidecar(ctx context.Context, cfg loadedConfig, environ []string
 		_ = os.Remove(path)
 	})
 	hasFailed := err != nil && ctx.Err() == nil && !hasServed.Load()
-	if hasFailed && !errors.Is(err, cache.ErrInUse) { // with ErrInUse, the socket is that of another process
+	hasSocket := cfg.DataDir != "" || cfg.Local.Socket != ""
+	if hasFailed && hasSocket && !errors.Is(err, cache.ErrInUse) { // with ErrInUse, the socket is that of another process
 		_ = atomicfile.WriteUnsynced(path, []byte(err.Error()), 0o600)
 	}
 	return err
