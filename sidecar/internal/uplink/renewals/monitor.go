@@ -144,4 +144,5 @@ func (m *Monitor) Connected() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.urgentChanges++
+	m.due = 0 // The wait for a replica that has stopped responding does not make this node slow.
 }

@@ -81,6 +81,17 @@ func TestAHealthyNodeFallsSilent(t *testing.T) {
 	require.Len(t, k.beats(100, 4*ms), 1)
 }
 
+func TestConnected_DoesNotCountTheWaitForTheFormerReplica(t *testing.T) {
+	t.Parallel()
+	k := newKeeper()
+	k.beat(ms)
+	k.pass(4 * time.Second)
+	k.Connected()
+	k.beat(ms)
+	k.Connected()
+	require.Equal(t, ms, k.beat(ms).Renewal.Slowest)
+}
+
 func TestAReportIsRepeatedUntilItArrives(t *testing.T) {
 	t.Parallel()
 	k := newKeeper()
