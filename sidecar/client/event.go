@@ -32,6 +32,8 @@ type Event struct {
 
 	// Place is the position of a waiting request in the authority's queues.
 	Place ownership.Place
+	// StoreFailure says why the store of the authority fails while the request waits. Show it to the user.
+	StoreFailure string
 
 	SupersededBy string           // the newer holder that replaces this one; finish and release
 	EndsAt       boottime.Instant // the lease ends then, even if it is renewed; zero: no such limit
@@ -62,6 +64,7 @@ func (c *Client) mergeEvents(m *pb.HoldEvent) (e Event, first scope.Scope) {
 	for _, other := range m.GetMore() {
 		e = e.mergeWorst(c.eventFromProto(other))
 	}
+	e.StoreFailure = m.GetStoreFailure()
 	e.outlastsSilence = m.GetOutlastsSilence()
 	return e, first
 }

@@ -84,6 +84,9 @@ type (
 		Session string
 		Version lease.SetVersion
 		Grants  []lease.Answer
+
+		// StoreFailure comes instead of the other fields, and is repeated while the store of the authority fails.
+		StoreFailure string
 	}
 	// Denied says that the authority did not confirm an effect.
 	Denied struct{}
@@ -175,7 +178,7 @@ func (e NotRegistered) apply(n *Node) { n.session.handleNotRegistered(e.Answer) 
 func (e ConnectFailed) apply(n *Node) { n.session.handleConnectFailed(e.Why) }
 func (Disconnected) apply(n *Node)    { n.session.connected = false }
 func (e Nudged) apply(n *Node)        { n.versions.noteVersionHint(e.Version) }
-func (e News) apply(n *Node)          { n.versions.handlePushedGrants(e) }
+func (e News) apply(n *Node)          { n.session.handleNews(e) }
 func (Denied) apply(n *Node)          { n.sets.requestFetch() }
 func (e Reply) apply(n *Node)         { n.dispatchReply(&e) }
 

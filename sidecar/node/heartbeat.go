@@ -128,6 +128,7 @@ func (n *heartbeat) applyRenewal(r *Reply) {
 	n.renewed = r.To.Number
 	n.addReport(Report{What: HeartbeatRenewed})
 	n.session.setSiteWaitReason("")
+	n.session.clearOldStoreFailure()
 	n.results.onGeneration(a.Version.Generation)
 	n.plannedEnds.onGeneration(a.Version.Generation)
 	n.accounts.countAllOwedEffects()

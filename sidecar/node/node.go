@@ -279,7 +279,7 @@ func (n *Node) Status() Status {
 	return Status{
 		Session:    n.session.id,
 		Nonce:      n.session.nonce,
-		Detail:     cmp.Or(n.session.detail, n.records.describeDiskProblem(), n.session.siteWaitReason),
+		Detail:     cmp.Or(n.session.detail, n.records.describeDiskProblem(), n.session.siteWaitReason, n.session.currentStoreFailure()),
 		Confirmed:  n.trust.confirmed,
 		Version:    n.versions.Applied,
 		Holds:      len(n.holds.byKey),

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -20,4 +21,15 @@ func TestQueue_TellsACallerOfAnotherBlockWithTheSameText(t *testing.T) {
 		b.deliverPosition(node.Standing{Place: place, State: waitqueue.Waiting})
 		require.Equal(t, id, b.notices[key].Place.BlockID)
 	}
+}
+
+func TestStoreFailure_IsShownToQueuedCallerWhileItIsRepeated(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key := b.queueRequest()
+	b.applyEvent(node.News{StoreFailure: "it is full"})
+	require.Equal(t, "it is full", b.notices[key].StoreFailure)
+	b.advanceClock(6 * time.Second)
+	b.renewSession()
+	require.Empty(t, b.notices[key].StoreFailure)
 }

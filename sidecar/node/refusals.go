@@ -110,6 +110,8 @@ func (n *requests) onWaitTimeout(r *request) {
 	t := &r.holds[0].term
 	holder := t.Successor
 	noResponse := r.queueState == unqueued && !r.behindQueued && holder == nil
+	t.StoreFailure = n.session.currentStoreFailure()
+	waitsForAuthority := noResponse || r.hasAnyGrant() || !n.session.connected
 	switch {
 	case r.hasAnyGrant() && r.Claims && !r.callerClaimed:
 		detail := "its turn came, but the waiting process was paused and did not claim the scope in time"
@@ -118,6 +120,8 @@ func (n *requests) onWaitTimeout(r *request) {
 		n.failRequest(r, ownership.AuthorityUnreachable, n.records.writeError, nil)
 	case r.covers == storingCovers:
 		n.failRequest(r, ownership.AuthorityUnreachable, "the request was not sent, because a write to the sidecar's data directory took too long; check its disk", nil)
+	case waitsForAuthority && t.StoreFailure != "" && n.session.siteWaitReason == "":
+		n.failRequest(r, ownership.AuthorityUnreachable, t.StoreFailure, nil)
 	case r.hasAnyGrant():
 		detail := "the authority granted the scope and did not confirm the claim in time" + reasonSuffix(n.session.siteWaitReason)
 		n.failRequest(r, ownership.AuthorityUnreachable, detail, nil)

@@ -137,6 +137,9 @@ func (n *holds) setState(h *hold, s ownership.State, why ownership.Reason, detai
 	h.term.State = s
 	h.term.Reason = why
 	h.term.Detail = detail
+	if s.IsHeld() {
+		h.term.StoreFailure = ""
+	}
 	n.markChanged(h)
 	n.reportChange(h, from)
 }

@@ -381,6 +381,16 @@ func (n *requests) notifyUnanswered(why string) {
 	}
 }
 
+// notifyStoreFailure tells each waiting caller that does not know it yet.
+func (n *requests) notifyStoreFailure(why string) {
+	for _, r := range n.listWaiting() {
+		if h := r.holds[0]; h.term.StoreFailure != why {
+			h.term.StoreFailure = why
+			n.holds.markChanged(h)
+		}
+	}
+}
+
 func (n *requests) handleAcquireReply(reply *Reply) {
 	a := &reply.Answer
 	c := reply.To.Command.Acquire

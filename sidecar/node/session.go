@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -21,6 +22,10 @@ type session struct {
 	connected      bool
 	detail         string // what is wrong with it
 	siteWaitReason string // why its site serves no node, as the authority said last
+
+	// storeFailure is why the store of the authority fails, as it said at storeFailedAt. It changes no decision.
+	storeFailure  string
+	storeFailedAt boottime.Instant
 
 	joining  *SessionRecord // the record of a new registration, while it is being stored
 	attempts uint64         // counts the registrations, so that a late Written is ignored
@@ -326,6 +331,32 @@ func (n *session) setSiteWaitReason(why string) {
 		next := n.trust.Trust
 		next.Doubt, next.Detail = ownership.SiteWaits, why
 		n.trust.setTrust(next)
+	}
+}
+
+func (n *session) handleNews(e News) {
+	if e.StoreFailure == "" {
+		n.versions.handlePushedGrants(e)
+		return
+	}
+	n.storeFailure = e.StoreFailure
+	n.storeFailedAt = n.now.Boot
+	n.requests.notifyStoreFailure(e.StoreFailure)
+}
+
+// currentStoreFailure is empty once the authority has stopped repeating it.
+func (n *session) currentStoreFailure() string {
+	if n.hasPassed(n.storeFailedAt.Add(responseTimeout)) {
+		return ""
+	}
+	return n.storeFailure
+}
+
+// clearOldStoreFailure tells the waiting callers that the store works again.
+func (n *session) clearOldStoreFailure() {
+	if n.storeFailure != n.currentStoreFailure() {
+		n.storeFailure = ""
+		n.requests.notifyStoreFailure("")
 	}
 }
 

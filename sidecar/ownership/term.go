@@ -164,6 +164,9 @@ type Term struct {
 
 	Successor *lease.Summary // the current holder, if it is another one and known
 	Place     *Place         // of a request that waits; immutable
+
+	// StoreFailure tells the user of a request that waits, or was not granted, why the store of the authority fails.
+	StoreFailure string
 }
 
 // ExpectsFence reports whether users rely on a fence for the scope: its policy is to block it after an

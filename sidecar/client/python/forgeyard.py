@@ -232,6 +232,8 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     cause = event.get("cause", "")
     first = event.get("scope", scope) if "more" in event else scope
     advice = f"See `forgeyard explain {event.get('request') or shlex.quote(first)}`"
+    if reason == "authority-unreachable" and "store_failure" in event:
+        return UnreachableError(f"{scope} was not granted: {detail}", reason, cause)
     if reason == "authority-unreachable":
         return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason, cause)
     if reason == "blocked" and cause == "blocked" and "more" in event:  # the event does not say which scope
@@ -652,6 +654,7 @@ class _Acquisition:
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
         self._queued_as = ""  # the last id that the request had in the queue
+        self._has_logged_store_failure = False
         self._granted = self._releasing = self._closed = False
         self._asks_for_grace = bool(request.get("grace"))
         self._grace = 0.0  # the part of the deadline that lies after the hard deadline
@@ -805,6 +808,9 @@ class _Acquisition:
         if not self._granted:
             if event.get("final"):
                 self._end(_build_refusal(self._name, event))
+            elif "store_failure" in event and not self._has_logged_store_failure:
+                self._has_logged_store_failure = True
+                logging.getLogger("forgeyard").warning("%s waits: %s", self._name, event["store_failure"])
         elif not self._releasing:  # else the response to the release has the outcome
             self._stop_if_ended(parts)
         self._changed.notify_all()

@@ -37,6 +37,16 @@ func (v *service) noticeToEvent(n node.Notice) *pb.HoldEvent {
 	return e
 }
 
+// showAsWaiting returns the notice of a request under way in a form that its caller does not take for a grant.
+func showAsWaiting(n node.Notice) node.Notice {
+	n.State = ownership.Waiting
+	n.More = slices.Clone(n.More)
+	for i := range n.More {
+		n.More[i].State = ownership.Waiting
+	}
+	return n
+}
+
 // termToEvent converts instants to durations from now. Only the holder gets the key.
 func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	now := v.s.cfg.Clock.Boot()
@@ -47,6 +57,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		Final: t.State == ownership.Lost || t.State == ownership.Unowned, Settling: t.Settling, Cleaning: t.Cleaning,
 		Cause: t.Cause, Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
 		BlockNotice: t.BlockNotice,
+	}
+	if t.StoreFailure != "" {
+		e.StoreFailure = new(t.StoreFailure)
 	}
 	if now.Before(t.RetryAt) {
 		e.RetryAfter = remainingDuration(t.RetryAt, now)

@@ -79,7 +79,9 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 			last = n
 			spans.observeNotice(n)
 			needsNoClaim := n.State == ownership.Acquiring && !n.Offer // the caller would claim it
-			if r.GetClaims() && (needsNoClaim || isEcho) {
+			if needsNoClaim && n.StoreFailure != "" {
+				n = showAsWaiting(n)
+			} else if r.GetClaims() && (needsNoClaim || isEcho) {
 				continue
 			}
 			if err := send(v.noticeToEvent(n)); err != nil {

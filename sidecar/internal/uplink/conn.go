@@ -198,6 +198,7 @@ func (c *conn) runReadLoop() {
 // fromNews leaves out a grant that it cannot read. The set then brings it.
 func fromNews(m *pb.News) node.News {
 	news := node.News{Session: m.GetSession(), Version: wire.FromVersion(m.GetVersion())}
+	news.StoreFailure = m.GetStoreFailure()
 	for _, grant := range m.GetGrants() {
 		if a, err := wire.FromAnswer(grant); err == nil && a.Code == lease.Acquired {
 			news.Grants = append(news.Grants, a)

@@ -43,6 +43,8 @@ func DescribeOutage(socket, detail string) string {
 	case err == nil && (!s.GetConnected() || s.GetState() != "confirmed"):
 		return fmt.Sprintf("the sidecar is running, but its authority does not serve it (%s). "+
 			"Check the authority and the network to it, and see `forgeyard sidecar status`", detail)
+	case s.GetDetail() != "":
+		return fmt.Sprintf("the call has failed (%s): %s", detail, s.GetDetail())
 	}
 	return fmt.Sprintf("the sidecar is running, but the call has failed (%s). Try again, or see `forgeyard sidecar status`", detail)
 }

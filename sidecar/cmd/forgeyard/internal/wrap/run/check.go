@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -205,9 +206,10 @@ func (c *checker) printFailure(err error, isTemporary bool) {
 
 // printObstacle says why the check does not run yet.
 func (c *checker) printObstacle(e client.Event) {
-	if e.State == ownership.Waiting && e.Detail != "" && e.Detail != c.waitsFor {
-		c.waitsFor = e.Detail
-		c.job.app.Say("--check of %s waits: %s", e.Scope, detailAsPhrase(e.Detail))
+	obstacle := cmp.Or(e.StoreFailure, e.Detail)
+	if e.State == ownership.Waiting && obstacle != "" && obstacle != c.waitsFor {
+		c.waitsFor = obstacle
+		c.job.app.Say("--check of %s waits: %s", e.Scope, detailAsPhrase(obstacle))
 	}
 }
 

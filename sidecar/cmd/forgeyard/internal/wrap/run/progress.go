@@ -49,6 +49,8 @@ type waitProgress struct {
 	position   int              // in the queue, as the last line has it
 	repeatAt   boottime.Instant // the next line is due, whatever it says
 	drawn      int              // number of status lines on the terminal
+
+	hasPrintedStoreFailure bool
 }
 
 // redrawInterval is the time between two updates of the status lines. The first line waits as
@@ -90,6 +92,7 @@ func isForegroundTerminal(w io.Writer) bool {
 // handleEvent prints a later change only at the next tick, because most changes come just before
 // the grant.
 func (p *waitProgress) handleEvent(e client.Event) {
+	p.printStoreFailureOnce(e)
 	if e.Successor == nil && e.Place.Request == "" && (e.Detail == "" || e.Reason != ownership.NoReason) {
 		return // the request was just sent, or the sidecar is restarted
 	}
@@ -100,6 +103,17 @@ func (p *waitProgress) handleEvent(e client.Event) {
 	if p.lastReason == "" && e.Place.Position > 0 {
 		p.printReasonIfChanged()
 	}
+}
+
+// printStoreFailureOnce prints nothing for a run without --wait, which gets the cause in its error.
+func (p *waitProgress) printStoreFailureOnce(e client.Event) {
+	isWaiting := p.request.wait > 0 && e.State != ownership.Unowned
+	if e.StoreFailure == "" || !isWaiting || p.hasPrintedStoreFailure {
+		return
+	}
+	p.hasPrintedStoreFailure = true
+	p.clearStatusLines()
+	fmt.Fprintln(p.out, plaintext.Visible(fmt.Sprintf("forgeyard: %s cannot be granted yet: %s", p.request, e.StoreFailure)))
 }
 
 func (p *waitProgress) printReasonIfChanged() {
