@@ -18,6 +18,12 @@ const (
 	OtherCause  Cause = "other"                 // a newer sidecar has named a cause that this version does not know
 )
 
+// StoreFailure replaces Unreachable if the authority knows that its store has failed at that time.
+const StoreFailure Cause = "store-fails"
+
+// IsOfAuthority reports whether a period with this cause says nothing about the node.
+func (c Cause) IsOfAuthority() bool { return c == Failover || c == StoreFailure }
+
 // Bounds of what is kept of a node.
 const (
 	Window     = time.Hour // a period is kept for so long after its end

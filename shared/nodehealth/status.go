@@ -28,9 +28,12 @@ const (
 	Well        Condition = "well"
 )
 
+// StoreFails replaces Silent and Uncertain while the store of the authority may be what keeps the node from renewing.
+const StoreFails Condition = "store-fails"
+
 // Conditions returns all conditions, the worst first.
 func Conditions() []Condition {
-	return []Condition{Silent, Uncertain, DiskFull, DiskFailing, WrongClock, Crashed, Stalled, Rebooted, Flapping, Slow, Recovered, Well, Stopped}
+	return []Condition{Silent, Uncertain, DiskFull, DiskFailing, WrongClock, Crashed, Stalled, Rebooted, Flapping, Slow, Recovered, StoreFails, Well, Stopped}
 }
 
 // Compare orders conditions, the worst first.
@@ -39,7 +42,7 @@ func (c Condition) Compare(o Condition) int {
 }
 
 // Unwell reports whether an operator may want to check the node.
-func (c Condition) Unwell() bool { return c != Well && c != Stopped }
+func (c Condition) Unwell() bool { return c != Well && c != Stopped && c != StoreFails }
 
 // Status is the health of a node at one moment. Uncertain has only the periods of the Window, and
 // UncertainAfter is an estimate if the node has not reported.
@@ -60,7 +63,7 @@ func (h Health) Assess(s lease.Session, now time.Time) Status {
 	}
 	h.UncertainAfter = cmp.Or(h.UncertainAfter, s.TTL*3/5) // as in the default budget
 	out := Status{Health: h, Condition: Well, RenewedAgo: max(now.Sub(s.ExpiresAt.Add(-s.TTL)), 0)}
-	own := len(slices.DeleteFunc(slices.Clone(h.Uncertain), func(p Period) bool { return p.Cause == Failover }))
+	own := len(slices.DeleteFunc(slices.Clone(h.Uncertain), func(p Period) bool { return p.Cause.IsOfAuthority() }))
 	out.Fault = h.findFault(now)
 	switch {
 	case out.RenewedAgo >= s.TTL:

@@ -15,9 +15,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -108,6 +110,7 @@ type Engine struct {
 	served   atomic.Pointer[servedReading]
 
 	restrictions *Restrictions
+	storeHealth  storehealth.Tracker
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
 	closed bool
@@ -178,9 +181,16 @@ type call struct {
 	response chan Reply  // of capacity 1
 	done     func(Reply) // instead of response
 	followUp followUp    // zero unless the engine queued the command itself
+
+	// isJudged is true if the health of the store counts the call as waiting, since queuedAt.
+	isJudged bool
+	queuedAt boottime.Instant
 }
 
-func (c *call) reply(r Reply) {
+func (e *Engine) replyToCall(c *call, r Reply) {
+	if c.isJudged {
+		e.storeHealth.EndCommand(c.queuedAt, e.opts.Clock.Boot(), &c.command, &r.Result, r.Err)
+	}
 	if c.done != nil {
 		c.done(r)
 	} else {
@@ -191,8 +201,9 @@ func (c *call) reply(r Reply) {
 // Send is Do without blocking. Commands run in the order of the calls. It calls done once, maybe on
 // the goroutine of the writer, so done must not block. It is not for an engine with a Scheduler.
 func (e *Engine) Send(ctx context.Context, c decide.Command, done func(Reply)) {
-	if err := e.enqueueCommand(&call{ctx: ctx, command: c, done: done}); err != nil {
-		done(Reply{Err: err})
+	queued := &call{ctx: ctx, command: c, done: done}
+	if err := e.enqueueCommand(queued); err != nil {
+		e.replyToCall(queued, Reply{Err: err})
 	}
 }
 
@@ -232,13 +243,16 @@ func (e *Engine) DoAll(ctx context.Context, commands []decide.Command) []Reply {
 func (e *Engine) submitCommand(ctx context.Context, c decide.Command) *call {
 	queued := &call{ctx: ctx, command: c, response: make(chan Reply, 1)}
 	if err := e.enqueueCommand(queued); err != nil {
-		queued.response <- Reply{Err: err}
+		e.replyToCall(queued, Reply{Err: err})
 	}
 	return queued
 }
 
 // Restrictions returns what this replica keeps through a data loss.
 func (e *Engine) Restrictions() *Restrictions { return e.restrictions }
+
+// JudgeStore says how the store serves the commands and heartbeats of this replica. It does not block.
+func (e *Engine) JudgeStore() storehealth.Status { return e.storeHealth.Judge(e.opts.Clock.Boot()) }
 
 // Queued is how many commands wait for the writer.
 func (e *Engine) Queued() int { return len(e.commands) }

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -89,7 +90,12 @@ func (e *Engine) respondToFailedBeat(b lease.Beat, err error) (lease.Answer, err
 	return lease.Answer{Code: lease.Provisional, Detail: err.Error(), Remaining: e.opts.MaxTTL}, nil
 }
 
-func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, error) {
+func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (_ store.Beats, err error) {
+	if !wait { // The wait for one locked row says nothing about the store.
+		began := e.opts.Clock.Boot()
+		e.storeHealth.BeginHeartbeats(began)
+		defer func() { e.storeHealth.EndHeartbeats(began, e.opts.Clock.Boot(), err) }()
+	}
 	ctx, cancel := e.driver.txContext()
 	defer cancel()
 	notBefore, err := e.earliestRenewalTime(ctx)
@@ -143,6 +149,11 @@ func (e *Engine) enqueueCommand(c *call) error {
 		if err := e.checkSiteMayRenew(); err != nil {
 			return err
 		}
+	}
+	if storehealth.IsJudged(&c.command) {
+		c.isJudged = true
+		c.queuedAt = e.opts.Clock.Boot()
+		e.storeHealth.BeginCommand(c.queuedAt)
 	}
 	return tryEnqueue(e, e.commands, c)
 }

@@ -202,7 +202,9 @@ func (e *Engine) Renew(ctx context.Context) error {
 	renewed := h.renewed
 	h.mu.Unlock()
 	asked := e.opts.Clock.Boot()
+	e.storeHealth.BeginOwnRenewal(asked)
 	st, err := e.store.Renew(ctx, e.incarnation())
+	e.storeHealth.EndOwnRenewal(asked, e.opts.Clock.Boot(), err)
 	h.mu.Lock()
 	h.failure = err
 	h.mu.Unlock()
@@ -211,6 +213,7 @@ func (e *Engine) Renew(ctx context.Context) error {
 	}
 	e.logRestoreMarkerFailure(st)
 	raiseAfterLoss := func(used, witness epoch.Generation, detail string) error {
+		e.storeHealth.BeginOutage()
 		return e.followHistoryChange(ctx, &dataLossError{used: used, detail: detail}, witness)
 	}
 	switch {
@@ -237,6 +240,7 @@ func (e *Engine) Renew(ctx context.Context) error {
 	h.renewed = asked
 	h.mu.Unlock()
 	e.recordCommit()
+	e.storeHealth.EndOutage(answered)
 	// Each of these steps runs, also if one before it fails.
 	return errors.Join(
 		e.storeClockStep(ctx),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -25,7 +26,7 @@ import (
 func (e *Engine) writeNext() bool {
 	var batch []*call
 	batch, e.deferred = collectBatch(e.commands, e.deferred, e.opts.MaxBatch, commandDedupKey)
-	wanted := dropCancelledCalls(batch)
+	wanted := e.dropCancelledCalls(batch)
 	if len(wanted) > 0 {
 		e.runBatch(wanted, 1)
 	}
@@ -41,13 +42,13 @@ func commandDedupKey(c *call) string {
 	return c.command.Principal + "\x00" + c.command.ID
 }
 
-func dropCancelledCalls(batch []*call) []*call {
+func (e *Engine) dropCancelledCalls(batch []*call) []*call {
 	kept := batch[:0]
 	for _, c := range batch {
 		if err := c.ctx.Err(); err == nil {
 			kept = append(kept, c)
 		} else {
-			c.reply(Reply{Err: err})
+			e.replyToCall(c, Reply{Err: err})
 		}
 	}
 	return kept
@@ -65,11 +66,13 @@ func (e *Engine) runBatch(batch []*call, attempt int) {
 	}
 	began := e.opts.Clock.Boot()
 	outcome, err := e.transactAfterMerge(commands)
+	hasJudged := slices.ContainsFunc(batch, func(c *call) bool { return c.isJudged })
+	e.storeHealth.RecordAttempt(began, e.opts.Clock.Boot(), hasJudged, err)
 	if err == nil {
 		e.opts.OnCommit(commands, outcome)
 		e.enqueueFollowUps(batch, outcome)
 		for i, c := range batch {
-			c.reply(Reply{Result: outcome.Results[i]})
+			e.replyToCall(c, Reply{Result: outcome.Results[i]})
 		}
 		return
 	}
@@ -116,7 +119,7 @@ func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 		e.opts.Log.Error("transaction given up", zap.Int("commands", len(batch)), zap.Int("attempts", attempt), zap.Error(err))
 	}
 	for _, c := range batch {
-		c.reply(Reply{Err: err})
+		e.replyToCall(c, Reply{Err: err})
 	}
 	e.clearFollowUps(batch)
 }

@@ -303,13 +303,22 @@ func sqlState(err error) string {
 	return ""
 }
 
+// dataExceptionClass begins the codes for a value that the server rejects, such as a NUL in a text.
+const dataExceptionClass = "22"
+
 // translateError wraps an error of the driver in one of package store. Call it once per error.
 func translateError(err error) error {
 	if err == nil {
 		return nil
 	}
-	switch sqlState(err) {
-	case serializationFailure, deadlockDetected, lockNotAvailable, uniqueViolation:
+	state := sqlState(err)
+	if strings.HasPrefix(state, dataExceptionClass) {
+		return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, fullstore.ErrBadValue, err)
+	}
+	switch state {
+	case lockNotAvailable:
+		return fmt.Errorf("%w: %w: %w", store.ErrConflict, fullstore.ErrLocked, err)
+	case serializationFailure, deadlockDetected, uniqueViolation:
 		return fmt.Errorf("%w: %w", store.ErrConflict, err)
 	case diskFull:
 		return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, store.ErrFull, err)

@@ -295,7 +295,9 @@ func translateError(err error) error {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
 	switch coded.Code() & 0xff { // the primary code of an extended one
-	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_CONSTRAINT:
+	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED:
+		return fmt.Errorf("%w: %w: %w", store.ErrConflict, fullstore.ErrLocked, err)
+	case lib.SQLITE_CONSTRAINT:
 		return fmt.Errorf("%w: %w", store.ErrConflict, err)
 	default:
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))
