@@ -294,6 +294,7 @@ func (a *Authority) serve(ctx context.Context, p components, l listeners) error 
 	for _, run := range []func(context.Context){
 		p.sweeper.Run, p.servers.health.Run, p.notifier.Run, p.servers.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run, p.site.service.Run,
 		p.reloader.rights.webhooks.Run, operator.NewDeviceScanner(p.core).Run,
+		func(ctx context.Context) { p.servers.sessions.AnnounceStoreFailures(ctx, p.engine.JudgeStore) },
 	} {
 		group.Go(func() error {
 			run(running)

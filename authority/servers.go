@@ -32,6 +32,7 @@ import (
 // servers are those for sidecars and for operators.
 type servers struct {
 	nodes     *nodeapi.Server
+	sessions  *nodeapi.Sessions
 	operators *operatorapi.Server
 	health    *healthwriter.Writer // stores the health reports that come with heartbeats
 	doctor    *doctor.Doctor       // its reports are served by the operator API and on the ops port
@@ -72,7 +73,7 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	if err := a.enableTokenSigning(sessions, operatorServer); err != nil {
 		return servers{}, err
 	}
-	return servers{doctor: checks, health: health, operators: operatorServer, nodes: nodeapi.NewServer(
+	return servers{doctor: checks, sessions: sessions, health: health, operators: operatorServer, nodes: nodeapi.NewServer(
 		a.certs.NewNodeTLSConfig(), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
 }
 
@@ -111,12 +112,15 @@ func (a *Authority) checkReady() error {
 		return errNotServing
 	}
 	switch h := e.History(); {
+	case h.Silent <= a.cfg.Timing.Interval:
+		return nil
+	case e.JudgeStore().CanRenew(a.cfg.Timing.Interval): // It has no nodes and its sweep waits for a lock, or the store is slow.
+		return nil
 	case errors.Is(h.Failure, store.ErrFull):
 		return store.ErrFull
-	case h.Silent > a.cfg.Timing.Interval:
+	default:
 		return fmt.Errorf("the store has not responded for %s", h.Silent.Round(time.Millisecond))
 	}
-	return nil
 }
 
 // listeners are open sockets; nothing is accepted yet.

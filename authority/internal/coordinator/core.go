@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
@@ -47,6 +48,7 @@ type Core struct {
 	outages atomic.Pointer[inventory.Outages]
 
 	availability atomic.Pointer[inventory.Availability]
+	storeHistory atomic.Pointer[storehealth.History]
 
 	auditLog *audit.Log
 	refusals *refusals.Recorder
@@ -74,6 +76,17 @@ func New(cfg Config) *Core {
 
 // Config returns the configuration, with its defaults filled in.
 func (c *Core) Config() Config { return c.cfg }
+
+// StoreHistory returns when the store has failed, as the doctor has last recorded it.
+func (c *Core) StoreHistory() storehealth.History {
+	if h := c.storeHistory.Load(); h != nil {
+		return *h
+	}
+	return storehealth.History{}
+}
+
+// SetStoreHistory replaces the result of StoreHistory.
+func (c *Core) SetStoreHistory(h storehealth.History) { c.storeHistory.Store(&h) }
 
 // ErrNotFound is returned for a thing that does not exist, and for one that belongs to a
 // tenant which the caller cannot see. The caller cannot tell the two apart.
@@ -126,6 +139,7 @@ type Engine interface {
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error
 	History() engine.History
+	JudgeStore() storehealth.Status
 	DataLoss() *lease.DataLoss
 	RefreshDataLoss(ctx context.Context) error
 	NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants []string) error
@@ -216,6 +230,7 @@ func PublicErrorText(err error) string {
 		advice string
 	}{
 		{store.ErrOutcomeUnknown, "send the request again with the same id to learn it"},
+		{store.ErrFull, "an operator of the authority must free space"},
 		{store.ErrUnavailable, "the authority cannot use its database; try again"},
 		{store.ErrConflict, "try again"},
 		{store.ErrBehind, "try again"},

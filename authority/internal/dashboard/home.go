@@ -81,7 +81,10 @@ func selectHomeDecisions(decided []auditRow) []auditRow {
 
 // Failing returns the checks of the doctor that need somebody now.
 func (f frame) Failing() []doctor.Result {
-	return slices.DeleteFunc(slices.Clone(f.Health.Checks), func(c doctor.Result) bool { return c.Severity < doctor.Critical })
+	return slices.DeleteFunc(slices.Clone(f.Health.Checks), func(c doctor.Result) bool {
+		hasSilentReplica := c.ID == doctor.ReplicasCheck && c.Severity == doctor.Warning
+		return c.Severity < doctor.Critical && !hasSilentReplica
+	})
 }
 
 // Needs counts the items of the home page that need attention.

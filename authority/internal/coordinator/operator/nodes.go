@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -94,6 +95,8 @@ type NodeRow struct {
 	Version   lease.SetVersion
 
 	LeasesEndAt time.Time // if it does not renew again; zero: it has no session
+
+	storeHistory storehealth.History
 }
 
 func (n NodeRow) toConnectionNode() connections.Node {
@@ -133,6 +136,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 	for i, n := range known {
 		known[i].Reason = view.Text(n.Reason)
 	}
+	storeHistory := c.core.StoreHistory().WithStatus(f.Now, c.cfg.Engine.JudgeStore())
 	of, inSession := coordinator.NodesByKey(known), make(map[string]bool, len(sessions))
 	for _, s := range sessions {
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
@@ -140,6 +144,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 		if len(tenants) > 0 {
 			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.Alive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
 			row.LeasesEndAt = f.ForecastLeasesEnd(s)
+			row.storeHistory = storeHistory
 			row.Connected, row.Via = c.connectedReplica(row)
 			present = append(present, row)
 		}
@@ -202,7 +207,7 @@ func (c *Coordinator) isSilentReplica(asked relay.Result, via string) bool {
 
 // Health says how well the node renews its session. now is the store's clock: Coordinator.StoreNow.
 func (n NodeRow) Health(now time.Time) nodehealth.Status {
-	return n.Standing.Health.Assess(n.Session, now)
+	return n.storeHistory.AssessNode(n.Standing.Health, n.Session, now)
 }
 
 // NodeDecision is an operator's decision about a node.

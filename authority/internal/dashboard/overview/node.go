@@ -64,9 +64,9 @@ func (n *Node) Shaky() bool { return n.Health.Condition.Unwell() && n.State != S
 // HasFault reports whether the state of the node is that of Health.Fault.
 func (n *Node) HasFault() bool { return n.State == State(n.Health.Fault.Condition) }
 
-// OwnUncertain returns the periods in which the node was uncertain, without those of a failover of the authority.
+// OwnUncertain returns the periods in which the node was uncertain, without those that the authority has caused.
 func (n *Node) OwnUncertain() []nodehealth.Period {
-	return slices.DeleteFunc(slices.Clone(n.Health.Uncertain), func(p nodehealth.Period) bool { return p.Cause == nodehealth.Failover })
+	return slices.DeleteFunc(slices.Clone(n.Health.Uncertain), func(p nodehealth.Period) bool { return p.Cause.IsOfAuthority() })
 }
 
 // Waiting counts the requests that wait for what the node holds or has left closed.

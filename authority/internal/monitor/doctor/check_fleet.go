@@ -38,7 +38,7 @@ func checkNodeRenewals(f *facts) verdict {
 			alive++
 			v.addNodeFault(f, s)
 		}
-		st := f.nodeOf(s).Health.Assess(s, f.Now)
+		st := f.assessNode(s)
 		switch {
 		case st.Condition == nodehealth.Stopped:
 		case isNotRenewing(st):
@@ -51,6 +51,7 @@ func checkNodeRenewals(f *facts) verdict {
 			v.addFinding(Warning, "Node %s was uncertain %s within %s. The last time it lasted %s, with the cause %s.",
 				s.Node, formatCount(len(st.Uncertain), "time"), formatDuration(nodehealth.Window), formatDuration(last.Lasted), last.Cause).
 				withNode(s).setAdvice("Show each period, then check the load, the disk or the network of the node.", cliPrefix+"nodes --health --search "+s.Node)
+		case f.storeHistory.ExplainsSlowRenewals(s, f.Now):
 		case nodehealth.Renewal{Usual: st.Renewal.Usual}.Slow(st.UncertainAfter):
 			v.addFinding(Warning, "A renewal of node %s usually takes %s. The node stops new calls after %s without one.", s.Node, formatDuration(st.Renewal.Usual), formatDuration(st.UncertainAfter)).
 				withNode(s).setAdvice("Run this on the node, and check its disk and network.", sidecarStatus)

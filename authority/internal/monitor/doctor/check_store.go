@@ -8,6 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -22,20 +23,74 @@ const authorityLog = "journalctl -u forgeyard-authority --since -15min"
 
 func checkStore(f *facts) verdict {
 	v := verdict{public: true, summary: fmt.Sprintf("It responded in %s, and accepts writes.", formatDuration(f.storeLatency))}
+	commitsNothing := f.silent && f.history.Failure != nil
+	worst := f.findWorstTransactions()
 	switch h := f.history; {
 	case errors.Is(h.Failure, store.ErrFull):
-		v.addFinding(Critical, "The store rejects writes, because its disk is full.").setAdvice("Free space on the machine of the store.", "df -h")
+		v.addFullStore()
 	case f.storeErr != nil:
 		v.addFinding(Critical, "The store does not respond.").withCause(f.storeErr).
 			setAdvice("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config")
+	case worst.Transactions.isFailing() && !commitsNothing:
+		v.addFailingTransactions(f, worst)
 	case f.silent:
 		v.addFinding(Critical, "The store responds to reads, but has committed no write for %s.", formatDuration(h.Silent)).withCause(h.Failure).
 			setAdvice("Read the log of the replica. A commit may wait for a lock, for the disk or for a synchronous standby.", authorityLog)
+	case worst.Transactions.Usual > 0:
+		v.addFinding(Warning, "The last transactions of replica %s each took %s or longer.", worst.Name, formatDuration(worst.Transactions.Usual)).
+			setAdvice(slowStoreAdvice, f.formatWaitsCommand())
+	case errors.Is(f.recordsErr, errNoResponse):
+		v.addFinding(Warning, "The store does not list its leases and scopes in time. A table may be locked.").
+			setAdvice(slowStoreAdvice, f.formatWaitsCommand())
 	case f.storeLatency > f.limits.SlowStore:
 		v.addFinding(Warning, "A small read took %s, in the best of three attempts.", formatDuration(f.storeLatency)).
 			setAdvice("Check the load of the database, the network to it, and store.max_conns.", authorityLog)
 	}
 	return v
+}
+
+const slowStoreAdvice = "Check the disk and the load of the database, and look for a lock or a synchronous standby that is down."
+
+func (v *verdict) addFullStore() *finding {
+	found := v.addFinding(Critical, "The store rejects writes, because its disk is full.")
+	found.setAdvice("Free space on the machine of the store.", "df -h")
+	return found
+}
+
+func (v *verdict) addFailingTransactions(f *facts, p peer) {
+	n := p.Transactions
+	var found *finding
+	switch n.Cause {
+	case storehealth.Full:
+		found = v.addFullStore()
+	case storehealth.Locked:
+		found = v.addFinding(Critical, "Transactions of the store wait for a lock, so jobs cannot start.")
+		found.setAdvice("Find the client that holds the lock, and end its transaction.", f.formatWaitsCommand())
+	case storehealth.Slow:
+		found = v.addFinding(Critical, "The store is too slow for jobs to start in time.")
+		found.setAdvice(slowStoreAdvice, f.formatWaitsCommand())
+	default:
+		found = v.addFinding(Critical, "Transactions of the store fail, so jobs cannot start.")
+		found.setAdvice("Read the logs of the replica and of the database.", authorityLog)
+	}
+	found.Evidence += fmt.Sprintf(" Replica %s has seen that for at least %s.", p.Name, formatDuration(f.Now.Sub(n.Since)))
+	if n.Usual > 0 {
+		found.Evidence += fmt.Sprintf(" Its last transactions each took %s or longer.", formatDuration(n.Usual))
+	}
+	if n.Error != "" {
+		found.withCause(errors.New(n.Error))
+	}
+}
+
+// formatWaitsCommand returns the command that shows what the transactions wait for.
+func (f *facts) formatWaitsCommand() string {
+	switch {
+	case f.database.Path != "":
+		return "fuser -v " + shellQuote(f.database.Path)
+	case f.databaseErr != nil:
+		return authorityLog
+	}
+	return psqlCommand("SELECT pid, wait_event, pg_blocking_pids(pid), query FROM pg_stat_activity WHERE state <> 'idle'")
 }
 
 func checkKeyStore(f *facts) verdict {
@@ -45,7 +100,7 @@ func checkKeyStore(f *facts) verdict {
 		advice, command = "Find out what locks the table.", psqlCommand("SELECT pid, mode, granted FROM pg_locks WHERE relation = 'idempotency'::regclass")
 	}
 	switch {
-	case errors.Is(f.probeErr, errNoStore):
+	case errors.Is(f.probeErr, errNoStore), errors.Is(f.probeErr, errStoreFails):
 		v.err = f.probeErr
 	case f.probeErr != nil:
 		v.addFinding(Critical, "The table of idempotency keys does not respond.").withCause(f.probeErr).setAdvice(advice, command)

@@ -53,6 +53,7 @@ func allChecks() []check {
 		{"sites", "The sites that share domains are reachable", requireSites(checkPartnersHeard)},
 		{"generations", "The generations of the domains are consistent", requireSites(checkGenerations)},
 		{"site-memory", "The domains survive a restore", requireSites(checkDomainRestoreMarker)},
+		{ReplicasCheck, "Every replica responds", checkReplicas},
 	}
 }
 

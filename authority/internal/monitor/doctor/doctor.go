@@ -52,21 +52,23 @@ type Doctor struct {
 
 // runResult is the result of one run. It does not change.
 type runResult struct {
-	at       time.Time // zero: there was no run yet
-	endedAt  boottime.Instant
-	records  int       // that it has read
-	isSilent bool      // the store has committed nothing for longer than an interval
-	verdicts []verdict // in the order of checks()
-	replicas []Replica
-	store    StoreState
-	unwell   unwellNodes
+	at             time.Time // zero: there was no run yet
+	endedAt        boottime.Instant
+	records        int       // that it has read
+	isSilent       bool      // the store has committed nothing for longer than an interval
+	isFailing      bool      // the transactions of this replica fail
+	verdicts       []verdict // in the order of checks()
+	replicas       []Replica
+	silentReplicas []Replica
+	store          StoreState
+	unwell         unwellNodes
 }
 
 // New returns a Doctor. It starts nothing. Every check is Unknown until the first run has ended.
 func New(cfg Config) *Doctor {
 	cfg.Limits, cfg.Log = cfg.Limits.WithDefaults(), cmp.Or(cfg.Log, zap.NewNop())
 	d := &Doctor{cfg: cfg, core: cfg.Core.Config(), runRequested: make(chan struct{}, 1), stopped: make(chan struct{}), ended: make(chan struct{})}
-	d.latest = runResult{replicas: peersToReplicas([]peer{d.localPeer()}), store: StoreState{Kind: d.core.StoreKind}}.withAllChecksFailed("the replica has just started")
+	d.latest = runResult{replicas: d.peersToReplicas([]peer{d.localPeer()}), store: StoreState{Kind: d.core.StoreKind}}.withAllChecksFailed("the replica has just started")
 	d.gauges = newGauges(d)
 	d.blocked = newBlockedScopeGauge(d.core.Metrics)
 	if d.core.Metrics != nil {
@@ -82,13 +84,15 @@ func (d *Doctor) Run(ctx context.Context) {
 		d.runChecks(ctx)
 		d.awaitNextRun(ctx)
 	}
+	d.storeStopNote(ctx)
 }
 
-// awaitNextRun blocks until a run is due or requested, or ctx is done. A long interval ends early when the
-// store stops or resumes its commits, because the alert about that must come within the grace.
+// awaitNextRun blocks until a run is due or requested, or ctx is done. The interval ends early when the
+// store begins or ceases to fail, because the alert about that must come within the grace.
 func (d *Doctor) awaitNextRun(ctx context.Context) {
 	last := d.currentRun()
-	shortest := d.runInterval(0)
+	// A store that fails now and then must not get a large survey every second.
+	shortest := min(max(d.runInterval(last.records)/10, time.Second), d.runInterval(0))
 	timer := d.core.Clock.NewTimer(shortest)
 	defer timer.Stop()
 	for left := d.runInterval(last.records) - shortest; ; left -= shortest {
@@ -100,7 +104,8 @@ func (d *Doctor) awaitNextRun(ctx context.Context) {
 		case <-timer.C():
 		}
 		isSilent := d.isSilent(d.core.Engine.History())
-		if left <= 0 || isSilent != last.isSilent {
+		isFailing := d.core.Engine.JudgeStore().IsFailing()
+		if left <= 0 || isSilent != last.isSilent || isFailing != last.isFailing {
 			return
 		}
 		timer.Reset(min(left, shortest))
@@ -165,11 +170,15 @@ func (d *Doctor) runChecks(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	r := &runResult{at: began, records: f.surveyed, replicas: peersToReplicas(f.peers), store: StoreState{
+	d.recordStoreHistory(f)
+	d.excuseSilentPeers(f)
+	r := &runResult{at: began, records: f.surveyed, replicas: d.peersToReplicas(f.peers), store: StoreState{
 		Kind: d.core.StoreKind, Version: f.database.Version, Answers: f.storeErr == nil, AnsweredIn: f.storeLatency,
 		Generation: f.history.Generation, CutAt: f.CutAt, Pause: f.history.Pause, PauseCause: string(f.history.PauseCause),
 	}}
 	r.isSilent = f.silent
+	r.isFailing = f.peers[0].Transactions.isFailing()
+	r.silentReplicas = d.peersToReplicas(f.silentPeers)
 	for _, c := range allChecks() {
 		v := c.run(f)
 		slices.SortFunc(v.findings, func(a, b finding) int {
@@ -240,7 +249,7 @@ type Limits struct {
 	QueueWindow       time.Duration `config:"queue_window"`       // warn when a queue has grown for this long
 	UnusedReservation time.Duration `config:"unused_reservation"` // warn when a reservation is unused this long after its start
 	Certificate       time.Duration `config:"certificate"`        // warn when a certificate expires within this time
-	SlowStore         time.Duration `config:"slow_store"`         // warn when a statement on one row takes longer
+	SlowStore         time.Duration `config:"slow_store"`         // warn when transactions or small reads take longer
 	LongTransaction   time.Duration `config:"long_transaction"`   // warn when another client of the database has a transaction open this long
 	Ignore            []string      `config:"ignore"`             // ids of the checks to disable
 }

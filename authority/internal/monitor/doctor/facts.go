@@ -6,11 +6,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -43,6 +45,8 @@ type facts struct {
 	pause        span // the last expiry pause, by the store's clock
 
 	peers        []peer // this replica first
+	silentPeers  []peer
+	storeHistory storehealth.History
 	schema       int64
 	storeLatency time.Duration
 	storeErr     error
@@ -88,6 +92,11 @@ type span struct{ from, to time.Time }
 // isSweepOverdue reports whether the sweeper must have acted on something that was due at the given time.
 func (f *facts) isSweepOverdue(at time.Time) bool {
 	return f.Now.Sub(at) > f.slack && f.Now.Sub(f.pause.to) > f.slack
+}
+
+// assessNode returns the health of the node of a session.
+func (f *facts) assessNode(s lease.Session) nodehealth.Status {
+	return f.storeHistory.AssessNode(f.nodeOf(s).Health, s, f.Now)
 }
 
 // judgeClosedScopes returns the verdict on each closed scope of the survey.
@@ -148,6 +157,10 @@ type replicaNote struct {
 	Answered  int    `json:"answered"`  // nodes that listed their holds in the last run
 	Disputed  []hold `json:"disputed"`  // holds that the store has given to another
 	Doubtful  []hold `json:"doubtful"`  // holds with calls whose outcome is unknown
+
+	Transactions transactionNote `json:"transactions,omitzero"`
+	// IsRunning is true until a clean stop. Peer 0.6: it never sets this, so its silence is no finding.
+	IsRunning bool `json:"running,omitempty"`
 }
 
 // Certificate is one that the replica has loaded, and that only an operator renews.

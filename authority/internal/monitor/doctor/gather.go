@@ -20,7 +20,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -39,6 +38,8 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 		hasResetHook:  func(s scope.Scope) bool { return operator.HasResetHook(d.cfg.Core, s) },
 	}
 	this := d.localPeer()
+	this.IsRunning = true
+	this.Transactions = d.judgeTransactions(ctx)
 	others := d.readReplicas(ctx, f, &this)
 	if f.storeErr != nil {
 		f.Now = d.core.Clock.Now().UTC()
@@ -46,26 +47,41 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 		f.peers, f.sites.err = []peer{this}, errNoStore
 		return f
 	}
-	var echo sync.WaitGroup
-	echo.Go(func() { this.Deaf, f.echoErr = d.probeNotifications(ctx, len(others) == 0) })
-	d.readRecords(ctx, f)
-	if f.recordsErr == nil {
-		d.readEpochs(ctx, f)
-		d.readQuarantines(ctx, f)
-		d.readAwaitedNodes(ctx, f)
-		d.readSilentNodes(ctx, f)
-		d.inspectNodeHolds(ctx, f, &this.replicaNote)
+	if last := d.carried.note; last.IsRunning && last.Transactions.Cause != this.Transactions.Cause {
+		last.Transactions = this.Transactions
+		d.storeReplicaNote(ctx, last) // The other replicas must not wait for the reads below.
 	}
-	d.readSites(ctx, &f.sites)
-	d.readDatabase(ctx, f)
-	d.readKeys(ctx, f)
-	d.readAudit(ctx, f)
-	d.readWebhooks(ctx, &f.webhooks)
-	echo.Wait()
+	d.readStoreAndNodes(ctx, f, &this, others)
+	if f.recordsErr != nil { // Another replica may have found the cause while the survey hung.
+		others = d.readReplicas(ctx, f, &this)
+	}
+	this.Transactions = d.judgeTransactions(ctx)
 	f.peers = append([]peer{this}, others...)
 	d.storeReplicaNote(ctx, this.replicaNote)
 	d.awaitCommit(ctx, f)
 	return f
+}
+
+// readStoreAndNodes does the reads that follow that of the replicas.
+func (d *Doctor) readStoreAndNodes(ctx context.Context, f *facts, this *peer, others []peer) {
+	var echo sync.WaitGroup
+	echo.Go(func() { this.Deaf, f.echoErr = d.probeNotifications(ctx, len(others) == 0) })
+	defer echo.Wait()
+	reads, stop := d.limitReadsOnFailure(ctx, others)
+	defer stop()
+	d.readDatabase(reads, f)
+	d.readRecords(reads, f)
+	if f.recordsErr == nil {
+		d.readEpochs(reads, f)
+		d.readQuarantines(reads, f)
+		d.readAwaitedNodes(reads, f)
+		d.readSilentNodes(reads, f)
+		d.inspectNodeHolds(ctx, f, &this.replicaNote)
+	}
+	d.readSites(reads, &f.sites)
+	d.readKeys(reads, f)
+	d.readAudit(reads, f)
+	d.readWebhooks(reads, &f.webhooks)
 }
 
 // localPeer is this replica, as far as it is known without the store.
@@ -89,17 +105,22 @@ func incarnationStartTime(incarnation string) time.Time {
 	return ulid.Time(id.Time()).UTC()
 }
 
+var errNoResponse = errors.New("no response")
+
 // callWithOneRetry keeps a single pause of the machine from causing a finding. timeout applies to
 // each attempt.
 func callWithOneRetry(ctx context.Context, timeout time.Duration, call func(context.Context) error) (err error) {
 	for range 2 {
 		bounded, cancel := context.WithTimeout(ctx, timeout)
 		if err = call(bounded); errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("no response within %s", timeout)
+			err = fmt.Errorf("%w within %s", errNoResponse, timeout)
 		}
 		cancel()
 		if err == nil {
 			break
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
 	}
 	return err
@@ -126,7 +147,7 @@ func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer 
 	var asked, answered time.Time
 	f.storeLatency, f.storeErr = d.measureLatency(ctx, func(ctx context.Context) (err error) {
 		asked = d.core.Clock.Now()
-		all, err = d.core.Store.Replicas(ctx, d.cfg.Timing.Live())
+		all, err = d.core.Store.Replicas(ctx, silentReplicaKept)
 		answered = d.core.Clock.Now()
 		return err
 	})
@@ -136,6 +157,9 @@ func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer 
 	f.Now, f.schema, this.Schema = all.Now, all.Schema, all.KnownSchema
 	// The store read its clock between the two readings, so a slow response is no difference.
 	this.ClockAhead = max(asked.Sub(all.Now), 0) + min(answered.Sub(all.Now), 0)
+	live := d.cfg.Timing.Live()
+	f.silentPeers = findSilentPeers(all, *this, live)
+	all.Live = slices.DeleteFunc(all.Live, func(r store.Replica) bool { return all.Now.Sub(r.RenewedAt).Abs() > live })
 	return otherPeers(all, *this, f.slack)
 }
 
@@ -143,11 +167,7 @@ func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer 
 func otherPeers(all store.Replicas, this peer, young time.Duration) []peer {
 	peers := []peer{this}
 	for _, r := range all.Live {
-		p := peer{id: r.ID, started: incarnationStartTime(r.ID), seenAt: r.RenewedAt}
-		if json.Unmarshal([]byte(r.Note), &p.replicaNote) != nil {
-			p.replicaNote = replicaNote{}
-		}
-		p.Software = buildinfo.WithRelease(p.Software)
+		p := parsePeer(r)
 		if p.id != this.id && (p.Name != "" || all.Now.Sub(p.started) > young) {
 			peers = append(peers, p)
 		}
@@ -224,6 +244,10 @@ func (d *Doctor) readDatabase(ctx context.Context, f *facts) {
 
 func (d *Doctor) readKeys(ctx context.Context, f *facts) {
 	f.keyStoreLatency, f.probeErr = d.measureLatency(ctx, d.core.Store.ProbeKeys)
+	if errors.Is(f.probeErr, errStoreFails) {
+		f.keysErr = errStoreFails
+		return
+	}
 	if f.probeErr != nil {
 		f.keysErr = plainError("the idempotency store does not respond")
 		return
@@ -260,6 +284,10 @@ func (d *Doctor) probeNotifications(ctx context.Context, alone bool) (deaf bool,
 }
 
 func (d *Doctor) storeReplicaNote(ctx context.Context, n replicaNote) {
+	if n.Transactions.isOutage { // The others would still read this when the outage has ended.
+		n.Transactions = transactionNote{}
+	}
+	d.carried.note = n
 	text, err := json.Marshal(n)
 	if err == nil {
 		bounded, cancel := context.WithTimeout(ctx, callTimeout)
@@ -351,6 +379,9 @@ type carriedState struct {
 	suspects        map[string]bool // keys of the nodes that had a finding
 	transactions    map[store.Transaction]boottime.Instant
 	partners        map[string]boottime.Instant
+
+	note              replicaNote // the last one that was sent to the store
+	peersExcusedUntil boottime.Instant
 }
 
 // sample is the length of every queue at one time.

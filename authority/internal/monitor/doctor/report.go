@@ -38,6 +38,8 @@ type Report struct {
 	Checks   []Result  // always all checks, in a fixed order
 	Replicas []Replica // those that are alive, by name; only this one if the store does not respond
 	Store    StoreState
+
+	SilentReplicas []Replica // those that have stopped responding, by name
 }
 
 // Result is what one check found.
@@ -122,6 +124,7 @@ func (r reader) canRead(f *finding) bool {
 func (d *Doctor) buildReport(who reader) Report {
 	r := d.currentRun()
 	out := Report{At: r.at, Replicas: slices.Clone(r.replicas), Store: r.store}
+	out.SilentReplicas = r.silentReplicas
 	for i, c := range allChecks() {
 		result := d.buildResult(c, r.verdicts[i], who)
 		out.Checks, out.Severity = append(out.Checks, result), max(out.Severity, result.Severity)
@@ -191,11 +194,11 @@ func (r Report) withFinding(id string, f Finding) Report {
 	return r
 }
 
-// peersToReplicas sorts the peers by name. The first peer is this replica.
-func peersToReplicas(peers []peer) []Replica {
+// peersToReplicas sorts the peers by name.
+func (d *Doctor) peersToReplicas(peers []peer) []Replica {
 	var out []Replica
-	for i, p := range peers {
-		out = append(out, Replica{ID: p.id, Name: p.Name, Software: p.Software, StartedAt: p.started, SeenAt: p.seenAt, Nodes: p.Connected, This: i == 0})
+	for _, p := range peers {
+		out = append(out, Replica{ID: p.id, Name: p.Name, Software: p.Software, StartedAt: p.started, SeenAt: p.seenAt, Nodes: p.Connected, This: p.id == d.core.Incarnation})
 	}
 	slices.SortFunc(out, func(a, b Replica) int { return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID)) })
 	return out

@@ -77,7 +77,7 @@ func findUnwellNodes(f *facts) (found unwellNodes) {
 func listUnwellSessions(f *facts) map[string]nodehealth.Status {
 	sessions := map[string]nodehealth.Status{}
 	for _, s := range f.Sessions {
-		status := f.nodeOf(s).Health.Assess(s, f.Now)
+		status := f.assessNode(s)
 		isExcused := isNotRenewing(status) && !f.hadTimeToRenew(status)
 		if status.Condition.Unwell() && !isExcused {
 			sessions[s.ID] = status

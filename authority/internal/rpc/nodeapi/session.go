@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -50,6 +51,8 @@ type Sessions struct {
 	Tracer      *tracing.Tracer          // nil: off
 
 	streams streamGroup
+	// newsStreams has each *stream as a key whose sidecar takes news, also while its registration waits.
+	newsStreams sync.Map
 }
 
 var _ pb.SessionServiceServer = (*Sessions)(nil)
@@ -92,6 +95,21 @@ func (s *Sessions) Shutdown(ctx context.Context) {
 	s.streams.stopAndWait(ctx)
 }
 
+// AnnounceStoreFailures tells the sidecars every second why the store fails, until ctx is done. A request behind a
+// lock gets its own error too late for a job that does not wait.
+func (s *Sessions) AnnounceStoreFailures(ctx context.Context, judgeStore func() storehealth.Status) {
+	for clock.Wait(ctx, s.Clock, time.Second) == nil {
+		health := storehealth.ReadConfirmed(ctx, s.Clock, judgeStore)
+		if !health.IsFailing() {
+			continue
+		}
+		news := &pb.News{StoreFailure: health.Cause.DescribeForJob()}
+		for st := range s.newsStreams.Range {
+			st.(*stream).pushNews(news)
+		}
+	}
+}
+
 // handleRegister handles the first frame. Any result other than registered or resumed leaves the
 // stream without a session, so that its next frame ends it.
 func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
@@ -107,6 +125,11 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: refusal}})
 		return nil
 	}
+	takesNews := slices.Contains(r.GetAbilities(), string(ability.News))
+	if takesNews {
+		s.service.newsStreams.Store(s, nil)
+		context.AfterFunc(ctx, func() { s.service.newsStreams.Delete(s) })
+	}
 	a, _, err := s.service.Coordinator.Register(ctx, s.caller(), fromRegister(r, remoteAddress(ctx)))
 	if err != nil {
 		s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: toFault(err)})
@@ -121,7 +144,7 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		s.session, s.nonce, answer.Session = a.Session.ID, r.GetNonce(), a.Session.ID
 		s.joinGeneration = a.Version.Generation
 		remote := s.peer.Remote
-		if slices.Contains(r.GetAbilities(), string(ability.News)) {
+		if takesNews {
 			remote = pushRemote{remote, s}
 		}
 		s.unregister = s.service.Connections.Join(connections.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)

@@ -156,7 +156,12 @@ func (p pushRemote) Push(m decide.Moved) bool {
 	for _, a := range m.Grants {
 		news.Grants = append(news.Grants, wire.ToAnswer(a, false, now))
 	}
-	return p.stream.responses.Len() < maxOutstanding && p.stream.responses.Put(&pb.DownFrame{Body: &pb.DownFrame_News{News: news}})
+	return p.stream.pushNews(news)
+}
+
+// pushNews does not block. It reports false if the stream has ended, or its sidecar does not read.
+func (s *stream) pushNews(news *pb.News) bool {
+	return s.responses.Len() < maxOutstanding && s.responses.Put(&pb.DownFrame{Body: &pb.DownFrame_News{News: news}})
 }
 
 // readLoop runs until the sidecar half-closes. The first frame registers.
