@@ -147,7 +147,7 @@ groups:
         for: 45s
         labels: {severity: critical}
         annotations:
-          summary: "The check {{ $labels.check }} fails: the store does not respond or rejects writes."
+          summary: "The check {{ $labels.check }} fails: the store does not respond, rejects writes or is too slow."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
       - alert: ForgeyardReplicaServesNoNode
         expr: forgeyard_site_serves_nodes == 0
@@ -165,6 +165,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} does not respond."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-replica-is-stuck
+      - alert: ForgeyardReplicaSilent
+        expr: max by (job) (forgeyard_doctor_severity{check="replicas"} == 1) unless on (job) up == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica no longer commits, and was not stopped cleanly."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-replica-is-stuck
       - alert: ForgeyardStoreSlow
         expr: max by (job, check) (forgeyard_doctor_severity{check=~"idempotency-store|store"} == 1)
@@ -399,14 +406,27 @@ groups:
         annotations:
           summary: "A node keeps renewing slowly, was uncertain or has crashed several times, or cannot write."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
+      - alert: ForgeyardNodeCannotRunJobs
+        expr: max by (job, node, tenants, condition) (forgeyard_unwell_node_leases{condition=~"disk-full|disk-failing"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} cannot run jobs: {{ $labels.condition }}."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-sidecar-cannot-write
       - alert: ForgeyardNodeFlaps
-        expr: sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2
+        # A sidecar cannot tell a failing store from its own network.
+        expr: |-
+          sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2
+          unless on () max_over_time(forgeyard_doctor_severity{check="store"}[32m]) == 3
+          or sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!~"failover|authority-unreachable"}[30m])) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} repeatedly fails to renew its leases in time."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-flaps
       - alert: ForgeyardSidecarCannotRenew
-        expr: forgeyard_sidecar_confirmed_seconds_ago > 60 or forgeyard_sidecar_confirmed_seconds_ago == -1
+        expr: |-
+          (forgeyard_sidecar_confirmed_seconds_ago > 60 or forgeyard_sidecar_confirmed_seconds_ago == -1)
+          unless on () min by (job) (forgeyard_doctor_severity{check="store"}) == 3
         for: 5m
         labels: {severity: warning}
         annotations:

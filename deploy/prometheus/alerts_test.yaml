@@ -232,6 +232,49 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardReplicaDown"}', value: 1}]
 
+  - name: ForgeyardReplicaSilent
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="replicas"}', values: 0 1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardReplicaSilent"}', value: 1}]
+
+  - name: ForgeyardNodeCannotRunJobs
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_unwell_node_leases{job="forgeyard-authority",instance="authority-1",node="node-a",tenants="acme",condition="disk-full"}', values: 0x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardNodeCannotRunJobs"}', value: 1}]
+
+  - name: a store that fails blames no node
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="store"}', values: 0 3x15}
+      - {series: 'forgeyard_sidecar_uncertain_periods_total{job="forgeyard-sidecar",instance="node-a",cause="authority-unreachable"}', values: 0+1x15}
+      - {series: 'forgeyard_sidecar_confirmed_seconds_ago{job="forgeyard-sidecar",instance="node-a"}', values: 0+60x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardStoreFails"}', value: 1}]
+
+  - name: a store that fails hides no node that is paused
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="store"}', values: 0 3x15}
+      - {series: 'forgeyard_sidecar_uncertain_periods_total{job="forgeyard-sidecar",instance="node-a",cause="stood-still"}', values: 0+1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardStoreFails"}', value: 1}, {labels: '{alertname="ForgeyardNodeFlaps"}', value: 1}]
+
   - name: ForgeyardStoreFails
     interval: 1m
     input_series:
