@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -18,7 +19,7 @@ import (
 )
 
 // errNotAdmitted says that no member has admitted this replica yet: nothing was done.
-var errNotAdmitted = fmt.Errorf("%w: this replica waits for another one to admit it", store.ErrUnavailable)
+var errNotAdmitted = fmt.Errorf("%w: %w", store.ErrUnavailable, storehealth.ErrAwaitsAdmission)
 
 // minLive is the least recovery.Config.Live. With short sweeps, a busy replica would be given up.
 const minLive = 10 * time.Second

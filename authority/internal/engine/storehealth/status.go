@@ -22,10 +22,13 @@ const (
 	Unavailable Cause = "unavailable"
 )
 
+// ErrAwaitsAdmission marks a store.ErrUnavailable that is no fault of the store, as after a pause of the replica.
+var ErrAwaitsAdmission = errors.New("this replica waits for another one to admit it")
+
 // classifyError returns NoCause for an error that says nothing about the store.
 func classifyError(err error) Cause {
 	switch {
-	case errors.Is(err, fullstore.ErrBadValue), errors.Is(err, context.Canceled):
+	case errors.Is(err, fullstore.ErrBadValue), errors.Is(err, ErrAwaitsAdmission), errors.Is(err, context.Canceled):
 		return NoCause
 	case errors.Is(err, store.ErrFull):
 		return Full

@@ -61,6 +61,7 @@ func TestTracker_IgnoresWhatIsNoFaultOfTheStore(t *testing.T) {
 	b.runCommand(decide.VerbAcquire, "given up", "", context.Canceled)
 	b.runCommand(decide.VerbAcquire, "timed out", "", context.DeadlineExceeded)
 	b.runCommand(decide.VerbAcquire, "bad", "", errors.Join(store.ErrUnavailable, fullstore.ErrBadValue))
+	b.runHeartbeats(errors.Join(store.ErrUnavailable, ErrAwaitsAdmission))
 	require.Equal(t, NoCause, b.causeAfter(tooSlow))
 }
 
