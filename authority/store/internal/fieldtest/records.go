@@ -72,7 +72,9 @@ func (b bench) describeScopes() storedRecord[lease.Record] {
 			first.State, second.State = lease.Blocked, lease.Quarantined
 			second.Scope = first.Scope
 		},
-		write: func(r lease.Record) error { return b.writeChanges(batchOf(r.Scope), store.Changes{Scopes: []lease.Record{r}}) },
+		write: func(r lease.Record) error {
+			return b.writeChanges(batchOf(r.Scope), store.Changes{Scopes: []lease.Record{r}})
+		},
 		read: func(r lease.Record) (lease.Record, error) {
 			v, err := b.store.Scope(b.t.Context(), r.Scope)
 			return v.Record, err
@@ -261,8 +263,10 @@ func (b bench) describeKeys() storedRecord[idempotency.Record] {
 
 func (b bench) describeAuditLines() storedRecord[lease.Audit] {
 	return storedRecord[lease.Audit]{
-		prepare:    func(_, _ *lease.Audit) {},
-		write:      func(a lease.Audit) error { return b.writeChanges(store.Batch{}, store.Changes{Audit: []lease.Audit{a}}) },
+		prepare: func(_, _ *lease.Audit) {},
+		write: func(a lease.Audit) error {
+			return b.writeChanges(store.Batch{}, store.Changes{Audit: []lease.Audit{a}})
+		},
 		read:       func(a lease.Audit) (lease.Audit, error) { return onlyRow(b.store.Audit(b.t.Context(), a.Scope, 2)) },
 		insertOnly: true,
 	}
