@@ -53,10 +53,7 @@ type result struct {
 	freeze  time.Duration // the longest pause of the test itself. It shows a machine that is overloaded
 }
 
-const (
-	resultHeader = "delayed\tjobs stuck\tjobs lost\tscopes blocked\tlongest freeze\tuncertain"
-	noResult     = "-\t-\t-\t-\t-\tunknown: the cell has ended early"
-)
+const resultHeader = "delayed\tjobs stuck\tjobs lost\tscopes blocked\tlongest freeze\tuncertain"
 
 func (r result) String() string {
 	uncertain := "never"

@@ -56,12 +56,18 @@ type jobs struct {
 	running map[string]*cluster.Process
 }
 
-// startJobs returns when a step of each job has arrived.
-func startJobs(m *team) *jobs {
+// startTargets starts the servers that jobs write to, and no job.
+func startTargets(m *team) *jobs {
 	j := &jobs{team: m, running: map[string]*cluster.Process{}}
 	m.mustRun(rootUser, "install", "-d", "-o", "ci", recordsDir)
 	j.serveLines()
 	j.serveHTTP()
+	return j
+}
+
+// startJobs returns when a step of each job has arrived.
+func startJobs(m *team) *jobs {
+	j := startTargets(m)
 	for name, script := range scripts {
 		j.startJob(name, script)
 	}

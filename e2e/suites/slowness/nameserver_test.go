@@ -17,7 +17,19 @@ const (
 
 	authorityHost = "authority.example.test"
 	databaseHost  = "database.example.test"
+	// secondHost is the second replica of a fleet, and sharedHost is one name for both replicas.
+	secondHost = "second.example.test"
+	sharedHost = "replicas.example.test"
+	// everyHost makes all names slow.
+	everyHost = "*"
 )
+
+var hostAddresses = map[string][][4]byte{
+	authorityHost: {{127, 0, 0, 1}},
+	databaseHost:  {{127, 0, 0, 1}},
+	secondHost:    {{127, 0, 0, 2}},
+	sharedHost:    {{127, 0, 0, 1}, {127, 0, 0, 2}},
+}
 
 // nameServer is both servers of resolv.conf. The first one responds late for the slow name. The resolver asks the
 // second one after 5 s, so that is the longest lookup that succeeds. In a stall neither responds for that name.
@@ -78,7 +90,8 @@ func (s *nameServer) chooseDelay(host string, isFirst bool) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isSlowServer := isFirst || s.delay == stall
-	if host != s.slowHost || s.delay == 0 || !isSlowServer {
+	isSlowHost := s.slowHost == host || s.slowHost == everyHost
+	if !isSlowHost || s.delay == 0 || !isSlowServer {
 		return 0
 	}
 	s.delayed++
@@ -92,13 +105,15 @@ func buildResponse(query dnsmessage.Message, host string) ([]byte, error) {
 	}
 	question := query.Questions[0]
 	switch {
-	case host != authorityHost && host != databaseHost:
+	case hostAddresses[host] == nil:
 		response.RCode = dnsmessage.RCodeNameError
 	case question.Type == dnsmessage.TypeA:
-		response.Answers = []dnsmessage.Resource{{
-			Header: dnsmessage.ResourceHeader{Name: question.Name, Class: question.Class},
-			Body:   &dnsmessage.AResource{A: [4]byte{127, 0, 0, 1}},
-		}}
+		for _, address := range hostAddresses[host] {
+			response.Answers = append(response.Answers, dnsmessage.Resource{
+				Header: dnsmessage.ResourceHeader{Name: question.Name, Class: question.Class},
+				Body:   &dnsmessage.AResource{A: address},
+			})
+		}
 	}
 	return response.Pack()
 }

@@ -3,10 +3,8 @@ package slowness_test
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"io"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -62,8 +59,7 @@ func (p *busyPool) setDelay(d time.Duration) {
 		}
 	})
 
-	ca := x509.NewCertPool()
-	require.True(t, ca.AppendCertsFromPEM([]byte(poll.ReadText(configDir+"/ca.pem"))))
+	ca := p.team.readCA()
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca}, MaxIdleConnsPerHost: readers}}
 	for range readers {
 		p.running.Go(func() { readUntilStopped(ctx, client) })
@@ -102,7 +98,7 @@ func (p *busyPool) lockAudit(ctx context.Context, locker *pgx.Conn, d time.Durat
 
 // readUntilStopped ignores the responses: the replica may reject a read to protect its nodes.
 func readUntilStopped(ctx context.Context, client *http.Client) {
-	token := strings.TrimSpace(poll.ReadText(configDir + "/admin.token"))
+	token := readAdminToken()
 	for clock.Wait(ctx, clock.System(), time.Second/2) == nil {
 		request, _ := http.NewRequestWithContext(ctx, http.MethodGet, explainURL, nil) // the URL is valid
 		request.Header.Set("Authorization", "Bearer "+token)

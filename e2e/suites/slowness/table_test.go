@@ -1,24 +1,9 @@
 package slowness_test
 
 import (
-	"cmp"
-	"flag"
-	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
-	"sync"
 	"testing"
-	"text/tabwriter"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
-	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
-	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
-	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
@@ -93,71 +78,13 @@ func listCells(isLong bool) (cells []cell) {
 	return cells
 }
 
-// envResults names the directory in which the process of each cell leaves its line of the table.
-const envResults = "FORGEYARD_SLOWNESS_RESULTS"
-
-// maxCellsAtOnce is five times the flag -parallel, because the cells mostly wait.
-func maxCellsAtOnce() int {
-	return 5 * flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int)
-}
-
 func TestSlowness_LosesNoJob(t *testing.T) {
-	exectest.NeedNamespaces(t)
-	bin, err := cluster.Programs(shortdir.New(t))
-	require.NoError(t, err)
-	isOuterProcess := os.Getenv(envResults) == ""
-	if isOuterProcess {
-		t.Setenv(envResults, shortdir.New(t))
-	}
-
-	cells := listCells(os.Getenv("LONG") != "")
-	verdicts := make([]string, len(cells)) // empty for a cell that -run leaves out
-	slots := make(chan struct{}, maxCellsAtOnce())
-	var running sync.WaitGroup
-	for i, c := range cells {
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			passed := t.Run(c.name(), func(t *testing.T) {
-				verdicts[i] = verdictOK
-				if ownnet.Enter(t, func() (string, error) { return bin, nil }) {
-					result := c.run(t, bin)
-					require.NoError(t, os.WriteFile(resultFile(c), []byte(result.String()), 0o600))
-				}
-			})
-			if !passed {
-				verdicts[i] = verdictFailed
-			}
+	var cases []isolatedCase
+	for _, c := range listCells(isLongForm()) {
+		cases = append(cases, isolatedCase{
+			name: c.name(),
+			run:  func(t *testing.T, bin string) string { return c.run(t, bin).String() },
 		})
 	}
-	running.Wait()
-	if isOuterProcess {
-		t.Log(formatTable(cells, verdicts))
-	}
-}
-
-const (
-	verdictOK     = "ok"
-	verdictFailed = "FAILED"
-)
-
-func resultFile(c cell) string { return filepath.Join(os.Getenv(envResults), c.name()) }
-
-func formatTable(cells []cell, verdicts []string) string {
-	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(table, "\ncell\tverdict\t%s\n", resultHeader)
-	counts := map[string]int{}
-	for i, c := range cells {
-		if verdicts[i] == "" {
-			continue
-		}
-		counts[verdicts[i]]++
-		line := cmp.Or(poll.ReadText(resultFile(c)), noResult)
-		fmt.Fprintf(table, "%s\t%s\t%s\n", c.name(), verdicts[i], line)
-	}
-	table.Flush()
-	fmt.Fprintf(&text, "The table has %d rows and %d cells. %d cells passed, and %d failed.",
-		len(rows), len(listCells(true)), counts[verdictOK], counts[verdictFailed])
-	return text.String()
+	runIsolated(t, resultHeader, cases)
 }

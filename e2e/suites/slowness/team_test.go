@@ -1,6 +1,7 @@
 package slowness_test
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -90,7 +91,8 @@ type team struct {
 	slowDisk     *slowdisk.Disk // nil if the row has none
 }
 
-func startTeam(t *testing.T, bin string, r row) *team {
+// prepareTeam sets up the machine, and starts none of the programs.
+func prepareTeam(t *testing.T, bin string) *team {
 	m := &team{t: t, logs: shortdir.NewForLogs(t)}
 	ownnet.CoverFolders(t, "etc", "var")
 	m.mustRun(rootUser, "sh", "-ec", prepareMachine, bin, fmt.Sprint(authorityUser), fmt.Sprint(ciUser))
@@ -98,7 +100,11 @@ func startTeam(t *testing.T, bin string, r row) *team {
 	t.Setenv("TMPDIR", "/run/tmp")
 	t.Setenv("HOME", "/nonexistent")
 	m.names = startNameServer(t)
+	return m
+}
 
+func startTeam(t *testing.T, bin string, r row) *team {
+	m := prepareTeam(t, bin)
 	switch r.disk {
 	case nodeDisk:
 		m.mountSlowDisk(sidecarData)
@@ -138,10 +144,14 @@ func (m *team) startPostgres(hasSlowDisk bool) (url string) {
 	}
 	m.postgres = server
 	m.databaseLink = m.startRelay(server.Port)
-	return fmt.Sprintf("postgres://postgres@%s:%s/postgres?sslmode=disable", databaseHost, m.portOf(m.databaseLink))
+	return m.formatStoreURL(m.databaseLink)
 }
 
-func (m *team) startAuthority(store string) {
+func (m *team) formatStoreURL(link *relay.Relay) string {
+	return fmt.Sprintf("postgres://postgres@%s:%s/postgres?sslmode=disable", databaseHost, m.portOf(link))
+}
+
+func (m *team) startAuthority(store string) *cluster.Process {
 	const config = configDir + "/authority.yaml"
 	m.mustRun(rootUser, "forgeyard-authority", "init", "--host", authorityHost, "--store", store)
 	if m.postgres != nil {
@@ -150,15 +160,17 @@ func (m *team) startAuthority(store string) {
 	authority := m.start("authority", authorityUser, "forgeyard-authority", "serve", "-c", config)
 	m.awaitSuccess(authority, "curl", "-fsS", "http://127.0.0.1:7402/readyz")
 	m.nodeLink = m.startRelay(7400)
+	return authority
 }
 
 // startSidecar pastes the join line without the flags that need systemd.
-func (m *team) startSidecar() {
+func (m *team) startSidecar() *cluster.Process {
 	line := m.mustRun(rootUser, "forgeyard", "token", "create", "--tenant", "acme", "--join-line")
 	line = strings.Replace(strings.TrimSpace(line), " --start", "", 1)
 	m.mustRun(rootUser, "sh", "-ec", line+" --node runner --ports "+m.portOf(m.nodeLink)+",7401")
 	sidecar := m.start("sidecar", ciUser, "forgeyard-sidecar", "run", "-c", configDir+"/sidecar.yaml")
 	m.awaitSuccess(sidecar, "forgeyard", "sidecar", "status", "--wait", "10s")
+	return sidecar
 }
 
 func (m *team) startRelay(targetPort int) *relay.Relay {
@@ -199,6 +211,7 @@ func (m *team) awaitSuccess(server *cluster.Process, program string, args ...str
 	require.NoError(m.t, err, "%s is not ready: %s", server.Name, server.Tail())
 }
 
+// run also returns the output of a command that fails.
 func (m *team) run(user uint32, program string, args ...string) (stdout string, err error) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(m.t.Context(), program, args...)
@@ -207,7 +220,7 @@ func (m *team) run(user uint32, program string, args ...string) (stdout string, 
 	setUser(cmd, user)
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", program, err, &stderr)
+		return string(out), fmt.Errorf("%s: %w: %s", program, err, &stderr)
 	}
 	return string(out), nil
 }
@@ -232,6 +245,14 @@ func hasEnded(p *cluster.Process) bool {
 		return false
 	}
 }
+
+func (m *team) readCA() *x509.CertPool {
+	ca := x509.NewCertPool()
+	require.True(m.t, ca.AppendCertsFromPEM([]byte(poll.ReadText(configDir+"/ca.pem"))))
+	return ca
+}
+
+func readAdminToken() string { return strings.TrimSpace(poll.ReadText(configDir + "/admin.token")) }
 
 // query runs a command of the operator, and decodes its JSON.
 func (m *team) query(response any, args ...string) {
