@@ -43,10 +43,11 @@ const minRowsToAnalyze = 1000
 
 // moveTarget is the database of a move.
 type moveTarget struct {
-	cfg     Config
-	conn    *pgx.Conn // always in a transaction
-	columns []move.Column
-	marker  enlist.Record // set by Finish
+	cfg      Config
+	conn     *pgx.Conn // always in a transaction
+	columns  []move.Column
+	marker   enlist.Record // set by Finish
+	progress io.Writer
 }
 
 // OpenMoveTarget connects to the database of authority.MoveStore. It needs no schema yet.
@@ -59,7 +60,7 @@ func OpenMoveTarget(ctx context.Context, cfg Config) (move.Target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
-	t := &moveTarget{cfg: cfg, conn: conn}
+	t := &moveTarget{progress: io.Discard, cfg: cfg, conn: conn}
 	if err := t.exec(ctx, beginReadCommitted, moveSettings); err != nil {
 		t.Close()
 		return nil, err
@@ -98,12 +99,15 @@ func (t *moveTarget) ReadState(ctx context.Context) (move.Database, error) {
 	return db, translateError(err)
 }
 
+// SetProgress makes Begin print who blocks the migrations.
+func (t *moveTarget) SetProgress(w io.Writer) { t.progress = w }
+
 // Begin implements move.Target.
-func (t *moveTarget) Begin(ctx context.Context, progress io.Writer) (_ []move.Column, err error) {
+func (t *moveTarget) Begin(ctx context.Context) (_ []move.Column, err error) {
 	if err := t.exec(ctx, `ROLLBACK`); err != nil { // the migrations would wait for this transaction
 		return nil, err
 	}
-	if err := MigrateWithProgress(ctx, t.cfg.URL, progress); err != nil {
+	if err := MigrateWithProgress(ctx, t.cfg.URL, t.progress); err != nil {
 		return nil, err
 	}
 	if err := t.exec(ctx, beginReadCommitted, moveSettings); err != nil {

@@ -30,7 +30,7 @@ type Source interface {
 type Target interface {
 	ReadState(context.Context) (Database, error)
 	// Begin migrates the schema, locks all tables, and returns their columns.
-	Begin(ctx context.Context, progress io.Writer) ([]Column, error)
+	Begin(context.Context) ([]Column, error)
 	// Clear deletes the rows that the migrations have made. It fails with ErrNotEmpty if there are others.
 	Clear(context.Context) error
 	// CopyRows fills the table that the columns belong to.
@@ -66,7 +66,10 @@ func Run(ctx context.Context, from Source, to Target, awaitRenewals func(context
 			return err
 		}
 	}
-	copies, moveID, err := prepareStores(ctx, from, to, out)
+	if reporter, ok := to.(progressReporter); ok {
+		reporter.SetProgress(out)
+	}
+	copies, moveID, err := prepareStores(ctx, from, to)
 	if err != nil {
 		return err
 	}
@@ -96,13 +99,16 @@ func readStates(ctx context.Context, from Source, to Target) (File, Database, er
 	return file, db, nil
 }
 
+// progressReporter is a Target that can say who blocks its migrations.
+type progressReporter interface{ SetProgress(io.Writer) }
+
 // prepareStores migrates both stores, and locks the database. It returns the work, and the id of the move.
-func prepareStores(ctx context.Context, from Source, to Target, out io.Writer) (_ []tableCopy, moveID string, _ error) {
+func prepareStores(ctx context.Context, from Source, to Target) (_ []tableCopy, moveID string, _ error) {
 	tables, err := from.Migrate(ctx)
 	if err != nil {
 		return nil, "", fmt.Errorf("migrate the file: %w", err)
 	}
-	columns, err := to.Begin(ctx, out)
+	columns, err := to.Begin(ctx)
 	if err != nil {
 		return nil, "", fmt.Errorf("prepare the database: %w", err)
 	}

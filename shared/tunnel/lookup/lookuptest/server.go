@@ -25,13 +25,13 @@ type Server struct {
 	delay     time.Duration
 	lost      dnsmessage.Type // of the queries that time out
 	refuses   bool
-	addresses []string
+	addresses *[]string // a pointer keeps a Server comparable
 }
 
 // Start makes a new Server the only name server, until the test ends.
 func Start(t *testing.T) *Server {
 	t.Setenv("LOOKUPTEST", "1") // it fails in a parallel test
-	s := &Server{ended: t.Context(), addresses: []string{"127.0.0.1"}}
+	s := &Server{ended: t.Context(), addresses: &[]string{"127.0.0.1"}}
 	if net.DefaultResolver.Dial == nil {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: new(router).dial}
 	}
@@ -62,7 +62,7 @@ func (r *router) dial(ctx context.Context, network, address string) (net.Conn, e
 func (s *Server) SetAddresses(addresses ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.addresses = addresses
+	s.addresses = &addresses
 }
 
 // Refuse makes each later lookup fail at once, without an answer.
@@ -99,7 +99,7 @@ func (s *Server) dial() (net.Conn, error) {
 	delay := s.delay
 	lost := s.lost
 	refuses := s.refuses
-	addresses := s.addresses
+	addresses := *s.addresses
 	s.mu.Unlock()
 	if refuses {
 		return nil, syscall.ECONNREFUSED
