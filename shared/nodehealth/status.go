@@ -31,9 +31,12 @@ const (
 // StoreFails replaces Silent and Uncertain while the store of the authority may be what keeps the node from renewing.
 const StoreFails Condition = "store-fails"
 
+// Reconnecting replaces Silent and Uncertain until a node has had time to renew after a stall of the replica.
+const Reconnecting Condition = "reconnecting"
+
 // Conditions returns all conditions, the worst first.
 func Conditions() []Condition {
-	return []Condition{Silent, Uncertain, DiskFull, DiskFailing, WrongClock, Crashed, Stalled, Rebooted, Flapping, Slow, Recovered, StoreFails, Well, Stopped}
+	return []Condition{Silent, Uncertain, DiskFull, DiskFailing, WrongClock, Crashed, Stalled, Rebooted, Flapping, Slow, Recovered, StoreFails, Reconnecting, Well, Stopped}
 }
 
 // Compare orders conditions, the worst first.
@@ -42,7 +45,10 @@ func (c Condition) Compare(o Condition) int {
 }
 
 // Unwell reports whether an operator may want to check the node.
-func (c Condition) Unwell() bool { return c != Well && c != Stopped && c != StoreFails }
+func (c Condition) Unwell() bool { return c != Well && c != Stopped && !c.IsOfAuthority() }
+
+// IsOfAuthority reports whether the node does not renew, and the authority may be the cause.
+func (c Condition) IsOfAuthority() bool { return c == StoreFails || c == Reconnecting }
 
 // Status is the health of a node at one moment. Uncertain has only the periods of the Window, and
 // UncertainAfter is an estimate if the node has not reported.

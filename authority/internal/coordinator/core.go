@@ -77,12 +77,15 @@ func New(cfg Config) *Core {
 // Config returns the configuration, with its defaults filled in.
 func (c *Core) Config() Config { return c.cfg }
 
-// StoreHistory returns when the store has failed, as the doctor has last recorded it.
+// StoreHistory returns when the store has failed, as the doctor has last recorded it. The last stall of this
+// replica comes from the engine, because a replica that wakes serves a view before its doctor runs.
 func (c *Core) StoreHistory() storehealth.History {
+	var recorded storehealth.History
 	if h := c.storeHistory.Load(); h != nil {
-		return *h
+		recorded = *h
 	}
-	return storehealth.History{}
+	own := c.cfg.Engine.History()
+	return recorded.WithStall(own.StalledAt, own.ResumedAt)
 }
 
 // SetStoreHistory replaces the result of StoreHistory.

@@ -166,7 +166,7 @@ func stateCSSClass(state any) string {
 		return "st shut"
 	case "draining", "cleaning", "resetting", "reopening", "claimed", "recovered", "handing-over", "letting-go", "arriving":
 		return "st half"
-	case "waiting", "free", "kept", "queue", "reserved", "running", "stopped", "elsewhere", "other-site", "store-fails":
+	case "waiting", "free", "kept", "queue", "reserved", "running", "stopped", "elsewhere", "other-site", "store-fails", "reconnecting":
 		return "st ring"
 	}
 	return "st"

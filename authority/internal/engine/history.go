@@ -61,6 +61,10 @@ type History struct {
 	ShortLoss     ShortLoss // zero unless the last data loss is one
 	MayLackLeases bool      // a node may still use a lease that the store has lost
 	MayReclaim    bool      // a node may also reclaim such a lease
+
+	// StalledAt and ResumedAt are the result of storeclock.Watch.FindLastStall, by the store's clock.
+	StalledAt time.Time
+	ResumedAt time.Time
 }
 
 // ShortLoss is a failover that counts as a data loss only because a replica was missing. The logs of the
@@ -85,6 +89,10 @@ func (e *Engine) History() History {
 		Failure:    h.failure,
 		LostAt:     h.lostAt,
 		ShortLoss:  shortLossOf(h.dataLoss),
+	}
+	if start, end := h.watch.FindLastStall(at); end != 0 {
+		out.StalledAt = h.watch.Now(start)
+		out.ResumedAt = h.watch.Now(end)
 	}
 	pause := h.watch.Pause(at)
 	out.MayLackLeases = pause.Whole && pause.Cut < h.longest

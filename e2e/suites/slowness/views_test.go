@@ -120,6 +120,8 @@ func (n nodeRow) listFindings() (found []finding) {
 	switch n.Health.Condition {
 	case nodehealth.Well:
 	case nodehealth.Recovered: // the cause of its period says who was at fault
+	case nodehealth.Reconnecting:
+		found = append(found, finding{part: replicaPart, label: string(nodehealth.Reconnecting)})
 	case storeFails:
 		found = append(found, finding{part: storePart, label: storeFails})
 	default:

@@ -174,7 +174,7 @@ func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) Sta
 		return Claimed
 	case condition == nodehealth.Silent:
 		return Silent
-	case condition == nodehealth.Uncertain, condition == nodehealth.StoreFails:
+	case condition == nodehealth.Uncertain, condition.IsOfAuthority():
 		return Uncertain
 	case l.Purpose == lease.Clean:
 		return Cleaning

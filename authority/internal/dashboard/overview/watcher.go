@@ -142,13 +142,21 @@ func (w *Watcher) startReadLocked() *storeRead {
 	return w.running
 }
 
-func (w *Watcher) runRead(r *storeRead) {
+func (w *Watcher) fillRead(r *storeRead) (took time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	began := w.clock.Boot()
 	r.records, r.err = w.readRecords(ctx)
 	r.ended = w.clock.Boot()
-	took, result := r.ended.Sub(began), "failed"
+	return r.ended.Sub(began)
+}
+
+func (w *Watcher) runRead(r *storeRead) {
+	took := w.fillRead(r)
+	if took > 2*readTimeout { // This process was paused, so neither the result nor the time is that of the store.
+		took = w.fillRead(r)
+	}
+	result := "failed"
 	r.pause = minReadPause
 
 	w.mu.Lock()

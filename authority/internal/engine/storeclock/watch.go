@@ -46,6 +46,10 @@ type Watch struct {
 	read       boottime.Instant // the last reading
 	smallSteps time.Duration    // what steps too small for a pause added up to
 
+	// stalledAt and resumedAt are the last two commits that were more than an interval apart.
+	stalledAt boottime.Instant
+	resumedAt boottime.Instant
+
 	pausedAt   boottime.Instant
 	stepped    bool // the clock was stepped in this pause, or in one that it prolongs
 	dataLost   bool
@@ -104,10 +108,20 @@ func (w Watch) accumulateSmallSteps(gap time.Duration, at boottime.Instant) Watc
 
 // Committed notes that a write of this replica was acknowledged at that time.
 func (w Watch) Committed(at boottime.Instant) Watch {
+	w.stalledAt, w.resumedAt = w.FindLastStall(at)
 	if w.committed.Before(at) {
 		w.committed = at
 	}
 	return w
+}
+
+// FindLastStall returns when this replica last committed nothing for more than an interval, for display. The
+// end is at while that lasts. Both are zero if it has never happened.
+func (w Watch) FindLastStall(at boottime.Instant) (start, end boottime.Instant) {
+	if w.seen && at.Sub(w.committed) > w.cfg.Interval {
+		return w.committed, at
+	}
+	return w.stalledAt, w.resumedAt
 }
 
 // PauseForDataLoss begins a full pause: nothing of any session expires before the longest ttl has

@@ -178,3 +178,19 @@ func TestSlewingClockBeginsNoPause(t *testing.T) {
 		w = w.Committed(boottime.Instant(second) * boottime.Instant(time.Second))
 	}
 }
+
+func TestFindLastStall_OutlastsLaterCommits(t *testing.T) {
+	t.Parallel()
+	const second = boottime.Instant(time.Second)
+	w := newStartedWatch(t).Committed(2 * second)
+	requireStall := func(at, wantStart, wantEnd boottime.Instant) {
+		t.Helper()
+		start, end := w.FindLastStall(at)
+		require.Equal(t, wantStart, start)
+		require.Equal(t, wantEnd, end)
+	}
+	requireStall(4*second, 0, 0)
+	requireStall(50*second, 2*second, 50*second)
+	w = w.Committed(60 * second).Committed(61 * second)
+	requireStall(62*second, 2*second, 60*second)
+}

@@ -20,6 +20,13 @@ const (
 type History struct {
 	failures []interval // the oldest first
 	slowness interval   // the latest one; a failure counts too
+	stall    interval   // the latest time in which this replica committed nothing, for whatever cause
+}
+
+// WithStall returns h with the latest stall of this replica.
+func (h History) WithStall(start, end time.Time) History {
+	h.stall = interval{start: start, end: end}
+	return h
 }
 
 // interval has a zero end while it lasts.
@@ -30,6 +37,11 @@ func (i interval) isOpen() bool { return !i.start.IsZero() && i.end.IsZero() }
 // covers reports whether at lies in the interval, or at most margin after it.
 func (i interval) covers(at time.Time, margin time.Duration) bool {
 	return !at.Before(i.start) && (i.isOpen() || at.Sub(i.end) <= margin)
+}
+
+// explainsUncertainty reports whether the interval covers the whole time. A node gets margin to renew after it.
+func (i interval) explainsUncertainty(start, end time.Time, margin time.Duration) bool {
+	return i.covers(start, margin) && i.covers(end, margin)
 }
 
 // Record returns h with the present state. failingSince is zero if the store does not fail.
@@ -75,12 +87,12 @@ func (h History) ExplainsSlowRenewals(s lease.Session, now time.Time) bool {
 	return h.slowness.isOpen() || now.Sub(h.slowness.end) <= slowReportTTLs*s.TTL
 }
 
-// explainsUncertainty reports whether one failure covers the whole time. A node gets margin to renew after it.
+// explainsUncertainty reports whether one failure covers the whole time.
 func (h History) explainsUncertainty(start, end time.Time, margin time.Duration) bool {
-	return slices.ContainsFunc(h.failures, func(i interval) bool { return i.covers(start, margin) && i.covers(end, margin) })
+	return slices.ContainsFunc(h.failures, func(i interval) bool { return i.explainsUncertainty(start, end, margin) })
 }
 
-// AssessNode is nodehealth.Health.Assess, but does not hold against a node what the store has caused.
+// AssessNode is nodehealth.Health.Assess, but does not hold against a node what the authority has caused.
 func (h History) AssessNode(reported nodehealth.Health, s lease.Session, now time.Time) nodehealth.Status {
 	own := reported
 	own.Uncertain = slices.Clone(reported.Uncertain)
@@ -97,8 +109,11 @@ func (h History) AssessNode(reported nodehealth.Health, s lease.Session, now tim
 
 	isLate := status.Condition == nodehealth.Uncertain || status.Condition == nodehealth.Silent
 	lateSince := now.Add(status.UncertainAfter - status.RenewedAgo)
-	if isLate && h.explainsUncertainty(lateSince, now, status.UncertainAfter) {
+	switch {
+	case isLate && h.explainsUncertainty(lateSince, now, status.UncertainAfter):
 		status.Condition = nodehealth.StoreFails
+	case isLate && h.stall.explainsUncertainty(lateSince, now, status.UncertainAfter):
+		status.Condition = nodehealth.Reconnecting
 	}
 	return status
 }

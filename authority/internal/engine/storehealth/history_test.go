@@ -16,6 +16,7 @@ func TestHistory_AssessNode(t *testing.T) {
 	failing := History{}.Record(at(105), at(100), false)
 	ended := failing.Record(at(200), time.Time{}, false)
 	onlySlow := History{}.Record(at(100), time.Time{}, true)
+	stalled := History{}.WithStall(at(100), at(200))
 
 	var well nodehealth.Health
 	slow := nodehealth.Health{Renewal: nodehealth.Renewal{Usual: 2 * time.Second}}
@@ -33,6 +34,9 @@ func TestHistory_AssessNode(t *testing.T) {
 		"late before it":          {failing, well, 50, 150, nodehealth.Silent},
 		"late just after it":      {ended, well, 98, 205, nodehealth.StoreFails},
 		"late long after it":      {ended, well, 98, 215, nodehealth.Silent},
+		"late before a stall":     {stalled, well, 50, 201, nodehealth.Silent},
+		"late just after a stall": {stalled, well, 98, 205, nodehealth.Reconnecting},
+		"late long after a stall": {stalled, well, 98, 215, nodehealth.Silent},
 		"late on a slow store":    {onlySlow, well, 98, 150, nodehealth.Silent},
 		"slow on a slow store":    {onlySlow, slow, 150, 150, nodehealth.Well},
 		"slow just after it":      {ended, slow, 250, 250, nodehealth.Well},

@@ -238,7 +238,7 @@ func (x *ReportedUncertainty) GetLost() bool {
 type NodeHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// silent, uncertain, disk-full, disk-failing, wrong-clock, crashed, stalled, rebooted, flapping, slow, recovered,
-	// store-fails, well or stopped.
+	// store-fails, reconnecting, well or stopped.
 	Condition string `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"`
 	Place     string `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"` // The zone, rack or lab from the sidecar's configuration.
 	// The time since the last renewal. Absent if the node has no session.
