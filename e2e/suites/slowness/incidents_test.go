@@ -163,8 +163,11 @@ var incidents = []incident{
 	},
 }
 
+// delaySyncs lets the commits queue up. The very first job can get its scope with one sync, and so does not wait.
 func (s *scene) delaySyncs() (repair func()) {
-	s.slowDisk.Delay(2500 * time.Millisecond)
+	const delay = 2500 * time.Millisecond
+	s.slowDisk.Delay(delay)
+	waitUntil(s.t, s.began.Add(4*delay))
 	return func() { s.slowDisk.Delay(0) }
 }
 
