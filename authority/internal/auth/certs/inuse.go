@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -121,5 +122,16 @@ func checkReplacement(present, next *Server, now time.Time) error {
 		return fmt.Errorf("%s has no chain to the CA of the present certificate, so clients may reject it. "+
 			"Append the missing CAs to the file, and reload again. To change the CA, restart the replica", next.file)
 	}
-	return nil
+	return checkKeepsAHost(present, next)
+}
+
+// checkKeepsAHost rejects the certificate of another server. One that only drops some hosts may be intended.
+func checkKeepsAHost(present, next *Server) error {
+	hosts := ListRemoteHosts(present.Pair.Leaf)
+	isKept := func(host string) bool { return next.Pair.Leaf.VerifyHostname(host) == nil }
+	if len(hosts) == 0 || slices.ContainsFunc(hosts, isKept) {
+		return nil
+	}
+	return fmt.Errorf("%s is valid for no host of the present certificate (%s), so clients would reject it. "+
+		"Renew it for these hosts, and reload again. To replace all hosts, restart the replica", next.file, strings.Join(hosts, ", "))
 }

@@ -65,3 +65,26 @@ func TestReloadServer_TakesAPairOfAnotherPKIOnlyWithItsChain(t *testing.T) {
 	_, err = inUse.ReloadServer(next, now)
 	require.ErrorContains(t, err, "Append the missing CAs")
 }
+
+func TestReloadServer_RejectsCertificateOfOtherHosts(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	ca, _ := issueServer(t)
+	c := writeServer(t, ca, ca, now)
+	inUse, err := certs.Load(c)
+	require.NoError(t, err)
+	reloadWith := func(names ...string) error {
+		require.NoError(t, setup.WriteServer(ca, setup.Hosts{Names: names}, now, time.Hour, c.Certificate, c.Key))
+		_, err := inUse.ReloadServer(c, now)
+		return err
+	}
+	require.NoError(t, reloadWith("localhost", "a1.shop.test", "a2.shop.test"))
+	present := inUse.Server()
+	require.ErrorContains(t, reloadWith("localhost", "wiki.shop.test"), "a1.shop.test, a2.shop.test")
+	require.Same(t, present, inUse.Server())
+
+	require.NoError(t, reloadWith("a1.shop.test"), "a host may be retired")
+	require.NoError(t, reloadWith("*.shop.test"))
+	require.NoError(t, reloadWith("*.shop.test"))
+	require.NoError(t, reloadWith("a2.shop.test"))
+}
