@@ -29,21 +29,20 @@ func (s *Sidecar) openCacheAndJournal() error {
 	if damage.SetAside != "" {
 		s.log.Error("cache was damaged: set aside, starting with nothing", zap.String("file", damage.SetAside), zap.Error(damage.Cause))
 	}
-	last, err := s.readLastRun()
-	if err != nil {
-		return err
-	}
 	s.journal, err = journal.Open(journal.Config{
-		Path:          filepath.Join(s.cfg.DataDir, "journal.db"),
-		Clock:         s.env.EffectClock,
-		Log:           s.log,
-		RestartReason: last.FindEffectReason(),
+		Path:  filepath.Join(s.cfg.DataDir, "journal.db"),
+		Clock: s.env.EffectClock,
+		Log:   s.log,
 	})
 	if err != nil {
 		return err
 	}
 	if d := s.journal.Damage(); d.Cause != nil {
 		s.log.Error("journal was damaged: set aside; what it knew of open effects is lost", zap.String("file", d.SetAside), zap.Error(d.Cause))
+	}
+	last, err := s.readLastRun()
+	if err != nil {
+		return err
 	}
 	s.restartCause = last.FindCause(len(s.journal.ListInterrupted()) > 0)
 	if s.restartCause != "" {

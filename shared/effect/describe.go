@@ -1,7 +1,6 @@
 package effect
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -49,19 +48,6 @@ func (e Effect) WasCutByStop() bool {
 	return e.hasCause(CauseSidecarStop) || e.hasCause(CauseConnectionCut) && !e.HasUnansweredWrite()
 }
 
-// DescribeNodeFailure names the failure of a node that has ended e, such as "a reboot". It is empty if none is known.
-func (e Effect) DescribeNodeFailure() string {
-	switch e.Reason {
-	case ReasonCrash:
-		return "a crash of the sidecar"
-	case ReasonStall:
-		return "a stall of the sidecar"
-	case ReasonReboot:
-		return "a reboot"
-	}
-	return ""
-}
-
 // HasUnansweredWrite reports whether e is a raw connection on which an HTTP write is known to have no response.
 func (e Effect) HasUnansweredWrite() bool {
 	return e.hasCause(CauseConnectionWrite) || e.hasCause(CauseConnectionCut) && e.Reason == ReasonWriteCut
@@ -96,7 +82,7 @@ func (e Effect) describeCause() string {
 	case e.HasUnansweredWrite():
 		return "an HTTP write on " + write + " got no response, so it may have been applied"
 	case e.WasCutByStop():
-		return write + " was cut by " + cmp.Or(e.DescribeNodeFailure(), "a stop of the sidecar") + ", so its work may still be running"
+		return write + " was cut by a stop of the sidecar, so its work may still be running"
 	case e.hasCause(CauseContainer):
 		return write + " did not finish under its lease, so it was killed or may still be running"
 	case e.hasCause(CauseNoResponse):

@@ -129,14 +129,6 @@ const (
 // as that of a refusal is. It only chooses the words of a message.
 const ReasonWriteCut = "http-write-cut"
 
-// These are the Reason of an effect that was open when its sidecar died, if the next process knows how. Like
-// ReasonWriteCut, they are codes that only choose the words of a message.
-const (
-	ReasonCrash  = "restarted-after-crash"
-	ReasonStall  = "restarted-after-stall"
-	ReasonReboot = "restarted-after-reboot"
-)
-
 // CommandProvider is the provider of the effect that stands for the killed command of a job.
 const CommandProvider = "command"
 

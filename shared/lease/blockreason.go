@@ -60,16 +60,11 @@ func describeEffects(l Lease, unknown []effect.Effect, count int) (cause string,
 // describeInterruption says what has ended the job of l. It is empty for a job that ended by itself. A cause
 // comes before those that it can lead to: a job that loses its lease is also told to end, and then killed.
 func describeInterruption(l Lease, unknown []effect.Effect) string {
-	for _, e := range unknown {
-		if failure := e.DescribeNodeFailure(); failure != "" {
-			return "was cut by " + failure + " on node " + l.Node
-		}
-	}
 	reported := l.JobResult().Interruption
 	wasEndedByAuthority := l.EndReason != Released && l.EndReason != CallerGone && l.EndReason != HandedOff
 	switch {
 	case slices.ContainsFunc(unknown, effect.Effect.WasCutByStop):
-		return "was cut by a stop of its sidecar"
+		return "was cut by a stop of its sidecar on node " + l.Node
 	case wasEndedByAuthority || reported == JobLostLease:
 		return "lost its lease"
 	case reported == JobCancelled && l.SupersededBy != "":

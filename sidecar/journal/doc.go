@@ -27,7 +27,7 @@
 //     the store (e2e/suites/versions: TestTheOldSidecarRefusesAJournalThatWasLeftWithALog).
 //   - Open keeps the store and the readable part of a damaged log. It renames the log, and takes
 //     a new ID (TestI6_ADamagedLogHidesNoIntent).
-//   - Open marks every effect that was Started as Unknown, with Config.RestartReason.
+//   - Open marks every effect that was Started as Unknown, with the reason "restarted".
 //   - An Unknown effect can be begun again under its id. It stays Unknown unless that
 //     attempt succeeds (TestI7_ARepeatLeavesTheEffectUnknownUnlessItSucceeds).
 //   - A stream that was open at a cancel becomes Unknown. If it has succeeded, a new effect takes its

@@ -37,8 +37,6 @@ type Config struct {
 	// Commit is wrapped around every commit of a group of records, and Move around every move
 	// from the log to the store. Tests inject faults with them. They may be nil.
 	Commit, Move func(commit func() error) error
-	// RestartReason is the reason of the effects that the previous process has left open. The default is "restarted".
-	RestartReason string
 }
 
 // Journal is the open store with its log. It is safe for concurrent use.

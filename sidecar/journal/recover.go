@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -76,8 +75,7 @@ func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 // endInterruptedEffect returns an effect that the previous process has left open. Its outcome is unknown, unless
 // its last byte was never sent, or it only read. A damaged log may have lost the record that allowed more.
 func (j *Journal) endInterruptedEffect(e effect.Effect) effect.Effect {
-	e.State = effect.Unknown
-	e.Reason = cmp.Or(j.cfg.RestartReason, "restarted")
+	e.State, e.Reason = effect.Unknown, "restarted"
 	if e.Incomplete && j.damage.Cause == nil {
 		e.State, e.Reason = e.Outcome(effect.Failed, "abandoned before the end of its body: restarted")
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -56,18 +55,4 @@ func (f Facts) FindCause(hadOpenWork bool) nodehealth.RestartCause {
 		return nodehealth.AfterStall
 	}
 	return nodehealth.AfterUnknown
-}
-
-// FindEffectReason returns the reason for the effects that were open, or "" if the cause is not known.
-func (f Facts) FindEffectReason() string {
-	switch f.FindCause(true) {
-	case nodehealth.AfterCrash:
-		return effect.ReasonCrash
-	case nodehealth.AfterStall:
-		return effect.ReasonStall
-	case nodehealth.AfterReboot:
-		return effect.ReasonReboot
-	default:
-		return ""
-	}
 }
