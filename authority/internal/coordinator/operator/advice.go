@@ -94,11 +94,7 @@ func adviseManualReconcile(x Explanation) advice {
 
 func adviseOwned(x Explanation) advice {
 	h := x.Holder
-	renewal := "Its node is alive and keeps renewing the lease, which expires only if the node goes silent."
-	if !x.PlannedEnd.IsZero() {
-		renewal = "Its node is alive and keeps renewing the lease."
-	}
-	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. %s", h.Holder, h.Node, formatTime(h.Since), h.Epoch, renewal)}
+	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. %s", h.Holder, h.Node, formatTime(h.Since), h.Epoch, describeRenewal(x))}
 	if !x.PlannedEnd.Equal(x.HeldUntil) {
 		out = append(out, describePlannedEnd(x))
 	}
@@ -120,6 +116,17 @@ func adviseOwned(x Explanation) advice {
 		text:    ifStuck + mayBlockWarning(x) + " To end the lease:",
 		command: forceReleaseCommandLine(x),
 	})
+}
+
+func describeRenewal(x Explanation) string {
+	switch {
+	case x.NotRenewedFor > 0:
+		return fmt.Sprintf("Its node has not renewed the lease for %s. Unless it renews, the lease ends in %s.",
+			coordinator.RoundForDisplay(x.NotRenewedFor), coordinator.RoundForDisplay(x.EndsIn))
+	case x.PlannedEnd.IsZero():
+		return "Its node is alive and keeps renewing the lease, which expires only if the node goes silent."
+	}
+	return "Its node is alive and keeps renewing the lease."
 }
 
 // describePlannedEnd is for a lease that was acquired for a time, such as the loan of a device.

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -69,6 +70,9 @@ type Explanation struct {
 	Site       SiteState
 	Advice     []string
 	Brief      Brief
+
+	// NotRenewedFor is zero unless the node of the holder has missed its renewals.
+	NotRenewedFor time.Duration
 
 	// Silence is nil unless the node of a holder is silent.
 	Silence *SilenceForecast
@@ -178,6 +182,10 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	x.GraceLeft = f.GraceLeft(l, s)
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
+	}
+	health := nodehealth.Health{}.Assess(s, f.Now)
+	if health.Condition == nodehealth.Uncertain {
+		x.NotRenewedFor = health.RenewedAgo
 	}
 	if l.State == lease.Draining {
 		x.State = StateDraining
