@@ -163,7 +163,8 @@ func (d *Doctor) buildResult(c check, v verdict, who reader) Result {
 func (f *finding) redactFor(who reader) Finding {
 	out := f.Finding
 	if f.cause != nil && who.all {
-		out.Evidence += fmt.Sprintf(" The error is: %v.", f.cause)
+		oneLine := strings.Join(strings.Fields(f.cause.Error()), " ") // pgx has a line for each attempt
+		out.Evidence += fmt.Sprintf(" The error is: %s.", oneLine)
 	}
 	if f.toReopen != nil && who.isViewerOf(f.toReopen.Record) {
 		out.Advice = operator.Advise(*f.toReopen, false).Task
