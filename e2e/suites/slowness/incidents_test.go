@@ -147,12 +147,11 @@ var incidents = []incident{
 		broken: []part{replicaPart},
 	},
 	{
-		name:          "full-runner-disk",
-		begin:         (*scene).fillRunnerDisk,
-		length:        stallTime,
-		broken:        []part{runnerPart},
-		harm:          failsJobs,
-		isInShortForm: true,
+		name:   "full-runner-disk",
+		begin:  (*scene).fillRunnerDisk,
+		length: stallTime,
+		broken: []part{runnerPart},
+		harm:   failsJobs,
 	},
 	{
 		name:   "orderly-reboot",
