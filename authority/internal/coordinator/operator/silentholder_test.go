@@ -144,3 +144,13 @@ func TestForecastSilence_IsWhatThenHappens(t *testing.T) {
 		})
 	}
 }
+
+func TestExplain_SaysThatTheHolderIsLate(t *testing.T) {
+	t.Parallel()
+	b := startSilenceBench(t, silenceCase{})
+	readAdviceAfter := func(d time.Duration) string {
+		return strings.Join(b.explainAt(b.clock.Now().Add(d)).Brief.Advice, "\n")
+	}
+	require.Contains(t, readAdviceAfter(5*time.Second), "keeps renewing")
+	require.Contains(t, readAdviceAfter(35*time.Second), "Its node has not renewed the lease for 40s.")
+}
