@@ -45,7 +45,7 @@ func TestWrite_KeepsEachRowInOneLineOfAPipe(t *testing.T) {
 
 func TestRankColumns_NamesWhatItLeavesOut(t *testing.T) {
 	t.Parallel()
-	const software = "forgeyard-sidecar v0.7.0 (51948b2c)"
+	const software = "forgeyard-sidecar v0.7.0 (0123abcc)"
 	for width, want := range map[int]string{
 		0:  "NODE  SOFTWARE                             TTL  PLACE  HEALTH\nr1    " + software + "  15s  -      silent\n",
 		40: "NODE  HEALTH  TTL\nr1    silent  15s\n(add `| cat` for: software)\n",
