@@ -81,18 +81,23 @@ func selectHomeDecisions(decided []auditRow) []auditRow {
 
 // Failing returns the checks of the doctor that need somebody now.
 func (f frame) Failing() []doctor.Result {
+	return slices.DeleteFunc(slices.Clone(f.Health.Checks), func(c doctor.Result) bool { return c.Severity < doctor.Critical })
+}
+
+// ReplicaWarnings returns the check of the replicas if one is silent. It follows the cases, because the others serve.
+func (f frame) ReplicaWarnings() []doctor.Result {
 	return slices.DeleteFunc(slices.Clone(f.Health.Checks), func(c doctor.Result) bool {
-		hasSilentReplica := c.ID == doctor.ReplicasCheck && c.Severity == doctor.Warning
-		return c.Severity < doctor.Critical && !hasSilentReplica
+		return c.ID != doctor.ReplicasCheck || c.Severity != doctor.Warning
 	})
 }
 
 // Needs counts the items of the home page that need attention.
 func (f frame) Needs() int {
+	checks := len(f.Failing()) + len(f.ReplicaWarnings())
 	if f.Board == nil {
-		return len(f.Failing())
+		return checks
 	}
-	return len(f.Board.Cases) + len(f.Failing())
+	return len(f.Board.Cases) + checks
 }
 
 // Passing counts the checks that have found nothing.
