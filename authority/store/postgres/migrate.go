@@ -43,7 +43,7 @@ func MigrateWithProgress(ctx context.Context, url string, progress io.Writer) er
 	if err != nil {
 		return err
 	}
-	application := "forgeyard migrate " + rand.Text()
+	application := migrateApplicationPrefix + rand.Text()
 	pc.ConnConfig.RuntimeParams["application_name"] = application
 	connector := stdlib.GetConnector(*pc.ConnConfig, stdlib.OptionAfterConnect(detectPooler))
 	db := sql.OpenDB(lockTimeoutConnector{connector})
@@ -60,6 +60,9 @@ func MigrateWithProgress(ctx context.Context, url string, progress io.Writer) er
 		return fmt.Errorf("migrate: %w", err)
 	}
 	waiter := lockWaiter{db: db, application: application, clock: clock.System(), progress: progress}
+	if err := waiter.awaitEarlierBuild(ctx); err != nil {
+		return fmt.Errorf("migrate: wait for an earlier index build: %w", err)
+	}
 	if err := waiter.retryLockTimeouts(ctx, func() error { return applyMigrations(ctx, p) }); err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}

@@ -16,6 +16,8 @@ import (
 )
 
 const (
+	// migrateApplicationPrefix begins the application name of each session that migrates.
+	migrateApplicationPrefix = "forgeyard migrate "
 	// setMigrationLockTimeout is needed because all later users of a table queue behind a waiting ALTER TABLE.
 	// It is local, so it reaches neither a concurrent index build nor the next client of a pooler.
 	setMigrationLockTimeout = `SET LOCAL lock_timeout = '1s'`
@@ -69,6 +71,30 @@ type lockWaiter struct {
 	application string
 	clock       clock.Clock
 	progress    io.Writer
+}
+
+// earlierBuildQuery returns the application name of another migration that builds or drops an index, or "".
+const earlierBuildQuery = `SELECT coalesce(min(application_name), '') FROM pg_stat_activity
+	WHERE datname = current_database() AND starts_with(application_name, $1) AND state = 'active' AND query ~ 'INDEX\s+CONCURRENTLY'`
+
+// awaitEarlierBuild blocks while Postgres continues the index build of a migration that was interrupted or killed.
+// Dropping that index meanwhile fails with "tuple concurrently updated".
+func (w lockWaiter) awaitEarlierBuild(ctx context.Context) error {
+	hasPrinted := false
+	for {
+		earlier := w
+		err := w.db.QueryRowContext(ctx, earlierBuildQuery, migrateApplicationPrefix).Scan(&earlier.application)
+		if err != nil || earlier.application == "" {
+			return err
+		}
+		if blockers := earlier.readBlockers(ctx); blockers != "" && !hasPrinted {
+			hasPrinted = true
+			w.printWait(blockers, "Still waiting")
+		}
+		if err := clock.Wait(ctx, w.clock, blockerPollInterval); err != nil {
+			return err
+		}
+	}
 }
 
 // retryLockTimeouts calls migrate again after each lock timeout, until ctx ends.

@@ -37,6 +37,12 @@ func connectClient(t *testing.T, url string) *pgx.Conn {
 func blockMigration(t *testing.T, url string, blocker *pgx.Conn, statement string) blockedMigration {
 	t.Helper()
 	execSQL(t, blocker, `BEGIN`, statement)
+	return startBlockedMigration(t, url, blocker, statement)
+}
+
+// startBlockedMigration is blockMigration for a blocker whose transaction is open already.
+func startBlockedMigration(t *testing.T, url string, blocker *pgx.Conn, statement string) blockedMigration {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	m := blockedMigration{blocker: blocker, interrupt: cancel, done: make(chan error, 1)}
@@ -105,4 +111,19 @@ func TestMigrate_GivesAnIndexBuildNoLockTimeout(t *testing.T) {
 	m := blockMigration(t, url, connectClient(t, url), `DELETE FROM audit`)
 	require.Contains(t, m.message, "Still waiting")
 	m.finish(t)
+}
+
+func TestMigrate_WaitsForTheIndexBuildOfAnInterruptedRun(t *testing.T) {
+	t.Parallel()
+	url, _ := newOlderDatabase(t, 41)
+	blocker, earlier := connectClient(t, url), connectClient(t, url)
+	execSQL(t, blocker, `BEGIN ISOLATION LEVEL REPEATABLE READ`, `SELECT FROM scope`)
+	execSQL(t, earlier, `SET application_name = 'forgeyard migrate EARLIER'`)
+	build := earlier.PgConn().Exec(t.Context(), `CREATE INDEX CONCURRENTLY audit_decisions ON audit (at)`)
+	awaitTrue(t, connectClient(t, url), `EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'virtualxid')`)
+
+	startBlockedMigration(t, url, blocker, `SELECT FROM scope`).finish(t)
+
+	require.NoError(t, build.Close())
+	open(t, url)
 }
