@@ -74,6 +74,7 @@ func (n *claims) recordGrant(h *hold, l *lease.Lease, v lease.SetVersion, limite
 	t.Grant = ownership.GrantOf(*l)
 	t.Place = nil
 	t.Successor = nil
+	t.StoreFailure = ""
 	n.holds.setState(h, ownership.Acquiring, ownership.NoReason, limitedBy)
 	n.limits.markLimitPending(h, l)
 	// The grant came in time, so the claim may take a little longer than the wait.

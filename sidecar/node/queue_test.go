@@ -33,3 +33,12 @@ func TestStoreFailure_IsShownToQueuedCallerWhileItIsRepeated(t *testing.T) {
 	b.renewSession()
 	require.Empty(t, b.notices[key].StoreFailure)
 }
+
+func TestStoreFailure_EndsWithTheGrant(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key := b.startRequest()
+	b.applyEvent(node.News{StoreFailure: "it is full"})
+	b.applyEvent(b.newGrant())
+	require.Empty(t, b.currentTerm(key).StoreFailure)
+}
