@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 // Keeper is what an election needs of the keeper.
 type Keeper interface {
+	Status() keeper.Status
 	Acquire(ctx context.Context, r node.Request) (node.Notice, error)
 	Held(ctx context.Context, key ownership.Key) (node.Held, error)
 	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error
@@ -103,7 +105,9 @@ func (e *election) acquireHold(ctx context.Context, l *leadership, expected *epo
 		return standby
 	}
 	if err != nil {
-		return e.newStandbyRefusal(fmt.Sprintf("acquire %s: %v", e.scope, err))
+		// A controller can give up before its request times out, and then only the log can name the cause.
+		cause := cmp.Or(e.keeper.Status().Detail, err.Error())
+		return e.newStandbyRefusal(fmt.Sprintf("acquire %s: %s", e.scope, cause))
 	}
 	if granted.Grant.Fence != ownership.FenceToken {
 		e.startRelease(granted.Key)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -229,4 +230,25 @@ func TestElection_DropsAWaitingWriteWhoseCallerHasLeft(t *testing.T) {
 	require.NoError(t, write.conn.CloseWrite())
 	f.sidecar.Authority.SetSilent(false)
 	f.requireRefusal(write.readResponse(), 423, "nothing was sent")
+}
+
+func TestCandidate_LeavesTheStoreFailureInTheLogWhenItGivesUp(t *testing.T) {
+	f := setupWithGrace(t)
+	f.sidecar.BeginOutage()
+	write := leaseRequest("test")
+	write.Roots = f.roots
+	impatient := http.Client{Transport: newTransport(write), Timeout: 300 * time.Millisecond}
+	defer impatient.CloseIdleConnections()
+	require.Eventually(t, func() bool {
+		f.sidecar.Keeper.News(node.News{StoreFailure: "the store is full"})
+		r, err := http.NewRequestWithContext(t.Context(), write.Method, "https://"+f.settings.Listen+write.URL, strings.NewReader(write.Body))
+		if err != nil {
+			return false
+		}
+		r.Header.Set("Content-Type", "application/json")
+		if resp, err := impatient.Do(r); err == nil {
+			resp.Body.Close()
+		}
+		return strings.Contains(fmt.Sprint(f.logs.All()), "acquire "+shop+": the store is full")
+	}, waitTimeout, 10*time.Millisecond)
 }
