@@ -37,6 +37,47 @@ func TestLockedStore_IsNamedToJobsAndOperatorsOnSQLite(t *testing.T) {
 	s.requireLockIsNamed(s.startSidecar("node-a"), "sqlite", address, `DELETE FROM replica_note`)
 }
 
+func TestLockedStore_IsNamedToJobsThatRelease(t *testing.T) {
+	t.Parallel()
+	s := newStack(t)
+	server, err := pgtest.New(t.Context(), pgtest.Options{})
+	require.NoError(t, err)
+	t.Cleanup(server.Stop)
+	s.startReplica(cluster.Serving{PostgresURL: server.URL("postgres")})
+	sidecar := s.startSidecar("node-a")
+	forgeyard := filepath.Join(s.opts.Bin, "forgeyard")
+	marker := filepath.Join(s.opts.Dir, "locked")
+	const work = `echo working >&2; until [ -e "$0" ]; do sleep 0.1; done`
+	const steps = `eval "$("$1" acquire --scope acme/environment:acquire --for 5m)"; ` + work + `; "$1" release`
+	jobs := []loggedJob{
+		s.startLoggedJob(sidecar, forgeyard, "run", "--scope", "acme/environment:run", "--", "sh", "-c", work, marker),
+		s.startLoggedJob(sidecar, "sh", "-c", steps, marker, forgeyard),
+	}
+	waitForLogs(t, jobs, "working")
+	locker, err := s.openDatabase("pgx", server.URL("postgres")).BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = locker.ExecContext(t.Context(), `LOCK TABLE scope`)
+	require.NoError(t, err)
+
+	require.NoError(t, os.WriteFile(marker, nil, 0o600))
+	waitForLogs(t, jobs, "the release waits: "+lockedStoreText)
+
+	require.NoError(t, locker.Rollback())
+	for _, job := range jobs {
+		require.NoError(t, job.Wait())
+	}
+}
+
+func waitForLogs(t *testing.T, jobs []loggedJob, text string) {
+	t.Helper()
+	for _, job := range jobs {
+		waitUntil(t, job.String()+" prints "+text, func() (string, bool) {
+			log := string(readFile(t, job.logPath))
+			return log, strings.Contains(log, text)
+		})
+	}
+}
+
 func (s *stack) requireLockIsNamed(sidecar *cluster.Sidecar, driver, address, lock string) {
 	t := s.t
 	s.acquireScope(sidecar, "acme/environment:before")
@@ -51,12 +92,7 @@ func (s *stack) requireLockIsNamed(sidecar *cluster.Sidecar, driver, address, lo
 		s.startLoggedJob(sidecar, forgeyard, "acquire", "--scope", "acme/environment:acquire", "--wait", "5m", "--for", "5m"),
 		s.startLoggedJob(sidecar, "python3", "-B", "-c", "import forgeyard\nwith forgeyard.hold('acme/environment:python', wait=300): pass"),
 	}
-	for _, job := range jobs {
-		waitUntil(t, job.String()+" names the store", func() (string, bool) {
-			log := string(readFile(t, job.logPath))
-			return log, strings.Contains(log, lockedStoreText)
-		})
-	}
+	waitForLogs(t, jobs, lockedStoreText)
 	out, code := s.runForgeyard("--socket", sidecar.Socket, "run", "--scope", "acme/environment:now", "--", "true")
 	require.Equal(t, 116, code, out)
 	require.Contains(t, out, "was not granted: the store of the authority")

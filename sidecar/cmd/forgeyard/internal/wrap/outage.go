@@ -62,6 +62,22 @@ func RetryThroughOutage(ctx context.Context, c clock.Clock, say func(string, ...
 	}
 }
 
+// WatchObstacle sends at most one text: why a sidecar that still renews its leases cannot finish a call, as with a
+// locked store. It reads no status during a quick call, and ends with ctx.
+func WatchObstacle(ctx context.Context, readStatus func(context.Context) (*pb.StatusResponse, error)) <-chan string {
+	obstacle := make(chan string, 1)
+	go func() {
+		for clock.Wait(ctx, clock.System(), silentOutage) == nil {
+			s, _ := readStatus(ctx) // the call itself reports a sidecar that does not respond
+			if s.GetConnected() && s.GetState() == "confirmed" && s.GetDetail() != "" {
+				obstacle <- s.GetDetail()
+				return
+			}
+		}
+	}()
+	return obstacle
+}
+
 // graceCallInterval is the time between two checks of a call, and before its retry.
 const graceCallInterval = 250 * time.Millisecond
 
@@ -115,6 +131,9 @@ func (w *GraceWait) Call(ctx context.Context, call GraceCall) error {
 	go send()
 	tick := hold.clock.NewTimer(graceCallInterval)
 	defer tick.Stop()
+	obstacle := WatchObstacle(ctx, func(ctx context.Context) (*pb.StatusResponse, error) {
+		return call.Client.API().Status(ctx, &pb.StatusRequest{})
+	})
 	var undecided error // of the last attempt; nil while one is pending
 	for left := call.Timeout; ; {
 		select {
@@ -123,6 +142,9 @@ func (w *GraceWait) Call(ctx context.Context, call GraceCall) error {
 				return undecided
 			}
 			tick.Reset(graceCallInterval) // the first event may still be on its way
+			continue
+		case why := <-obstacle:
+			w.Say("%s waits: %s", w.Delayed, why)
 			continue
 		case <-tick.C():
 			tick.Reset(graceCallInterval)

@@ -66,8 +66,11 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	waiting := wrap.GraceWait{Say: r.app.Say, Delayed: "--keep-for"}
 	timer := r.clock.NewTimer(left() - grace)
 	defer timer.Stop()
+	obstacle := wrap.WatchObstacle(ctx, r.readSidecarStatus)
 	for {
 		select {
+		case why := <-obstacle:
+			r.app.Say("the release waits: %s", why)
 		case err := <-released:
 			r.releaseErr = err
 			if h.LostBeforeRelease() != nil { // the last line tells that
@@ -91,6 +94,14 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 			timer.Reset(max(left()-grace, time.Second))
 		}
 	}
+}
+
+func (r *scopeRun) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse, err error) {
+	err = r.app.Local(func(c pb.LocalServiceClient) (callErr error) {
+		s, callErr = c.Status(ctx, &pb.StatusRequest{})
+		return callErr
+	})
+	return s, err
 }
 
 // withEndOfCommand reports the result, when processes were told to end, and whether a cancel of the job was the reason.
