@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,8 +105,10 @@ func (e *election) acquireHold(ctx context.Context, l *leadership, expected *epo
 	}
 	if err != nil {
 		// A controller can give up before its request times out, and then only the log can name the cause.
-		cause := cmp.Or(e.keeper.Status().Detail, err.Error())
-		return e.newStandbyRefusal(fmt.Sprintf("acquire %s: %s", e.scope, cause))
+		if detail := e.keeper.Status().Detail; detail != "" {
+			err = fmt.Errorf("%s (%w)", detail, err)
+		}
+		return e.newStandbyRefusal(fmt.Sprintf("acquire %s: %v", e.scope, err))
 	}
 	if granted.Grant.Fence != ownership.FenceToken {
 		e.startRelease(granted.Key)
