@@ -171,8 +171,10 @@ func (s *stack) plantByUse(a *cluster.Sidecar) {
 
 	jobs := 0
 	s.waitForFinding("jobs arrive faster than they are served", "warning growing-queue: The queue of acme/environment:prod grew", func() {
-		jobs++
-		s.enqueueRequest(a, "acme/environment:prod", fmt.Sprint("web-", jobs))
+		for range 5 { // On a busy machine, only two rounds fit into queue_window.
+			jobs++
+			s.enqueueRequest(a, "acme/environment:prod", fmt.Sprint("web-", jobs))
+		}
 	})
 	s.waitForFinding("the first of them still waits", "warning long-wait: .*acme/environment:prod")
 }
