@@ -214,7 +214,7 @@ func requireSeriesOfAlerts(t *testing.T, served []series) {
 	// Prometheus makes up. The others have a series for each problem, and none before.
 	later := []string{
 		"up", "forgeyard_policy_refused", "concurrency_blocked_scope", "concurrency_device_down",
-		"forgeyard_unwell_node_lease_end_timestamp_seconds",
+		"forgeyard_unwell_node_lease_end_timestamp_seconds", "forgeyard_unwell_node_leases",
 	}
 	watched := map[string]bool{}
 	for _, a := range readAlerts(t) {
