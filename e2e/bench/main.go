@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
@@ -161,7 +162,7 @@ func (l *lab) startProfiles(ctx context.Context, turn string, meters []meter) (s
 const (
 	// A turn is disturbed if other work takes this share of the cores, or if this process is paused for so long.
 	busyShare = 0.2
-	freeze    = 500 * time.Millisecond
+	maxFreeze = 400 * time.Millisecond
 )
 
 var (
@@ -196,22 +197,11 @@ func loadAverage() float64 {
 // watchForFreeze returns a function that ends the watch. It describes the longest pause of this
 // process, or returns nothing if all pauses were short.
 func watchForFreeze() func() string {
-	done, longest := make(chan struct{}), make(chan time.Duration)
-	go func() {
-		var most time.Duration
-		for last, watching := time.Now(), true; watching; last = time.Now() {
-			select {
-			case <-done:
-				watching = false
-			case <-time.After(freeze / 5):
-			}
-			most = max(most, time.Since(last))
-		}
-		longest <- most
-	}()
+	ctx, stop := context.WithCancel(context.Background())
+	freezes := freeze.StartWatcher(ctx)
 	return func() string {
-		close(done)
-		if pause := <-longest; pause > freeze {
+		defer stop()
+		if pause := freezes.MeasureLongest(); pause > maxFreeze {
 			return fmt.Sprintf("the machine stood still for %s", pause.Round(time.Millisecond))
 		}
 		return ""

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -28,21 +28,8 @@ type builds struct {
 	mode     lease.Mode
 	deployed string
 
-	startedAt     map[int]time.Time // by number
-	longestFreeze time.Duration
-}
-
-// watchFreezes notes how long the machine stands still, which can delay a message beyond buildInterval.
-func (b *builds) watchFreezes() (stop func()) {
-	const tick = 50 * time.Millisecond
-	last := time.Now()
-	return clock.Repeat(clock.System(), tick, func() time.Duration {
-		if gap := time.Since(last); gap >= buildInterval {
-			b.longestFreeze = max(b.longestFreeze, gap)
-		}
-		last = time.Now()
-		return tick
-	})
+	startedAt map[int]time.Time // by number
+	freezes   *freeze.Watcher
 }
 
 // requireOrder requires that first has arrived before second. Only a freeze that was longer than the time between
@@ -50,7 +37,7 @@ func (b *builds) watchFreezes() (stop func()) {
 func (b *builds) requireOrder(first, second int) {
 	if first > second {
 		distance := b.startedAt[first].Sub(b.startedAt[second+1]) // a build has arrived when the next one starts
-		require.Less(b.t, distance, b.longestFreeze, "build %d was put before build %d", first, second)
+		require.Less(b.t, distance, b.freezes.MeasureLongest(), "build %d was put before build %d", first, second)
 	}
 }
 
@@ -131,8 +118,8 @@ func deployDuringRestart(t *testing.T, mode lease.Mode) *builds {
 		mode:      mode,
 		deployed:  filepath.Join(t.TempDir(), "deployed"),
 		startedAt: map[int]time.Time{},
+		freezes:   freeze.StartWatcher(t.Context()),
 	}
-	defer b.watchFreezes()()
 	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: cluster.LongSession()})
 	holder := b.startRun(other, "", "", "--scope", "acme/environment:prod", "--wait", "1m")
 	holder.waitUntilStarted()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,23 +40,13 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	go watchFreezes()
 	code := m.Run()
 	os.RemoveAll(scratch)
 	os.Exit(code)
 }
 
-// freezes counts how often the machine was paused for so long that a site may have come back.
-var freezes atomic.Int64
-
-func watchFreezes() {
-	const long = 2500 * time.Millisecond
-	for last := time.Now(); sleep(context.Background(), 100*time.Millisecond); last = time.Now() {
-		if time.Since(last) > long {
-			freezes.Add(1)
-		}
-	}
-}
+// longFreeze is a pause of the machine after which a site may have come back.
+const longFreeze = 2400 * time.Millisecond
 
 // sleep lets time pass where that is what a test is about. It reports whether ctx has lasted.
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/history"
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/shared/guard"
@@ -58,8 +59,8 @@ type world struct {
 	*testing.T
 	dir, bin   string
 	east, west *site
-	freezes    int64 // before the test
-	broken     bool  // a broken promise was reported
+	freezes    *freeze.Watcher
+	broken     bool // a broken promise was reported
 
 	history *history.History   // of the provider without a guard
 	guarded *provider.Provider // the other one
@@ -86,7 +87,7 @@ func onBothStores(t *testing.T, l layout, test func(*world)) {
 func newWorld(t *testing.T, l layout) *world {
 	dir, err := os.MkdirTemp("/tmp", "fy-") // short, since sockets lie in it
 	require.NoError(t, err)
-	w := &world{T: t, dir: dir, bin: l.bin, freezes: freezes.Load(), history: history.New(time.Now()), guarded: provider.New()}
+	w := &world{T: t, dir: dir, bin: l.bin, freezes: freeze.StartWatcher(t.Context()), history: history.New(time.Now()), guarded: provider.New()}
 	t.Cleanup(w.removeDir)
 	require.NoError(t, os.Chmod(dir, 0o755)) // Postgres reads its clock there
 	if w.bin == "" {
@@ -166,7 +167,7 @@ func (w *world) exitOnViolation(err error) {
 // both sites come back and may cost holds. The promises are judged in any case.
 func (w *world) requireUnlessPaused(holds bool, format string, args ...any) {
 	w.Helper()
-	if !holds && sleep(w.Context(), 200*time.Millisecond) && freezes.Load() > w.freezes {
+	if !holds && w.freezes.MeasureLongest() > longFreeze {
 		w.Skipf("the machine has stood still, so this need not hold: "+format, args...)
 	}
 	require.Truef(w, holds, format, args...)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -77,7 +78,7 @@ func (r result) listCauses() (causes []string) {
 
 // run needs namespaces of its own. It goes on after a failed check, so that the table has the whole result.
 func (c cell) run(t *testing.T, bin string) (r result) {
-	longestFreeze := watchForFreezes(t)
+	freezes := freeze.StartWatcher(t.Context())
 	m := startTeam(t, bin, c.row)
 	jobs := startJobs(m)
 	part := c.row.injector(m)
@@ -93,7 +94,7 @@ func (c cell) run(t *testing.T, bin string) (r result) {
 	r.lost = jobs.finish()
 	r.blocked = m.listBlockedScopes()
 	r.periods = c.awaitPeriods(m, resumed)
-	r.freeze = longestFreeze()
+	r.freeze = freezes.MeasureLongest()
 
 	assert.Positive(t, r.delayed, "the slowness has met nothing, so the cell proves nothing")
 	assert.Empty(t, r.stuck, "jobs that made no step in the second half of the slow time")
@@ -150,27 +151,6 @@ func (c cell) checkCauses(t *testing.T, r result) {
 	if c.mustBeUncertain() {
 		assert.Contains(t, r.listCauses(), string(c.row.cause), "`nodes --health` does not name the stall")
 	}
-}
-
-// watchForFreezes returns a function that says how late this process has woken up at worst. Call that once.
-func watchForFreezes(t *testing.T) func() time.Duration {
-	const interval = time.Second / 4
-	result := make(chan time.Duration)
-	go func() {
-		var longest time.Duration
-		for {
-			due := time.Now().Add(interval)
-			select {
-			case <-time.After(interval):
-				longest = max(longest, time.Since(due))
-			case result <- longest:
-				return
-			case <-t.Context().Done():
-				return
-			}
-		}
-	}()
-	return func() time.Duration { return <-result }
 }
 
 func waitUntil(t *testing.T, at time.Time) {

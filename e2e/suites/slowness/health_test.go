@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
@@ -67,7 +68,7 @@ type scene struct {
 
 // play goes on after a failed check, so that the table has the whole row.
 func (i incident) play(t *testing.T, bin string) string {
-	longestFreeze := watchForFreezes(t)
+	freezes := freeze.StartWatcher(t.Context())
 	s := &scene{
 		fleet:    startFleet(t, bin, i.via, i.disk),
 		incident: i,
@@ -91,7 +92,7 @@ func (i incident) play(t *testing.T, bin string) string {
 	s.wasGranted = hasSucceeded(s.waitingJob)
 	repair()
 	clearAfter := s.checkFindingsClear()
-	s.freeze = longestFreeze()
+	s.freeze = freezes.MeasureLongest()
 
 	s.checkHarm()
 	s.checkJobLogs()
