@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -137,6 +139,8 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 		r.app.Say("%s: %v", r.request, err)
 	case err != nil && over:
 		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
+	case status.Code(err) == codes.DeadlineExceeded:
+		r.app.Say("%s: the authority has not confirmed the release in time, so the scope may still be held; see `forgeyard sidecar status`", r.request)
 	case err != nil:
 		r.app.Say("%v", err)
 	}
