@@ -44,8 +44,8 @@ func (i interval) explainsUncertainty(start, end time.Time, margin time.Duration
 	return i.covers(start, margin) && i.covers(end, margin)
 }
 
-// Record returns h with the present state. failingSince is zero if the store does not fail.
-func (h History) Record(now, failingSince time.Time, isSlow bool) History {
+// RecordState returns h with the present state. failingSince is zero if the store does not fail.
+func (h History) RecordState(now, failingSince time.Time, isSlow bool) History {
 	isFailing := !failingSince.IsZero()
 	isSlow = isSlow || isFailing
 	if isSlow && !h.slowness.isOpen() {
@@ -79,7 +79,7 @@ func (h History) WithStatus(now time.Time, s Status) History {
 	if !s.IsFailing() && !isRenewalSlow {
 		return h
 	}
-	return h.Record(now, now.Add(-max(s.Lasted, mergeGap)), true)
+	return h.RecordState(now, now.Add(-max(s.Lasted, mergeGap)), true)
 }
 
 // ExplainsSlowRenewals reports whether the durations that the node of s reports may be those of the store.

@@ -13,9 +13,9 @@ import (
 func TestHistory_AssessNode(t *testing.T) {
 	t.Parallel()
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	failing := History{}.Record(at(105), at(100), false)
-	ended := failing.Record(at(200), time.Time{}, false)
-	onlySlow := History{}.Record(at(100), time.Time{}, true)
+	failing := History{}.RecordState(at(105), at(100), false)
+	ended := failing.RecordState(at(200), time.Time{}, false)
+	onlySlow := History{}.RecordState(at(100), time.Time{}, true)
 	stalled := History{}.WithStall(at(100), at(200))
 
 	var well nodehealth.Health

@@ -180,12 +180,12 @@ func (t *Tracker) EndOutage(now boottime.Instant) {
 	}
 }
 
-// Judge returns the status of the store.
-func (t *Tracker) Judge(now boottime.Instant) Status {
+// JudgeStore returns the status of the store.
+func (t *Tracker) JudgeStore(now boottime.Instant) Status {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	commands := t.commands.judge(now)
-	heartbeats := t.heartbeats.judge(now)
+	commands := t.commands.judgeTransactions(now)
+	heartbeats := t.heartbeats.judgeTransactions(now)
 	s := commands
 	if !s.IsFailing() {
 		s = heartbeats
@@ -244,7 +244,7 @@ func (l *lane) forgetOldFailures(now boottime.Instant) {
 	l.failures = slices.DeleteFunc(l.failures, func(f failure) bool { return now.Sub(f.last) >= forgetAfter })
 }
 
-func (l *lane) judge(now boottime.Instant) Status {
+func (l *lane) judgeTransactions(now boottime.Instant) Status {
 	l.forgetOldFailures(now)
 	var s Status
 	if now.Sub(l.measuredAt) < forgetAfter {

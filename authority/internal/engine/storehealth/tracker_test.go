@@ -39,7 +39,7 @@ func (b *bench) runHeartbeats(err error) {
 	b.EndHeartbeats(b.now, b.now, err)
 }
 
-func (b *bench) causeAfter(d time.Duration) Cause { return b.Judge(b.now.Add(d)).Cause }
+func (b *bench) causeAfter(d time.Duration) Cause { return b.JudgeStore(b.now.Add(d)).Cause }
 
 func TestTracker_ReportsRequestThatStillWaits(t *testing.T) {
 	t.Parallel()
@@ -112,7 +112,7 @@ func TestTracker_ReportsRequestBehindSlowCommit(t *testing.T) {
 func TestCanRenew_DependsOnlyOnOwnRenewals(t *testing.T) {
 	t.Parallel()
 	var b bench
-	canRenewAfter := func(d time.Duration) bool { return b.Judge(b.now.Add(d)).CanRenew(3 * time.Second) }
+	canRenewAfter := func(d time.Duration) bool { return b.JudgeStore(b.now.Add(d)).CanRenew(3 * time.Second) }
 	b.runCommand(decide.VerbAcquire, "failed", "", store.ErrFull)
 	require.True(t, canRenewAfter(10*time.Second))
 	b.BeginOwnRenewal(b.now)

@@ -81,7 +81,7 @@ func (d *Doctor) recordStoreHistory(f *facts) {
 			since = n.Since
 		}
 	}
-	f.storeHistory = d.cfg.Core.StoreHistory().Record(now, since, isSlow)
+	f.storeHistory = d.cfg.Core.StoreHistory().RecordState(now, since, isSlow)
 	d.cfg.Core.SetStoreHistory(f.storeHistory)
 }
 
