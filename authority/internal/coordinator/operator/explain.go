@@ -183,7 +183,8 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}
-	health := nodehealth.Health{}.Assess(s, f.Now)
+	node := c.readNodeOf(ctx, s)
+	health := node.Health.Assess(s, f.Now)
 	if health.Condition == nodehealth.Uncertain {
 		x.NotRenewedFor = health.RenewedAgo
 	}
@@ -193,7 +194,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 	asked := c.cfg.Relay.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{}, 0)
 	if len(asked.Reports) == 0 {
-		if via := c.findOtherReplica(ctx, s, x.Holder.Alive); c.isSilentReplica(asked, via) {
+		if via := c.findOtherReplica(node, s, x.Holder.Alive); c.isSilentReplica(asked, via) {
 			x.Via = via
 		}
 	}
@@ -205,18 +206,6 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 			}
 		}
 	}
-}
-
-// findOtherReplica is the other replica that the node of a session is connected to.
-func (c *Coordinator) findOtherReplica(ctx context.Context, s lease.Session, alive bool) string {
-	named, err := c.cfg.Store.Named(ctx, s.Node)
-	if err != nil {
-		return "" // it is only a hint
-	}
-	if connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Standing: coordinator.NodesByKey(named)[store.NodeKey(s.Node, s.Tenants)], Alive: alive}); connected && via != c.cfg.Replica {
-		return via
-	}
-	return ""
 }
 
 func (c *Coordinator) explainHistory(ctx context.Context, x *Explanation) error {
@@ -440,4 +429,22 @@ func adviseSiteState(x Explanation) []string {
 func (c *Coordinator) checkPatternOwnedHere(pattern string) error {
 	refused, _ := c.core.Facts(c.StoreNow()).Foreign(pattern)
 	return coordinator.SiteError(refused)
+}
+
+// readNodeOf returns the node of a session. It only refines an explanation, so a failed read gives the zero value.
+func (c *Coordinator) readNodeOf(ctx context.Context, s lease.Session) store.Node {
+	named, err := c.cfg.Store.Named(ctx, s.Node)
+	if err != nil {
+		return store.Node{}
+	}
+	return coordinator.NodesByKey(named)[store.NodeKey(s.Node, s.Tenants)]
+}
+
+// findOtherReplica is the other replica that the node of a session is connected to.
+func (c *Coordinator) findOtherReplica(node store.Node, s lease.Session, alive bool) string {
+	connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Standing: node, Alive: alive})
+	if !connected || via == c.cfg.Replica {
+		return ""
+	}
+	return via
 }
