@@ -28,6 +28,20 @@ const (
 	AftermathBlocked Aftermath = "blocked" // it is closed until somebody reopens it
 )
 
+// DescribeScope returns a sentence without its period. For AftermathTimed, a view adds the time.
+func (a Aftermath) DescribeScope() string {
+	switch a {
+	case AftermathOpen:
+		return "The scope stays open"
+	case AftermathReset:
+		return "The scope is then blocked until it has been reset"
+	case AftermathTimed:
+		return "The scope is then blocked, and reopens by itself"
+	case AftermathBlocked:
+	}
+	return "The scope is then blocked until an operator has checked what the holder left behind"
+}
+
 // SilenceForecast is what happens if the node of a holder stays silent, and nobody acts.
 type SilenceForecast struct {
 	Lease     lease.Lease
@@ -144,26 +158,17 @@ func adviseSilence(x Explanation) []string {
 	end := fmt.Sprintf("If node %s stays silent, %s loses its lease at %s, in %s.",
 		s.Lease.Node, s.Lease.Holder, formatTime(s.EndsAt), coordinator.RoundForDisplay(s.EndsAt.Sub(x.Now)))
 	at := formatTime(s.DecidedAt)
+	aftermath := s.Aftermath.DescribeScope()
+	if s.Aftermath == AftermathTimed {
+		aftermath += " at " + at + " (reopen_after)"
+	}
 	return slices.Concat(
-		[]string{end + " " + s.describeAftermath()},
+		[]string{end + " " + aftermath + "."},
 		describeJobs("Jobs that start at "+at, s.Queue.Granted),
 		describeJobs("Jobs that fail at "+at+", unless they have --patient", s.Queue.Parked),
 		describeJobs("Jobs that fail by "+at, s.Queue.Failed),
 		describeJobs("Jobs that keep waiting", s.Queue.Waiting),
 	)
-}
-
-func (s *SilenceForecast) describeAftermath() string {
-	switch s.Aftermath {
-	case AftermathOpen:
-		return "The scope stays open."
-	case AftermathReset:
-		return "The scope is then blocked until it has been reset."
-	case AftermathTimed:
-		return "The scope is then blocked, and reopens by itself at " + formatTime(s.DecidedAt) + " (reopen_after)."
-	case AftermathBlocked:
-	}
-	return "The scope is then blocked until an operator has checked what the holder left behind."
 }
 
 // describeJobs returns one sentence, or none if there is no waiter.
