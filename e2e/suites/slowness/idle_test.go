@@ -30,9 +30,10 @@ type writes struct {
 	commits int
 }
 
-// The limits are what release 0.6 writes in idleLength, plus the spread between runs.
+// The limits lie a little above the most that release 0.6 wrote in three runs. On Postgres that was 738 kB of the
+// authority, 16 kB of the sidecar, 81 kB of WAL and 278 commits. The embedded authority wrote 1,508 kB.
 var (
-	idleLimitsOnPostgres = writes{authority: 780, sidecar: 50, wal: 90, commits: 260}
+	idleLimitsOnPostgres = writes{authority: 780, sidecar: 50, wal: 90, commits: 290}
 	idleLimitsEmbedded   = writes{authority: 1600, sidecar: 50}
 )
 
