@@ -16,7 +16,7 @@ const echoEvery = 250 * time.Millisecond
 var ErrNoEcho = errors.New("notices are sent and none arrives")
 
 // Echo sends empty notices until this replica hears one. When ctx ends first, it returns ErrNoEcho,
-// or the error of sending if no notice was sent. It returns nil where there are no notices.
+// or the error of a notice that was not sent. It returns nil where there are no notices.
 // Calls must not overlap.
 func (f *Notifier) Echo(ctx context.Context) error {
 	if f.cfg.Notices == nil {
@@ -30,9 +30,12 @@ func (f *Notifier) Echo(ctx context.Context) error {
 	defer timer.Stop()
 	var failure error
 	for {
-		if err := f.cfg.Notices.Notify(ctx, []string{echoText}); err == nil {
+		err := f.cfg.Notices.Notify(ctx, []string{echoText})
+		switch {
+		case failure == nil && err == nil:
 			failure = ErrNoEcho
-		} else if failure == nil {
+			signalOnce(f.storeResponds) // After an outage, the listener may still wait for its next attempt.
+		case failure == nil, err != nil && ctx.Err() == nil:
 			failure = err
 		}
 		select {
@@ -46,10 +49,10 @@ func (f *Notifier) Echo(ctx context.Context) error {
 	}
 }
 
-// signalEcho never blocks.
-func (f *Notifier) signalEcho() {
+// signalOnce never blocks.
+func signalOnce(to chan<- struct{}) {
 	select {
-	case f.echoes <- struct{}{}:
+	case to <- struct{}{}:
 	default:
 	}
 }

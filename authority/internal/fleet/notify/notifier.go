@@ -49,6 +49,8 @@ type Notifier struct {
 	cfg     Config
 	metrics *metrics
 	echoes  chan struct{} // of capacity 1: the text of Echo was heard
+	// storeResponds has the capacity 1. It ends the pause before the next attempt to listen.
+	storeResponds chan struct{}
 
 	mu      sync.Mutex
 	pending map[string]decide.Moved // by session
@@ -57,7 +59,14 @@ type Notifier struct {
 
 // New returns a Notifier. It does nothing until Run is called.
 func New(cfg Config) *Notifier {
-	return &Notifier{cfg: cfg, metrics: newMetrics(cfg.Metrics), pending: map[string]decide.Moved{}, due: make(chan struct{}, 1), echoes: make(chan struct{}, 1)}
+	return &Notifier{
+		cfg:           cfg,
+		metrics:       newMetrics(cfg.Metrics),
+		pending:       map[string]decide.Moved{},
+		due:           make(chan struct{}, 1),
+		echoes:        make(chan struct{}, 1),
+		storeResponds: make(chan struct{}, 1),
+	}
 }
 
 // Moved notifies the nodes that are connected here, and queues a notice to the other replicas for
@@ -135,13 +144,19 @@ func (f *Notifier) listenWithRetry(ctx context.Context) {
 		f.metrics.lost.Inc()
 		wait := pause.NextBackOff()
 		f.cfg.Log.Warn("no notices from other replicas: nodes learn of changes with their next heartbeat", zap.Duration("retry_in", wait), zap.Error(err))
-		_ = clock.Wait(ctx, f.cfg.Clock, wait) // the loop ends with ctx
+		timer := f.cfg.Clock.NewTimer(wait)
+		select {
+		case <-timer.C():
+		case <-f.storeResponds:
+		case <-ctx.Done():
+		}
+		timer.Stop()
 	}
 }
 
 func (f *Notifier) handleNotice(text string) {
 	if text == echoText {
-		f.signalEcho()
+		signalOnce(f.echoes)
 		return
 	}
 	moved, err := decodeNotice(text)
