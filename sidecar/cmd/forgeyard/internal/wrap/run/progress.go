@@ -50,7 +50,7 @@ type waitProgress struct {
 	repeatAt   boottime.Instant // the next line is due, whatever it says
 	drawn      int              // number of status lines on the terminal
 
-	hasPrintedStoreFailure bool
+	printedStoreFailure string
 }
 
 // redrawInterval is the time between two updates of the status lines. The first line waits as
@@ -108,10 +108,10 @@ func (p *waitProgress) handleEvent(e client.Event) {
 // printStoreFailureOnce prints nothing for a run without --wait, which gets the cause in its error.
 func (p *waitProgress) printStoreFailureOnce(e client.Event) {
 	isWaiting := p.request.wait > 0 && e.State != ownership.Unowned
-	if e.StoreFailure == "" || !isWaiting || p.hasPrintedStoreFailure {
+	if e.StoreFailure == "" || !isWaiting || p.printedStoreFailure != "" {
 		return
 	}
-	p.hasPrintedStoreFailure = true
+	p.printedStoreFailure = e.StoreFailure
 	p.clearStatusLines()
 	fmt.Fprintln(p.out, plaintext.Visible(fmt.Sprintf("forgeyard: %s cannot be granted yet: %s", p.request, e.StoreFailure)))
 }

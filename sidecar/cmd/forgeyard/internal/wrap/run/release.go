@@ -72,7 +72,9 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	for {
 		select {
 		case why := <-obstacle:
-			r.app.Say("the release waits: %s", why)
+			if why != r.printedStoreFailure {
+				r.app.Say("the release waits: %s", why)
+			}
 		case err := <-released:
 			r.releaseErr = err
 			if h.LostBeforeRelease() != nil { // the last line tells that

@@ -77,23 +77,25 @@ type scopeRun struct {
 	sshFolder      sshmux.Folder
 	mayShareSSH    bool // ssh may share connections with the confined job around this run
 	status         Status
-	job            ownership.Job           // that it asks for; empty: it has inherited none
-	parent         string                  // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket    string                  // see wrap.OuterSocket
-	killed         bool                    // the command, because the hold had ended
-	cancelled      bool                    // the last command was told to end while it ran
-	hasTimedOut    bool                    // only a timeout inside the command has done that
-	crashed        bool                    // it has exited by itself as if killed, and could only act through the sidecar
-	hasBypassed    bool                    // it has not succeeded, and may have acted beside the sidecar
-	wasUnconfirmed bool                    // it was told to end, because its lease was about to
-	cancelTimes    []time.Time             // at which it, or a part of it, was told to end
-	killedAt       time.Time               // at which somebody else has killed it; zero: nobody has
-	result         lease.JobResult         // for the history of the scope
-	unkept         error                   // why the release has made no keep, if the sidecar has said so
-	releaseErr     error                   // of the release
-	releaseFile    atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
-	checker        checker
-	grace          wrap.GraceWait // before the start of the command
+	job            ownership.Job   // that it asks for; empty: it has inherited none
+	parent         string          // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket    string          // see wrap.OuterSocket
+	killed         bool            // the command, because the hold had ended
+	cancelled      bool            // the last command was told to end while it ran
+	hasTimedOut    bool            // only a timeout inside the command has done that
+	crashed        bool            // it has exited by itself as if killed, and could only act through the sidecar
+	hasBypassed    bool            // it has not succeeded, and may have acted beside the sidecar
+	wasUnconfirmed bool            // it was told to end, because its lease was about to
+	cancelTimes    []time.Time     // at which it, or a part of it, was told to end
+	killedAt       time.Time       // at which somebody else has killed it; zero: nobody has
+	result         lease.JobResult // for the history of the scope
+	// printedStoreFailure is the cause that the wait has printed, which the release does not repeat.
+	printedStoreFailure string
+	unkept              error                   // why the release has made no keep, if the sidecar has said so
+	releaseErr          error                   // of the release
+	releaseFile         atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
+	checker             checker
+	grace               wrap.GraceWait // before the start of the command
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -310,6 +312,7 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 		answers <- answer{h, err}
 	}()
 	p := r.newProgress()
+	defer func() { r.printedStoreFailure = p.printedStoreFailure }()
 	defer func() { p.finishOutput(err == nil) }()
 	defer r.checker.cancelRequest(ctx)
 	interrupted := false
