@@ -31,7 +31,7 @@ var rows = []row{
 		injector: func(m *team) injector { return slowName{server: m.names, name: authorityHost, link: m.nodeLink} },
 	},
 	{
-		name: "database-name", onPostgres: true, steps: lookupSteps, cause: nodehealth.Unreachable,
+		name: "database-name", onPostgres: true, steps: lookupSteps, cause: nodehealth.StoreFailure,
 		injector: func(m *team) injector { return slowName{server: m.names, name: databaseHost, link: m.databaseLink} },
 	},
 	{
@@ -43,7 +43,7 @@ var rows = []row{
 		injector: func(m *team) injector { return slowLink{m.nodeLink} },
 	},
 	{
-		name: "database-network", onPostgres: true, steps: responseSteps, cause: nodehealth.Unreachable, stallStopsRenewals: true,
+		name: "database-network", onPostgres: true, steps: responseSteps, cause: nodehealth.StoreFailure, stallStopsRenewals: true,
 		injector: func(m *team) injector { return slowLink{m.databaseLink} },
 	},
 	{
@@ -51,15 +51,15 @@ var rows = []row{
 		injector: newSlowSyncs,
 	},
 	{
-		name: "postgres-commits", onPostgres: true, disk: postgresDisk, steps: responseSteps, cause: nodehealth.Unreachable, stallStopsRenewals: true,
+		name: "postgres-commits", onPostgres: true, disk: postgresDisk, steps: responseSteps, cause: nodehealth.StoreFailure, stallStopsRenewals: true,
 		injector: newSlowSyncs,
 	},
 	{
-		name: "sqlite-commits", disk: replicaDisk, steps: responseSteps, cause: nodehealth.Unreachable, stallStopsRenewals: true,
+		name: "sqlite-commits", disk: replicaDisk, steps: responseSteps, cause: nodehealth.StoreFailure, stallStopsRenewals: true,
 		injector: newSlowSyncs,
 	},
 	{
-		name: "postgres-pool", onPostgres: true, steps: responseSteps, cause: nodehealth.Unreachable,
+		name: "postgres-pool", onPostgres: true, steps: responseSteps, cause: nodehealth.StoreFailure,
 		injector: newBusyPool,
 	},
 }
