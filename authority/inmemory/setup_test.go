@@ -81,6 +81,10 @@ func (s session) release(l *lease.Lease) {
 func (w *world) second(s session) {
 	w.clock.Advance(time.Second)
 	s.at.Sweep(w.t.Context())
-	_, _, err := s.at.Nodes.Heartbeat(w.t.Context(), s.caller, lease.Beat{Session: s.id, Nonce: "nonce"}, 0)
-	require.NoError(w.t, err)
+	s.renewSession()
+}
+
+func (s session) renewSession() {
+	_, _, err := s.at.Nodes.Heartbeat(s.t.Context(), s.caller, lease.Beat{Session: s.id, Nonce: "nonce"}, 0)
+	require.NoError(s.t, err)
 }

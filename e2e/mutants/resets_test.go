@@ -6,7 +6,21 @@ import "testing"
 func resetGuards() []mutant {
 	const due, healing, keep = "shared/lease/service.go", "shared/lease/reset.go", "shared/lease/keep.go"
 	const unlisted = "authority/internal/engine/decide/reset.go"
+	const (
+		deadHost  = "shared/lease/deadhost.go"
+		hostWatch = "authority/internal/fleet/resethooks/hostwatch.go"
+		sweeper   = "authority/internal/replica/sweeper/deadhosts.go"
+		hostTests = "./authority/inmemory -run=TestDeadHost"
+	)
 	return []mutant{
+		{"the device of a dead host is not granted", deadHost, `if standInID != "" &&`, "if false &&", story("device-of-a-dead-host")},
+		{"the return of a host quarantines nothing", deadHost, " || c.hasLostHost()", "", story("device-held-while-its-host-is-dead")},
+		{"a dead host closes no held device", deadHost, " && len(c.Leases) == 0", "", hostTests},
+		{"a dead host closes no reserved device", deadHost, "r.Kind != reservation.Freeze &&", "r.Kind == reservation.Drain &&", hostTests},
+		{"a dead host closes no device of another site", deadHost, " || f.Barred(c.Scope.Scope.String(), false) != nil", "", hostTests},
+		{"a host that restarts is not dead", hostWatch, "max(hostTimeout, s.TTL)", "s.TTL / 2", story("device-outlasts-an-outage")},
+		{"a host is not dead after an outage", hostWatch, " || w.observedAt.Sub(w.watchedSince) < hostTimeout", "", hostTests},
+		{"an authority that no node reaches closes no device", sweeper, "c.hosts.WasAuthorityReachable() && ", "", story("device-outlasts-an-outage")},
 		{"FC-82: a lift during a data loss is followed by a reset", due, "c.Scope.State == Blocked && !c.Scope.wasGranted()", "false", storyBreaks("device-undrained-during-a-data-loss", "FC-82")},
 		{"a use without a hook needs a reset", due, "return l.isTouchedSinceReset(how.hook)", "return false", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},
 		{"a reopening is no reset", due, "l.Purpose == Reconcile && c.Scope.State != Open", "l.Purpose == Reconcile", storyBreaks("device-reopened-after-a-failed-reset", "FC-82")},

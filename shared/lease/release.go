@@ -202,7 +202,7 @@ func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) 
 		ch = rec.recordSuccess(r.Ordinal, r.Epoch)
 		ch.Audit = f.auditRecordedOrdinal(by, rec, l)
 	}
-	isRetried := p.ResetHook == HealingHook && (rec.State == Blocked || isOpenOrUnsettled)
+	isRetried := p.retriesReset(c) && (rec.State == Blocked || isOpenOrUnsettled)
 	hasFailedLast := r.ResetFailed != "" && (isOpenOrUnsettled || r.Epoch >= rec.Epoch)
 	if hasFailedLast && !isRetried && rec.State != Quarantined {
 		ch = ch.merge(f.recordLateResetFailure(p, c.Apply(ch), by, r))

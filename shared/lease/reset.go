@@ -263,7 +263,8 @@ func CountFailedResets(unsettled []Lease) int {
 // recordFailedReset leaves the scope blocked for another attempt, or quarantines it. l has ended in c.
 func (f Facts) recordFailedReset(p Policy, c Case, l Lease, why string) Change {
 	by := "node " + l.Node
-	if p.ResetHook != HealingHook || c.Scope.State == Quarantined {
+	isRetried := p.retriesReset(c) || l.HasLostHost()
+	if !isRetried || c.Scope.State == Quarantined {
 		return f.quarantineAfterFailedReset(c, by, why)
 	}
 	earlier := CountFailedResets(c.Unsettled)

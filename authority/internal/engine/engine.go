@@ -252,7 +252,9 @@ func (e *Engine) submitCommand(ctx context.Context, c decide.Command) *call {
 func (e *Engine) Restrictions() *Restrictions { return e.restrictions }
 
 // JudgeStore says how the store serves the commands and heartbeats of this replica. It does not block.
-func (e *Engine) JudgeStore() storehealth.Status { return e.storeHealth.JudgeStore(e.opts.Clock.Boot()) }
+func (e *Engine) JudgeStore() storehealth.Status {
+	return e.storeHealth.JudgeStore(e.opts.Clock.Boot())
+}
 
 // Queued is how many commands wait for the writer.
 func (e *Engine) Queued() int { return len(e.commands) }

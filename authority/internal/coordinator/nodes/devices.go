@@ -285,23 +285,24 @@ func (c *Coordinator) readDevicesToCheck(ctx context.Context, devices []scope.Sc
 	return out, nil
 }
 
-// dropPostponedResets removes the blocked scopes whose healing hook must wait: for the pause after a failure,
+// dropPostponedResets removes the blocked scopes whose retry must wait: for the pause after a failure,
 // for the end of a drain, or for the end of another lease. Other refusals are left for the node to log.
 func (c *Coordinator) dropPostponedResets(ctx context.Context, blocked []lease.Record) ([]lease.Record, error) {
-	var healing []scope.Scope
+	var mayBeRetried []scope.Scope
 	for _, r := range blocked {
-		if c.hasHealingHook(r.Scope) {
-			healing = append(healing, r.Scope)
+		if c.hasHealingHook(r.Scope) || c.core.Inventory().Find(r.Scope) != nil { // a device may have lost its host
+			mayBeRetried = append(mayBeRetried, r.Scope)
 		}
 	}
-	cases, err := c.readCases(ctx, healing)
+	cases, err := c.readCases(ctx, mayBeRetried)
 	if err != nil {
 		return nil, fmt.Errorf("list scopes to reset: %w", err)
 	}
 	isPostponed := map[scope.Scope]bool{}
 	for _, found := range cases {
 		refusal, _ := c.admitReset(found)
-		isPostponed[found.Scope.Scope] = refusal.Code == lease.Busy || refusal.Closed()
+		isRetried := c.hasHealingHook(found.Scope.Scope) || lease.CountFailedResets(found.Unsettled) > 0
+		isPostponed[found.Scope.Scope] = isRetried && (refusal.Code == lease.Busy || refusal.Closed())
 	}
 	return slices.DeleteFunc(blocked, func(r lease.Record) bool { return isPostponed[r.Scope] }), nil
 }

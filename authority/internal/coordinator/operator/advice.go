@@ -349,8 +349,9 @@ func adviseCleaning(x Explanation) []string {
 	}
 	out := []string{fmt.Sprintf("Node %s has been %s since %s, with epoch %d.", h.Node, activity, formatTime(h.Since), h.Epoch)}
 	out = append(out, describeSidecarReport(x)...)
-	if x.Policy.ResetHook == lease.HealingHook {
-		return append(out, "Wait for the reset hook: the scope is free if the hook succeeds. A failure is retried, and only the last one quarantines the scope.")
+	hasLostHost := x.Reset != nil && x.Reset.hasLostHost
+	if x.Policy.ResetHook == lease.HealingHook || hasLostHost {
+		return append(out, "Wait for the reset hook: the scope is free if the hook succeeds. A failure is retried.")
 	}
 	return append(out, "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")
 }

@@ -36,6 +36,8 @@ type Reset struct {
 	// isDelayed is true if the present or next run starts more than maxResetPause after the scope was blocked.
 	// Unlike IsOverdue, it stays true until the scope opens.
 	isDelayed bool
+	// hasLostHost is true if all nodes with the hook were dead at some time since the last reset.
+	hasLostHost bool
 }
 
 // ResetFacts are the records of one scope from which its Reset follows.
@@ -65,6 +67,7 @@ func (f ResetFacts) DeriveReset() *Reset {
 		return nil
 	}
 	r := &Reset{Failures: lease.CountFailedResets(f.Unsettled)}
+	r.hasLostHost = slices.ContainsFunc(f.Unsettled, lease.Lease.HasLostHost)
 	runStart := f.Now
 	if at := slices.IndexFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Clean }); at >= 0 {
 		r.Node = f.Held[at].Node
@@ -114,6 +117,8 @@ func (r *Reset) String() string {
 		return failed + ", and is still retried: " + r.LastFailure
 	case r.IsOverdue && r.Failures > 0:
 		return failed + ", and the retries are overdue: " + r.LastFailure
+	case r.IsOverdue && r.hasLostHost:
+		return "its reset is overdue, because its host was down"
 	case r.IsOverdue:
 		return "its reset is overdue"
 	case r.IsStopped:

@@ -18,7 +18,7 @@ const (
 	StepAwaitReset    Step = "await-reset"    // a reset hook takes the scope
 	StepAwaitReports  Step = "await-reports"  // the report of a node is due, or the pause after a data loss is not over
 	StepUndrain       Step = "undrain"        // a drain stops the retries of a reset
-	StepRepairDevice  Step = "repair-device"  // the reset keeps failing, and is still retried
+	StepRepairDevice  Step = "repair-device"  // the reset keeps failing or its host is down, and it is still retried
 	StepResetByHand   Step = "reset-by-hand"  // no hook is expected to reset the scope
 	StepEndQuarantine Step = "end-quarantine" // the scope needs a repair, and then a reopening
 	StepCheckProvider Step = "check-provider" // work of a former holder may still run
@@ -139,7 +139,7 @@ func (f ClosureFacts) findStep(c Closure) Step {
 		return StepAwaitReports
 	case c.Reset == nil:
 		return StepCheckProvider
-	case c.Reset.IsFailing:
+	case c.Reset.IsFailing, c.Reset.IsOverdue && c.Reset.hasLostHost:
 		return StepRepairDevice
 	case !c.Reset.IsAutomatic:
 		return StepResetByHand

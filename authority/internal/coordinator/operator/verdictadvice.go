@@ -59,7 +59,7 @@ func (c Closure) describeStatus() []string {
 		out = append(out, "No job gets the scope: "+c.Reset.String())
 	case StepRepairDevice:
 		out = append(out, "No job gets the scope: "+c.Reset.String())
-		out = append(out, "Repair it. It returns to service when a retry succeeds, and waiting jobs keep their positions")
+		out = append(out, "Repair it or its host. It returns to service when a retry succeeds, and waiting jobs keep their positions")
 	case StepResetByHand:
 		if c.Reset.IsOverdue {
 			out = append(out, "The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar")

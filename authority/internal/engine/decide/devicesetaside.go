@@ -118,6 +118,9 @@ func describeLongBlock(f lease.Facts, p lease.Policy, c lease.Case) string {
 	if lease.CountFailedResets(c.Unsettled) > 0 {
 		return "its reset has failed, and is retried"
 	}
+	if slices.ContainsFunc(c.Unsettled, lease.Lease.HasLostHost) {
+		return "its host was down"
+	}
 	due := findResetDeadline(c.Unsettled)
 	isLate := !f.Now.Before(due)
 	if len(c.Leases) > 0 { // a reset that has begun late stays late, until the device opens

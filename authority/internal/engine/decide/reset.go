@@ -140,6 +140,14 @@ func OpenWithoutHook(s scope.Scope) Action {
 	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.OpenWithoutHook}
 }
 
+// RecordDeadHost applies lease.Facts.RecordDeadHost to a device.
+func RecordDeadHost(s scope.Scope, standInID string) Action {
+	rule := func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+		return f.RecordDeadHost(p, c, standInID), lease.Answer{Code: lease.Done}
+	}
+	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: rule}
+}
+
 // DescribeMissedReset says why an open scope needs a reset that no lease of this site has asked for, or returns "".
 func DescribeMissedReset(f lease.Facts, rec lease.Record) string {
 	switch {

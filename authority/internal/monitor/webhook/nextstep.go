@@ -30,7 +30,7 @@ func (s *Sender) addNextStep(ctx context.Context, m *message, ev *event, view st
 	command := c.Checklist().Command(r)
 	switch step := c.Verdict.Step; {
 	case step == operator.StepRepairDevice:
-		m.NextStep = "An operator repairs the device. It returns to service when a retry of its reset succeeds"
+		m.NextStep = "An operator repairs the device or its host. It returns to service when a retry of its reset succeeds"
 	case step == operator.StepAwaitTime:
 		m.NextStep = "It reopens by itself in about " + c.ReopensIn.String() + " (reopen_after)"
 	case c.Cause == operator.CauseResetting:

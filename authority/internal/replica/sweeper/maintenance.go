@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -33,6 +34,9 @@ type Maintenance struct {
 	counted           map[lease.ScopeState]int       // in the pages of watched so far
 	nextHookCheck     map[blockedAt]boottime.Instant // when openScopesWithoutHook checks a scope again
 	timedBlocks       blockWatches
+
+	hosts         resethooks.HostWatch
+	nextHostCheck boottime.Instant
 
 	queuesCheckedUnder  deviceTerms // see recheckDeviceQueues
 	sweepsWithoutSearch int         // that breakDeadlock still skips
@@ -99,6 +103,9 @@ func (c *Maintenance) probeWork(ctx context.Context) fullstore.Work {
 // doProbedWork runs the steps of a sweep that can find something.
 func (c *Maintenance) doProbedWork(ctx context.Context, work fullstore.Work) error {
 	var errs []error
+	if work.HasResetHooks {
+		errs = append(errs, c.watchDeviceHosts(ctx))
+	}
 	if work.HasRefusedNodes {
 		errs = append(errs, c.disconnectRefusedNodes(ctx))
 	}
