@@ -87,9 +87,9 @@ func (l *randomLab) submitJob(devices int) {
 	require.Contains(l.t, []lease.Code{lease.Acquired, lease.Queued}, s.acquireAsGiven(r).Code)
 }
 
-// endOldestJob releases the devices of the job that has run for longest on a host.
+// endOldestJob releases the devices of the job that has run for longest on a host, and does not wait for more.
 func (l *randomLab) endOldestJob(s session) {
-	leases := s.set().Leases
+	leases := slices.DeleteFunc(s.set().Leases, func(held lease.Lease) bool { return s.isWaiting(held.Holder.ID) })
 	if len(leases) == 0 {
 		return
 	}
@@ -181,12 +181,16 @@ func (l *randomLab) claimGrants() {
 	}
 }
 
-// checkSetAside lets the rechecks pass, and compares the view and the grants with the rule.
-func (l *randomLab) checkSetAside() {
+func (l *randomLab) passRechecks() {
 	l.claimGrants()
 	for range 3 {
 		l.passSeconds(1, l.connect(l.hosts[0]), l.connect(l.hosts[1]))
 	}
+}
+
+// checkSetAside lets the rechecks pass, and compares the view and the grants with the rule.
+func (l *randomLab) checkSetAside() {
+	l.passRechecks()
 	idle := map[deviceGroup]int{}
 	kept := map[deviceGroup]int{}
 	inService := map[deviceGroup]int{}
@@ -231,6 +235,26 @@ func (l *randomLab) takeRandomStep() {
 	}
 }
 
+// requireNoStarvation takes steps until all present waiters are granted.
+func (l *randomLab) requireNoStarvation(takeStep func(host session)) {
+	old := l.listWaiters()
+
+	// Small jobs keep coming, and would take every device that is not set aside.
+	isOld := func(w waitqueue.Waiter) bool {
+		return slices.ContainsFunc(old, func(o waitqueue.Waiter) bool { return o.ID == w.ID })
+	}
+	for step := 0; slices.ContainsFunc(l.listWaiters(), isOld); step++ {
+		require.Less(l.t, step, 200, "a job starves")
+		l.submitJob(1)
+		takeStep(l.hosts[step%2])
+	}
+	for _, w := range old {
+		place, err := l.replicas[0].Nodes.Waiting(l.t.Context(), inmemory.Caller{Node: w.Node}, w.Session, w.ID)
+		require.NoError(l.t, err)
+		require.Equal(l.t, waitqueue.Granted, place.Waiter.State, "job %s", w.Holder.ID)
+	}
+}
+
 func TestSetAside_FollowsTheRuleAndStarvesNoRandomJob(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(12) {
@@ -242,23 +266,59 @@ func TestSetAside_FollowsTheRuleAndStarvesNoRandomJob(t *testing.T) {
 				l.checkSetAside()
 			}
 			l.endOutages()
-			old := l.listWaiters()
-
-			// Small jobs keep coming, and would take every device that is not set aside.
-			isOld := func(w waitqueue.Waiter) bool {
-				return slices.ContainsFunc(old, func(o waitqueue.Waiter) bool { return o.ID == w.ID })
-			}
-			for step := 0; slices.ContainsFunc(l.listWaiters(), isOld); step++ {
-				require.Less(t, step, 200, "a job starves")
-				l.submitJob(1)
-				l.endOldestJob(l.hosts[step%2])
+			l.requireNoStarvation(func(s session) {
+				l.endOldestJob(s)
 				l.checkSetAside()
+			})
+		})
+	}
+}
+
+// askForMore lets the programs among the running jobs ask for further devices. A program asks only for models
+// that sort before all that it holds, so only a kept device can cause a deadlock.
+func (l *randomLab) askForMore(s session) {
+	held := map[string][]string{}
+	for _, granted := range s.set().Leases {
+		held[granted.Holder.ID] = append(held[granted.Holder.ID], granted.Scope.Name())
+	}
+	for _, job := range slices.Sorted(maps.Keys(held)) {
+		lowest := groupOfDevice(slices.Min(held[job])).model
+		choices := map[string][][]string{"b": {{"a"}}, "o": {{"a"}, {"b"}, {"a", "b"}, {"b", "b"}}}[lowest]
+		if len(choices) == 0 || s.isWaiting(job) || l.dice.IntN(2) == 0 {
+			continue
+		}
+		a := l.connect(s).acquireWhileHolding(job, held[job], choices[l.dice.IntN(len(choices))]...)
+		require.Contains(l.t, []lease.Code{lease.Acquired, lease.Queued}, a.Code, a.Detail)
+	}
+}
+
+func (s session) isWaiting(job string) bool {
+	return slices.ContainsFunc(s.set().Waiters, func(w waitqueue.Waiter) bool { return w.Holder.ID == job })
+}
+
+// runProgramsForAStep ends one job on a host, after the programs have asked and the rechecks have passed.
+func (l *randomLab) runProgramsForAStep(s session) {
+	l.askForMore(s)
+	l.passRechecks()
+	isRunning := func(held lease.Lease) bool {
+		return !l.hosts[0].isWaiting(held.Holder.ID) && !l.hosts[1].isWaiting(held.Holder.ID)
+	}
+	leases := slices.Concat(l.hosts[0].set().Leases, l.hosts[1].set().Leases)
+	require.True(l.t, len(l.listWaiters()) == 0 || slices.ContainsFunc(leases, isRunning), "all jobs wait for each other")
+	l.endOldestJob(s)
+}
+
+func TestSetAside_DeadlocksAndStarvesNoProgramThatHoldsADevice(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(24) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			l := newRandomLab(t, seed)
+			for range 30 {
+				l.submitJob(1 + l.dice.IntN(3))
+				l.runProgramsForAStep(l.pickHost())
 			}
-			for _, w := range old {
-				place, err := l.replicas[0].Nodes.Waiting(t.Context(), inmemory.Caller{Node: w.Node}, w.Session, w.ID)
-				require.NoError(t, err)
-				require.Equal(t, waitqueue.Granted, place.Waiter.State, "job %s", w.Holder.ID)
-			}
+			l.requireNoStarvation(l.runProgramsForAStep)
 		})
 	}
 }

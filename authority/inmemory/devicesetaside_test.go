@@ -185,3 +185,52 @@ func TestSetAside_MakesALaterGrantLockOnlyTheKeptDevice(t *testing.T) {
 	grant := func() { require.Equal(t, lease.Acquired, s.acquireDevices("smoke", 0, "z").Code) }
 	require.Equal(t, 2, c.countLocks(grant))
 }
+
+// acquireWhileHolding asks for any device of each model, from a process that holds the named devices.
+func (s session) acquireWhileHolding(job string, held []string, models ...string) lease.Answer {
+	r := s.deviceRequest(job, time.Hour, models...)
+	for _, name := range held {
+		r.HeldDevices = append(r.HeldDevices, "acme/device:"+name)
+	}
+	return s.acquireAsGiven(r)
+}
+
+// startLabWithKeptBoard keeps b1 for a job that waits for o1. The instruments o1 and p1 are held.
+func startLabWithKeptBoard(t *testing.T) (*world, session) {
+	w := newWorld(t)
+	s := w.register(w.start(labOf("b1", "o1", "p1")), "lab")
+	s.holdDevice("o1", inmemory.Acquisition{Lineage: "outer"})
+	s.holdDevice("p1", toWork)
+	s.acquireDevices("both", time.Hour, "b", "o")
+	w.passRecheck(s)
+	return w, s
+}
+
+func TestKeptDevice_GoesToTheProcessThatItsJobWaitsFor(t *testing.T) {
+	t.Parallel()
+	w, s := startLabWithKeptBoard(t)
+	s.fillQueueHeads("b")
+	w.clock.Advance(time.Millisecond)
+	require.Equal(t, lease.Acquired, s.acquireWhileHolding("test", []string{"o1"}, "b").Code)
+}
+
+func TestKeptDevice_GoesToAnotherProcessOnlyInACycle(t *testing.T) {
+	t.Parallel()
+	w, s := startLabWithKeptBoard(t)
+	s.acquireWhileHolding("other", []string{"p1"}, "b")
+	w.passRecheck(s)
+	require.Equal(t, operator.DeviceKept, s.readStates()["b1"])
+
+	s.acquireWhileHolding("awaited", []string{"o1"}, "p")
+	w.passRecheck(s)
+	require.Equal(t, "other", s.holders()["b1"])
+}
+
+func TestKeptDevice_GoesToANestedJobOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	w, s := startLabWithKeptBoard(t)
+	remote := w.register(s.at, "remote")
+	r := remote.deviceRequest("inner", time.Hour, "b")
+	r.Lineage = "outer/inner"
+	require.Equal(t, lease.Acquired, remote.acquireAsGiven(r).Code)
+}

@@ -71,13 +71,15 @@ type Waiter struct {
 	OneJob bool `json:"one_job,omitempty"`
 
 	// Devices has an entry for each device that the authority is to choose; see AsksForDevices. The grant
-	// fills in their scopes. Only such a request has the next three fields, which are set when it arrives.
+	// fills in their scopes. Only such a request has the next four fields, which are set when it arrives.
 	Devices []DeviceAsk `json:"devices,omitempty"`
 	// Enclosed says that its job runs inside the hold of a device, as its sidecar knows.
 	Enclosed bool `json:"enclosed,omitempty"`
 	// Nested says that its operation had a lease whose holder may wait for it. It may then take a device that
 	// is set aside for an earlier waiter, which could otherwise wait for ever.
 	Nested bool `json:"nested,omitempty"`
+	// HeldDevices are the devices that its process held, as its sidecar knows. They count with or without a lineage.
+	HeldDevices []scope.Scope `json:"held_devices,omitempty"`
 	// SessionTTL is the ttl of Session, which the policy of a device must allow. Zero: it is not checked yet.
 	SessionTTL time.Duration `json:"session_ttl,omitempty"`
 

@@ -191,6 +191,9 @@ type AcquireCommand struct {
 	MissedTurn bool // its caller has left a grant unclaimed, so it queues at the end
 	Enclosed   bool // it asks for any device, from inside the hold of another one
 	OneJob     bool // as in Config
+
+	// HeldDevices are the devices that its process holds, if it asks for any device.
+	HeldDevices []scope.Scope
 }
 
 // LeaseAsk is a scope request with the id that its lease will have.

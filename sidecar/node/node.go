@@ -107,7 +107,12 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	}
 	n.queue = queue{Node: n, cancelling: map[string]bool{}}
 	n.former = formerRequests{Node: n, byID: map[string]WaitingRecord{}, byCommand: map[string]string{}, leases: map[string]bool{}}
-	n.sharing = sharing{Node: n, byLineage: map[lineageKey]holdSet{}}
+	n.sharing = sharing{
+		Node:           n,
+		byLineage:      map[lineageKey]holdSet{},
+		devicesByOwner: map[Binding]holdSet{},
+		deviceOwners:   map[*hold]Binding{},
+	}
 	n.turns = turns{Node: n, byOccupant: map[*hold]holdSet{}, byEnclosing: map[ownership.Key]holdSet{}, unconfirmed: holdSet{}}
 	n.claims = claims{Node: n, unopened: holdSet{}}
 	n.limits = limits{Node: n, pending: holdSet{}}

@@ -271,7 +271,10 @@ func (n *requests) sendAttempt(r *request) {
 	c.Waited += n.now.Boot.Sub(r.startedAt)
 	c.Heir = r.Heir || r.asHeir
 	c.MissedTurn = r.missedTurn
-	c.Enclosed = r.Labels != "" && n.sharing.isInsideDeviceHold(r)
+	if r.Labels != "" {
+		c.Enclosed = n.sharing.isInsideDeviceHold(r)
+		c.HeldDevices = n.sharing.listHeldDevices(r)
+	}
 	c.CheckFor = n.describeCheckedJob(r)
 	for _, h := range r.sent {
 		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})

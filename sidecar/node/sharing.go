@@ -15,6 +15,10 @@ import (
 type sharing struct {
 	*Node
 	byLineage map[lineageKey]holdSet
+
+	// devicesByOwner has the holds on devices, by the result of identifyOwner. deviceOwners is its inverse.
+	devicesByOwner map[Binding]holdSet
+	deviceOwners   map[*hold]Binding
 }
 
 // lineageKey is the lineage of a request, or of the lease that it shares, at one scope.
@@ -28,6 +32,7 @@ func (h *hold) lineageKeys() [2]lineageKey {
 }
 
 func (n *sharing) indexHold(h *hold) {
+	n.indexDeviceHold(h)
 	for _, k := range h.lineageKeys() {
 		if k.lineage != "" {
 			addToSet(n.byLineage, k, h)
@@ -36,6 +41,7 @@ func (n *sharing) indexHold(h *hold) {
 }
 
 func (n *sharing) unindexHold(h *hold) {
+	n.unindexDeviceHold(h)
 	for _, k := range h.lineageKeys() {
 		removeFromSet(n.byLineage, k, h)
 	}

@@ -315,6 +315,9 @@ func (j *Job) buildRequest() node.Start {
 	if whole := j.parent.lineageAtNode(); plan.Keyless && whole != "" {
 		r.Parent, r.Lineage = ownership.Key{}, whole+"/"+plan.Job
 	}
+	if plan.Unrelated {
+		r.Parent, r.Lineage = ownership.Key{}, plan.Job
+	}
 	around, _ := j.host.process.node.Held(r.Parent)
 	j.hasPresentedKey = around.Term.State == ownership.Owned
 	return node.Start{Request: r, Keys: keys}

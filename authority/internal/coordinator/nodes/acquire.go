@@ -52,6 +52,9 @@ type Acquisition struct {
 	Override  string        // the reason for overriding freezes; empty: they apply
 	GivesUp   []GiveUp      // ended when, and only when, the request is granted
 
+	// HeldDevices are the devices that its process holds. They are not part of the digest.
+	HeldDevices []string
+
 	// Options has all later options; add no field to Acquisition for one. The decisive ones are part of the digest.
 	Options lease.RequestOptions
 

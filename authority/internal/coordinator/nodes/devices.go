@@ -68,6 +68,7 @@ func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueu
 	w.Asks = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}
 	w.Enclosed = r.Enclosed
 	inv := c.core.Inventory()
+	w.HeldDevices = selectDevicesOfQueue(inv, queue, r.HeldDevices)
 	for i, text := range r.Any {
 		wanted, err := inventory.ParseSelector(text, inv.Pool(queue))
 		if err != nil {
@@ -82,6 +83,19 @@ func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueu
 		return w, &policy.InvalidError{Field: "any", Value: r.Any[0], Allowed: err.Error()}
 	}
 	return w, nil
+}
+
+// selectDevicesOfQueue returns each of the named devices once. No waiter of the queue can wait for the other names.
+func selectDevicesOfQueue(inv *inventory.Inventory, queue scope.Scope, names []string) []scope.Scope {
+	var devices []scope.Scope
+	for _, name := range names {
+		s, err := scope.Parse(name)
+		if err == nil && s.Tenant() == queue.Tenant() && inv.Find(s) != nil {
+			devices = append(devices, s)
+		}
+	}
+	slices.SortFunc(devices, scope.Scope.Compare)
+	return slices.Compact(devices)
 }
 
 // DrainDevice takes a device that the caller holds out of service, until an operator lifts the drain.

@@ -91,7 +91,7 @@ func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide 
 	}
 	offer := s.offerDevices(f, queue)
 	assigned := map[*inventory.Device]bool{} // to a waiter that will soon be granted
-	line := s.newDeviceLine(f)
+	line := s.newDeviceLine(f, waiting)
 	s.devices.lastLine = line
 	var passed []passedWaiter
 	isSkipped := func(w waitqueue.Waiter) bool { return !mustDecide(w) && !offer.fitsAnySelector(w) }

@@ -114,6 +114,10 @@ func (s *txState) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue.W
 	case wasStored:
 		return true
 	}
+	mayHaveSetAside := !s.isWholeQueueLoaded(w.Asks[0].Scope) || slices.ContainsFunc(waiting, waitqueue.Waiter.AsksForSeveralDevices)
+	if len(w.HeldDevices) > 0 && mayHaveSetAside { // it may take such a device, or let another process take one
+		return true
+	}
 	// The free list may lack a device for a new waiter, unless an earlier waiter would have taken that device.
 	return !slices.ContainsFunc(waiting, func(earlier waitqueue.Waiter) bool { return s.waitsLike(w, earlier) })
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -58,7 +59,8 @@ type laterFields struct {
 
 	UncheckedEnds map[int]string `json:"unchecked_ends,omitempty"` // by the position of the record among those of all commits
 
-	OneJob map[string]bool `json:"one_job,omitempty"` // like Options
+	OneJob      map[string]bool          `json:"one_job,omitempty"`      // like Options
+	HeldDevices map[string][]scope.Scope `json:"held_devices,omitempty"` // like Options
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
@@ -68,6 +70,7 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{},
 		UncheckedEnds: map[int]string{},
 		OneJob:        map[string]bool{},
+		HeldDevices:   map[string][]scope.Scope{},
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
@@ -77,6 +80,10 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		if w.OneJob {
 			later.OneJob[w.ID] = true
 			w.OneJob = false
+		}
+		if len(w.HeldDevices) > 0 {
+			later.HeldDevices[w.ID] = w.HeldDevices
+			w.HeldDevices = nil
 		}
 		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) {
 			if a.Selector != "" {
@@ -124,6 +131,7 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		w.Options = later.Options[w.ID]
 		w.OneJob = later.OneJob[w.ID]
+		w.HeldDevices = later.HeldDevices[w.ID]
 		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) { a.Selector = later.Selectors[a.Lease] })
 	})
 	l = l.mapEvidence(func(e *lease.Evidence) {

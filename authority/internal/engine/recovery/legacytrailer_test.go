@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -17,7 +19,11 @@ import (
 func isLaterField(path string) bool {
 	isOfEffect := strings.HasSuffix(path, ".effect.unknown_cause") || strings.Contains(path, ".effect.probe_plan.")
 	isOfWaiter := strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || path == "Commits.Changes.Waiters.devices.selector"
-	isSingle := path == "Commits.Changes.Scopes.unchecked_end" || path == "Commits.Changes.Waiters.one_job"
+	isSingle := slices.Contains([]string{
+		"Commits.Changes.Scopes.unchecked_end",
+		"Commits.Changes.Waiters.one_job",
+		"Commits.Changes.Waiters.held_devices",
+	}, path)
 	return isOfEffect || isOfWaiter || isSingle
 }
 
@@ -97,4 +103,13 @@ func TestCheckIn_HasOneJobInItsTrailer(t *testing.T) {
 	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", OneJob: true}}
 	text, _ := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
 	require.NotContains(t, text, "one_job")
+}
+
+func TestCheckIn_HasHeldDevicesInItsTrailer(t *testing.T) {
+	t.Parallel()
+	board, err := scope.Parse("acme/device:board")
+	require.NoError(t, err)
+	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", HeldDevices: []scope.Scope{board}}}
+	text, _ := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
+	require.NotContains(t, text, "held_devices")
 }

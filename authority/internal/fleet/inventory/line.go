@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -16,7 +17,12 @@ type Line struct {
 	rules     Rules
 	mayExpect ExpectFunc
 
+	// waiting has all waiters of the pass, also those that were not added yet.
+	waiting []waitqueue.Waiter
+
 	setAside map[*Device]waitqueue.Waiter
+	// waitsForWaiter has the ids of the waiters in setAside that lack a device which a waiting process holds.
+	waitsForWaiter map[string]bool
 	// claims are what the waiters so far lack. Equal ones appear once.
 	claims   []claim
 	hasClaim map[claimKey]bool
@@ -45,23 +51,29 @@ func newClaimKey(w waitqueue.Waiter, wanted device.Selector) claimKey {
 	return claimKey{wanted: wanted, node: w.Node, isConfined: w.Confined, sessionTTL: w.SessionTTL}
 }
 
-// NewLine returns a line without waiters.
-func NewLine(inv *Inventory, rules Rules, mayExpect ExpectFunc) *Line {
+// NewLine returns an empty line, for a pass over waiting.
+func NewLine(inv *Inventory, rules Rules, waiting []waitqueue.Waiter, mayExpect ExpectFunc) *Line {
 	return &Line{
-		inventory: inv,
-		rules:     rules,
-		mayExpect: mayExpect,
-		setAside:  map[*Device]waitqueue.Waiter{},
-		hasClaim:  map[claimKey]bool{},
-		claimed:   map[*Device]bool{},
+		inventory:      inv,
+		rules:          rules,
+		mayExpect:      mayExpect,
+		waiting:        waiting,
+		setAside:       map[*Device]waitqueue.Waiter{},
+		waitsForWaiter: map[string]bool{},
+		hasClaim:       map[claimKey]bool{},
+		claimed:        map[*Device]bool{},
 	}
 }
 
 // MayTake reports whether the waiters so far leave a free device to w. A nested request may take any,
-// because they may wait for what its operation holds.
+// because they may wait for what its operation holds. A process that holds a device may take one from a waiter that
+// waits for this process, or for another one that waits in turn.
 func (l *Line) MayTake(w waitqueue.Waiter, d *Device) bool {
-	_, isSetAside := l.setAside[d]
-	return !isSetAside || w.Nested
+	keeper, isSetAside := l.setAside[d]
+	if !isSetAside || w.Nested {
+		return true
+	}
+	return len(w.HeldDevices) > 0 && l.waitsForWaiter[keeper.ID]
 }
 
 // SetAsideFor returns the waiter for which d is set aside. A nil Line sets nothing aside.
@@ -78,6 +90,7 @@ func (l *Line) SetAsideFor(d *Device) (waitqueue.Waiter, bool) {
 func (l *Line) Add(w waitqueue.Waiter, free Choice) {
 	lacking := free.listLacking(w.Devices)
 	if l.canStartNext(w, free, lacking) {
+		l.waitsForWaiter[w.ID] = l.lacksDeviceOfWaiter(w, lacking)
 		for _, d := range free {
 			_, isSetAside := l.setAside[d]
 			if d != nil && !isSetAside {
@@ -94,6 +107,18 @@ func (l *Line) Add(w waitqueue.Waiter, free Choice) {
 	}
 }
 
+// lacksDeviceOfWaiter reports whether the process of another waiter holds a device that w waits for.
+func (l *Line) lacksDeviceOfWaiter(w waitqueue.Waiter, lacking []device.Selector) bool {
+	isLacking := func(held scope.Scope) bool {
+		d := l.inventory.Find(held)
+		matches := func(wanted device.Selector) bool { return wanted.Matches(d.Labels) }
+		return d != nil && slices.ContainsFunc(lacking, matches) && l.rules.MayUse(w, d)
+	}
+	return slices.ContainsFunc(l.waiting, func(other waitqueue.Waiter) bool {
+		return other.ID != w.ID && slices.ContainsFunc(other.HeldDevices, isLacking)
+	})
+}
+
 // canStartNext reports whether devices for which w is first in line complete its free ones. It searches
 // nothing for a waiter that has no free device.
 func (l *Line) canStartNext(w waitqueue.Waiter, free Choice, lacking []device.Selector) bool {
@@ -101,7 +126,8 @@ func (l *Line) canStartNext(w waitqueue.Waiter, free Choice, lacking []device.Se
 		return false
 	}
 	isNewClaim := func(wanted device.Selector) bool { return !l.hasClaim[newClaimKey(w, wanted)] }
-	if !w.Nested && !slices.ContainsFunc(lacking, isNewClaim) { // it is behind its like, which saves the search
+	mayBeAwaited := w.Nested || len(w.HeldDevices) > 0
+	if !mayBeAwaited && !slices.ContainsFunc(lacking, isNewClaim) { // it is behind its like, which saves the search
 		return false
 	}
 	choice := Match(w.Devices, l.inventory.OfferPool(w.Asks[0].Scope), func(d *Device) bool {
@@ -111,7 +137,7 @@ func (l *Line) canStartNext(w waitqueue.Waiter, free Choice, lacking []device.Se
 		if !l.MayTake(w, d) || !l.rules.MayUse(w, d) {
 			return false
 		}
-		isFirst := w.Nested || !l.isClaimed(d)
+		isFirst := mayBeAwaited || !l.isClaimed(d)
 		return isFirst && l.mayExpect(w, d)
 	})
 	return choice.IsComplete()

@@ -334,8 +334,9 @@ func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(),
 		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), Enclosed: m.GetEnclosed(),
 		Live: m.GetLive(), Covered: m.GetCovered(), Override: strings.TrimSpace(m.GetOverrideFreeze()),
-		OneJob:  m.GetOneJob(),
-		Options: wire.FromRequestOptions(m.GetOptions()),
+		OneJob:      m.GetOneJob(),
+		HeldDevices: m.GetHeldDevices(),
+		Options:     wire.FromRequestOptions(m.GetOptions()),
 		Asks: []nodes.Ask{{
 			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
 		}},

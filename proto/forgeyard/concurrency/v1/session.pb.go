@@ -2296,6 +2296,7 @@ type Acquire struct {
 	MissedTurn    bool                 `protobuf:"varint,1012,opt,name=missed_turn,json=missedTurn,proto3" json:"missed_turn,omitempty"`         // the job has left a grant unclaimed, so waited gives it no queue position
 	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest
 	Enclosed      bool                 `protobuf:"varint,1045,opt,name=enclosed,proto3" json:"enclosed,omitempty"`                               // with any: its job runs inside the hold of a device, which may have the same lineage
+	HeldDevices   []string             `protobuf:"bytes,1046,rep,name=held_devices,json=heldDevices,proto3" json:"held_devices,omitempty"`       // with any: the devices that its process holds, or one that has started it
 	Covered       bool                 `protobuf:"varint,1050,opt,name=covered,proto3" json:"covered,omitempty"`                                 // with live: the node has stored the ids of these leases, and can account for them after a crash
 	OneJob        bool                 `protobuf:"varint,1051,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"`                     // as in Register
 	unknownFields protoimpl.UnknownFields
@@ -2555,6 +2556,13 @@ func (x *Acquire) GetEnclosed() bool {
 		return x.Enclosed
 	}
 	return false
+}
+
+func (x *Acquire) GetHeldDevices() []string {
+	if x != nil {
+		return x.HeldDevices
+	}
+	return nil
 }
 
 func (x *Acquire) GetCovered() bool {
@@ -4592,7 +4600,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\fR\areceipt\x12\x18\n" +
 	"\aordinal\x18\x03 \x01(\x04R\aordinal\x12 \n" +
-	"\vreservation\x18\x04 \x01(\tR\vreservation\"\xaf\t\n" +
+	"\vreservation\x18\x04 \x01(\tR\vreservation\"\xd3\t\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -4627,7 +4635,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vmissed_turn\x18\xf4\a \x01(\bR\n" +
 	"missedTurn\x12\x1b\n" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfined\x12\x1b\n" +
-	"\benclosed\x18\x95\b \x01(\bR\benclosed\x12\x19\n" +
+	"\benclosed\x18\x95\b \x01(\bR\benclosed\x12\"\n" +
+	"\fheld_devices\x18\x96\b \x03(\tR\vheldDevices\x12\x19\n" +
 	"\acovered\x18\x9a\b \x01(\bR\acovered\x12\x18\n" +
 	"\aone_job\x18\x9b\b \x01(\bR\x06oneJobB\x13\n" +
 	"\x11_expected_version\"\xc0\x01\n" +

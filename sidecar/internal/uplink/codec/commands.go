@@ -126,6 +126,9 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)
 	}
+	for _, s := range c.HeldDevices {
+		out.HeldDevices = append(out.HeldDevices, s.String())
+	}
 	for _, a := range c.Asks[1:] {
 		out.More = append(out.More, &pb.Ask{
 			Scope: a.Scope.String(), Units: int32(a.Units), LeaseId: a.Lease, ExpectedVersion: (*uint64)(a.Expected), Reservation: a.Reservation,

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// A request for any device names the devices that its process holds. A job that waits for one of these must keep
+// no device from that request (DESIGN 3, Devices).
+
+// maxHeldDevices bounds the cost of a request. A process with more holds on devices names none of them.
+const maxHeldDevices = 32
+
+// identifyOwner returns the process of r. For a caller in another PID namespace, the id of its client stands in.
+// The result is zero if neither is known.
+func (r *request) identifyOwner() Binding {
+	if process := r.process(); process.PID != 0 {
+		return process
+	}
+	return Binding{Client: r.Binding.Client}
+}
+
+func isDevice(s scope.Scope) bool { return s.Kind() == scope.Device && !device.IsQueue(s) }
+
+func (n *sharing) indexDeviceHold(h *hold) {
+	owner := h.request.identifyOwner()
+	if !isDevice(h.wanted.Scope) || owner == (Binding{}) {
+		return
+	}
+	n.unindexDeviceHold(h)
+	n.deviceOwners[h] = owner
+	addToSet(n.devicesByOwner, owner, h)
+}
+
+func (n *sharing) unindexDeviceHold(h *hold) {
+	if owner, isIndexed := n.deviceOwners[h]; isIndexed {
+		removeFromSet(n.devicesByOwner, owner, h)
+		delete(n.deviceOwners, h)
+	}
+}
+
+// listHeldDevices returns the sorted devices of the process of r, of its ancestors, and of the holds around r.
+func (n *sharing) listHeldDevices(r *request) []scope.Scope {
+	var devices []scope.Scope
+	addDevice := func(h *hold) {
+		if h != nil && h.stage.isHeld() && isDevice(h.wanted.Scope) {
+			devices = append(devices, h.wanted.Scope)
+		}
+	}
+	for _, key := range r.enclosing {
+		addDevice(n.holds.byKey[key])
+	}
+	for _, owner := range append([]Binding{r.identifyOwner()}, r.Callers...) {
+		if len(n.devicesByOwner[owner]) > maxHeldDevices {
+			continue
+		}
+		for h := range n.devicesByOwner[owner] {
+			addDevice(h)
+		}
+	}
+	slices.SortFunc(devices, scope.Scope.Compare)
+	return slices.Compact(devices)
+}
