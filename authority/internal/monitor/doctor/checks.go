@@ -54,6 +54,7 @@ func allChecks() []check {
 		{"generations", "The generations of the domains are consistent", requireSites(checkGenerations)},
 		{"site-memory", "The domains survive a restore", requireSites(checkDomainRestoreMarker)},
 		{ReplicasCheck, "Every replica responds", checkReplicas},
+		{"resets", "No reset of a device is overdue", requireRecords(checkDeviceResets)},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -34,6 +35,7 @@ type facts struct {
 	policy        func(scope.Scope) lease.Policy
 	policyInForce func(lease.Record) lease.Policy // says whether a reset follows an unclean end
 	hasResetHook  func(scope.Scope) bool
+	inventory     *inventory.Inventory
 	rules         lease.Facts   // at the time of the survey, without an expiry pause
 	grace         time.Duration // after which the sweeper ends a lease that nobody waits for
 	slack         time.Duration // after which the sweeper has certainly done what is due
@@ -130,10 +132,11 @@ func (f *facts) judgeClosedScopes() map[scope.Scope]*operator.Closure {
 	return closures
 }
 
-// reopensByItself reports whether a scope has a timed block. One that has outlasted its time twice needs a look,
-// because each restart of the authority begins that time again.
+// reopensByItself reports whether a scope heals, or has a timed block. A block that has outlasted its time twice needs
+// a look, because each restart of the authority begins that time again.
 func (f *facts) reopensByItself(c *operator.Closure) bool {
-	return c.Verdict.Step == operator.StepAwaitTime && !f.isSweepOverdue(c.Verdict.OverdueAt)
+	awaitsTime := c.Verdict.Step == operator.StepAwaitTime && !f.isSweepOverdue(c.Verdict.OverdueAt)
+	return awaitsTime || f.healsByItself(c)
 }
 
 // peer is a live replica, with what it has said about itself.

@@ -35,6 +35,7 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 		restrictions:  d.core.Engine.Restrictions().Status(),
 		policy:        func(s scope.Scope) lease.Policy { return d.core.Policies.Find(s).Policy },
 		policyInForce: d.cfg.Core.FindPolicyInForce,
+		inventory:     d.cfg.Core.Inventory(),
 		hasResetHook:  func(s scope.Scope) bool { return operator.HasResetHook(d.cfg.Core, s) },
 	}
 	this := d.localPeer()

@@ -7,7 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -73,5 +75,34 @@ func TestUnreconciled_ReportsAFailingResetDuringItsRetries(t *testing.T) {
 		found := checkUnreconciled(f).findings[0]
 		require.Contains(t, found.Advice, "It returns to service when a retry succeeds", name)
 		require.Equal(t, "forgeyard explain "+board.String(), found.Command, name)
+	}
+}
+
+func TestResets_AloneReportsADeviceThatHeals(t *testing.T) {
+	t.Parallel()
+	board, err := scope.Parse("acme/device:board-1")
+	require.NoError(t, err)
+	now := time.Now()
+	for evidence, ended := range map[string]lease.Lease{
+		"has failed 10 times": {Scope: board, EndedAt: now, Marks: lease.Marks{"reset-attempt": "10"}},
+		"its host was down":   {Scope: board, EndedAt: now.Add(-time.Hour), Marks: lease.Marks{"host-down": ""}},
+	} {
+		f := &facts{
+			inventory:     inventory.New([]*inventory.Device{{Scope: board}}),
+			policyInForce: func(lease.Record) lease.Policy { return lease.Policy{OnUncleanEnd: lease.CleanAfter} },
+			hasResetHook:  func(scope.Scope) bool { return true },
+			records: indexSurvey(store.Survey{
+				Now:       now,
+				Scopes:    []lease.Record{{Scope: board, State: lease.Blocked}},
+				Unsettled: []lease.Lease{ended},
+				Calls:     []lease.Evidence{{Effect: effect.Effect{Scope: board, State: effect.Unknown}}},
+			}),
+		}
+		require.Contains(t, checkDeviceResets(f).findings[0].Evidence, evidence)
+		require.Empty(t, checkUnreconciled(f).findings)
+		require.Empty(t, checkUnknownCalls(f).findings)
+		gauge := newBlockedScopeGauge(prometheus.NewRegistry())
+		gauge.updateFromFacts(f)
+		require.Empty(t, gauge.series)
 	}
 }
