@@ -133,3 +133,19 @@ threading.Thread(target=pytest.main, args=(["test_board.py::test_loses_and_ignor
 	require.Contains(t, out, "this test runs outside the main thread, so a loss cannot interrupt it")
 	require.Regexp(t, `FAILED test_board.py::test_loses_and_ignores_it - forgeyard.LostError: .* was lost: revoked`, out)
 }
+
+func TestPytest_GetsTheDeviceThatIsKeptForAJobBehindItsSession(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "clean", "phone-1")
+	node, console := s.startLab()
+	pytest := s.startPython(node.Socket, "-m", "pytest", "test_board.py::test_measures_a_phone")
+	conn, _, _ := console.acceptNextTest(pytest)
+	both := s.startPython(node.Socket, "-c", "import forgeyard\nwith forgeyard.hold(['model=imx8', 'model=pixel8'], wait=600): pass")
+	s.awaitQueued(node, 1)
+	require.Regexp(t, `phone-1 .* kept `, s.runForgeyard("devices"))
+
+	resumeTest(t, conn)
+	require.Contains(t, pytest.wait(), " 1 passed in ")
+	out := both.wait()
+	require.NoError(t, both.Err(), out)
+}

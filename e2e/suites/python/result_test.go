@@ -38,3 +38,20 @@ func TestHold_ReportsACancelForItsExceptions(t *testing.T) {
 		require.Regexp(t, `"interruption": *"cancelled"`, ended, exception)
 	}
 }
+
+func TestPytest_CountsAFailedTestForItsDevices(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "clean")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	out := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_results.py").wait()
+	require.Contains(t, out, "4 failed, 1 passed, 1 skipped, 1 xfailed, 1 error")
+	for result, names := range map[string][]string{
+		"failed":  {"fails", "module", "setup", "own", "unittest"},
+		"unknown": {"passes", "skips", "expected", "refused"},
+	} {
+		for _, name := range names {
+			require.Regexp(t, " "+result+` +- +0 +0\n`, s.runForgeyard("leases", "--ended", "--scope", "acme/device:"+name))
+		}
+	}
+	require.NotContains(t, s.runForgeyard("blocked", "-o", "json"), "acme/device:")
+}

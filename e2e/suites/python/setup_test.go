@@ -130,7 +130,7 @@ func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 // runForgeyard runs the command of operators, and returns its output.
 func (s *stack) runForgeyard(args ...string) string {
 	s.t.Helper()
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), append([]string{"concurrency"}, args...)...)
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), args...)
 	cmd.Env = []string{"FORGEYARD_CONFIG=" + s.authority.OperatorConfig}
 	out, err := cmd.CombinedOutput()
 	require.NoError(s.t, err, "%s", out)

@@ -627,6 +627,9 @@ class Hold:
         self.base_urls, self.addresses = part.get("base_urls", {}), part.get("addresses", {})
 
 
+_held_devices: set[_Acquisition] = set()  # a failed pytest test counts for these
+
+
 class _Acquisition:
     """One request to the sidecar, from its wait to its release. It has a Hold for each of its scopes."""
 
@@ -650,6 +653,7 @@ class _Acquisition:
         self.cancelled_at: list[str] = []
         self._result: _Message = {}  # the fields of the release that say how the block has ended
         self.reports_result = False  # there is no result before the block has begun
+        self.has_failed_test = False
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
@@ -1011,7 +1015,9 @@ class _Acquisition:
         request = {"hold_key": self._event["hold_key"]}
         if self.cancelled_at:
             request["cancelled_at"] = self.cancelled_at[:_MAX_CANCELS]
-        if self.reports_result:
+        if self.has_failed_test and "result" not in self._result:
+            request["result"] = "failed"
+        elif self.reports_result:
             request.update(self._result)
         while True:
             try:
@@ -1048,6 +1054,7 @@ class _Acquisition:
 
     def finish(self, error: BaseException | None = None) -> None:
         self._result = _describe_result(error)
+        _held_devices.discard(self)
         if os.getpid() != self._pid:  # a fork that leaves the block must not end the hold of its parent
             return
         try:
@@ -1176,6 +1183,8 @@ class _HoldContext(Generic[_T]):
         for held in acquisition.holds:
             _add_to_no_proxy(held.base_urls)
         acquisition.reports_result = True
+        if any(held.scope.partition("/")[2].startswith("device:") for held in acquisition.holds):
+            _held_devices.add(acquisition)
         return self._select(acquisition.holds)
 
 
@@ -1372,6 +1381,13 @@ class _GuardedTest:
             held.check()
 
 
+def _record_failed_test(unused_fixtures: list[_FixtureHolds]) -> None:
+    """Count a failure for the devices that are held now, also by a fixture that calls hold by itself."""
+    unused = {held._acquisition for fixture in unused_fixtures for held in fixture.holds}
+    for acquisition in _held_devices - unused:
+        acquisition.has_failed_test = True
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Register the fixtures. Only pytest calls this, so other programs do not import pytest."""
     import pytest
@@ -1383,6 +1399,10 @@ def pytest_configure(config: pytest.Config) -> None:
         yield holds.acquire
         del active[request.fixturename]
         holds.release()
+
+    def list_used(item: pytest.Item) -> list[_FixtureHolds]:
+        names = ["forgeyard_hold", *getattr(item, "fixturenames", ())]  # the first is active only for this test
+        return [holds for name, holds in active.items() if name in names]
 
     class Fixtures:
         @pytest.fixture
@@ -1402,11 +1422,17 @@ def pytest_configure(config: pytest.Config) -> None:
 
         def pytest_runtest_call(self, item: pytest.Item) -> None:
             """Guard the test. This runs before pytest's own hook, which was registered earlier and calls runtest."""
-            names = ["forgeyard_hold", *getattr(item, "fixturenames", ())]  # the first is active only for this test
-            if used := [holds for name, holds in active.items() if name in names]:
+            if used := list_used(item):
                 # An exception that is raised inside runtest fails one test. Elsewhere it could end the session.
                 patch = pytest.MonkeyPatch()
                 patch.setattr(item, "runtest", _GuardedTest(item.runtest, used).run)
                 item.addfinalizer(patch.undo)
+
+        @pytest.hookimpl(hookwrapper=True, tryfirst=True)  # the outermost wrapper sees what xfail has decided
+        def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Any:
+            report = (yield).get_result()
+            lacked_lease = call.excinfo is not None and isinstance(call.excinfo.value, Error)
+            if report.failed and not lacked_lease:
+                _record_failed_test([holds for holds in active.values() if holds not in list_used(item)])
 
     config.pluginmanager.register(Fixtures(), "forgeyard-fixtures")

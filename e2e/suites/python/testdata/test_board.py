@@ -63,3 +63,8 @@ def test_loses_nothing(forgeyard_hold: Acquire) -> None:
 def test_gets_any_board(forgeyard_hold: Acquire) -> None:
     board = forgeyard_hold("model=imx8")
     assert (board.scope, board.labels) == (BOARD, {"model": "imx8", "port": "4001"})
+
+
+def test_measures_a_phone(forgeyard_session_hold: Acquire, forgeyard_hold: Acquire) -> None:
+    use_console(forgeyard_session_hold(BOARD))
+    forgeyard_hold("model=pixel8", wait=0)
