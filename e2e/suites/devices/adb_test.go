@@ -145,7 +145,12 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 // readGuideBlock returns the bash block of the guide whose first comment begins with title.
 func readGuideBlock(t *testing.T, title string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/guides/devices.md")
+	return readBlockOf(t, "devices.md", title)
+}
+
+func readBlockOf(t *testing.T, guide, title string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/guides/" + guide)
 	require.NoError(t, err)
 	for _, block := range archtest.CodeBlocks(string(page), "bash") {
 		if strings.HasPrefix(block, "# "+title) {

@@ -55,13 +55,18 @@ func (l *lab) startLabHost(sshd string) *cluster.Sidecar {
 		out, err := exec.Command("install", filepath.Join(l.opts.Bin, name), dir+"/bin").CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
+	createSSHKeys(t)
+	l.startServer(22, sshd, "-D", "-f", writeFile(t, "/run/sshd_config", fmt.Sprintf(hostSSHD, dir)))
+	writeFile(t, "/run/forgeyard-sidecar", fmt.Sprintf(sidecarAsCI, dir))
+	return l.startGuideNode(cluster.Options{Bin: "/run", Dir: dir})
+}
+
+func createSSHKeys(t *testing.T) {
+	t.Helper()
 	for _, key := range []string{"/run/host_key", "/run/user_key"} {
 		out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
-	l.startServer(22, sshd, "-D", "-f", writeFile(t, "/run/sshd_config", fmt.Sprintf(hostSSHD, dir)))
-	writeFile(t, "/run/forgeyard-sidecar", fmt.Sprintf(sidecarAsCI, dir))
-	return l.startGuideNode(cluster.Options{Bin: "/run", Dir: dir})
 }
 
 // laptop has ssh and adb, and no program of Forgeyard.
