@@ -196,3 +196,14 @@ func TestDeadHost_LeavesTheDeviceOfAnotherSiteAlone(t *testing.T) {
 	}
 	require.Empty(t, host.listToClean())
 }
+
+func TestDeadHost_IsNoticedBetweenTheJobsOfShortLivedRunners(t *testing.T) {
+	t.Parallel()
+	l := startRemoteLab(t)
+	l.passSeconds(30, l.host)
+	for range 35 {
+		l.clock.Advance(time.Second)
+		l.host.at.Sweep(t.Context())
+	}
+	l.requireState(operator.DeviceResetting)
+}

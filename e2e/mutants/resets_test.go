@@ -14,7 +14,8 @@ func resetGuards() []mutant {
 	)
 	return []mutant{
 		{"the device of a dead host is not granted", deadHost, `if standInID != "" &&`, "if false &&", story("device-of-a-dead-host")},
-		{"the return of a host quarantines nothing", deadHost, " || c.hasLostHost()", "", story("device-held-while-its-host-is-dead")},
+		{"the return of a host quarantines nothing", deadHost, " || c.hasLostHost()", "", hostTests},
+		{"a quick reboot of a host quarantines nothing", healing, "if r.IsHostStarting {", "if false {", story("device-whose-host-reboots")},
 		{"a dead host closes no held device", deadHost, " && len(c.Leases) == 0", "", hostTests},
 		{"a dead host closes no reserved device", deadHost, "r.Kind != reservation.Freeze &&", "r.Kind == reservation.Drain &&", hostTests},
 		{"a dead host closes no device of another site", deadHost, " || f.Barred(c.Scope.Scope.String(), false) != nil", "", hostTests},
@@ -32,7 +33,7 @@ func resetGuards() []mutant {
 		{"a reset that began before the lift does not count", due, "return l.hasMark(markTouched)", "return false", storyBreaks("device-undrained-during-its-reset", "FC-82")},
 		{"a keep remembers the lift", due, "		return marked\n", "		return Change{}\n", storyBreaks("device-undrained-while-kept", "FC-82")},
 		{"the reset after a lift ends no keep", due, "units < p.Slots()", "units <= p.Slots()", storyBreaks("device-undrained-while-kept", "expect")},
-		{"retries never stop", healing, "if p.ResetHook != HealingHook || ", "if CountFailedResets(c.Unsettled) >= 9 || p.ResetHook != HealingHook || ", storyBreaks("device-heals-after-a-power-cut", "expect")},
+		{"retries never stop", healing, "if !isRetried || ", "if CountFailedResets(c.Unsettled) >= 9 || !isRetried || ", storyBreaks("device-heals-after-a-power-cut", "expect")},
 		{"a name that was granted before keeps its hook", unlisted, "if before.Epoch == 0 {", "if !isUnlisted {", storyBreaks("unlisted-device-keeps-its-hook", "FC-82")},
 		{"a name that is listed later gets its first reset", "authority/internal/engine/decide/reset.go", "case inventory.HasSkippedReset(rec):", "case false:", storyBreaks("unlisted-name-is-listed-later", "FC-82")},
 		{"an unclaimed grant leaves a skipped reset due", unlisted, "s.rememberOwedReset(ch, *granted)", "", storyBreaks("unlisted-name-is-listed-during-a-keep", "FC-82")},

@@ -9,11 +9,12 @@ import (
 // The hosts of a device are the nodes that have its reset hook. While all of them are dead, the device is
 // probably dead too, and no reset could follow a job (DESIGN 3, ScopePolicy 3).
 
-// markHostDown says that all hosts of the scope were dead while the lease was held or unsettled. A failed reset
-// is then retried under any hook, because the USB or the relay of a host can start later than its sidecar.
+// markHostDown says that all hosts of the scope were dead while the lease was held or unsettled, or that its
+// reset failed on a host that had just returned. A failed reset is then retried under any hook, because the USB
+// or the relay of a host can start later than its sidecar.
 const markHostDown Mark = "host-down"
 
-// HasLostHost reports whether all nodes with the reset hook were dead while l was held or unsettled.
+// HasLostHost reports whether the host of the scope was down during l, or just before or after it.
 func (l Lease) HasLostHost() bool { return l.hasMark(markHostDown) }
 
 func (c Case) hasLostHost() bool {

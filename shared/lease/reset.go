@@ -26,6 +26,9 @@ func (p Policy) needsResetAfter(why EndReason) bool {
 type CleanedRequest struct {
 	ReleaseRequest
 	Failed string // why the hook did not clean; empty: it did
+
+	// IsHostStarting says that the node has just returned, so a failure is retried under any hook.
+	IsHostStarting bool
 }
 
 // Cleaned ends the lease that r names when its session reports that the reset hook has run. The reset
@@ -48,7 +51,11 @@ func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
 	after := c.Apply(ch)
 	switch {
 	case hook == hookFailed:
-		ch = ch.merge(f.recordFailedReset(p, after, *a.Lease, r.Failed))
+		failed := *a.Lease
+		if r.IsHostStarting {
+			failed.setMark(markHostDown, "")
+		}
+		ch = ch.merge(f.recordFailedReset(p, after, failed, r.Failed))
 	case a.Lease.Unsettled && a.Lease.isTouchedSinceReset(hook): // this reset settles nothing
 	case after.Scope.State == Blocked && !mayHaveUnrecordedHolder(after.Scope, *a.Lease):
 		ch = ch.merge(f.settleAfterReset(after, by, *a.Lease))

@@ -165,7 +165,11 @@ func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Endin
 		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
 		release.Result = e.Result
 		release.SentWrites = e.SentWrites
-		return e.addKeepToRelease(r, decide.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
+		cleaned := lease.CleanedRequest{ReleaseRequest: release, Failed: failed}
+		if c.core.Inventory().Find(s) != nil {
+			cleaned.IsHostStarting = c.cfg.ResetHooks.HasJustReturned(caller.Node, caller.Tenants, c.cfg.Clock.Boot())
+		}
+		return e.addKeepToRelease(r, decide.Cleaned(s, cleaned))
 	})
 }
 

@@ -136,6 +136,9 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 		if err := c.cfg.ResetHooks.Declare(ctx, node, r.hooks); err != nil {
 			return lease.Answer{}, false, err
 		}
+		if a.Code == lease.Registered && len(node.ResetHooks) > 0 {
+			c.cfg.ResetHooks.RecordReturn(node, c.cfg.Clock.Boot())
+		}
 	}
 	return a, replayed, nil
 }

@@ -349,16 +349,17 @@ func adviseCleaning(x Explanation) []string {
 	}
 	out := []string{fmt.Sprintf("Node %s has been %s since %s, with epoch %d.", h.Node, activity, formatTime(h.Since), h.Epoch)}
 	out = append(out, describeSidecarReport(x)...)
-	hasLostHost := x.Reset != nil && x.Reset.hasLostHost
-	if x.Policy.ResetHook == lease.HealingHook || hasLostHost {
+	if x.Policy.ResetHook == lease.HealingHook || x.hasLostHost() {
 		return append(out, "Wait for the reset hook: the scope is free if the hook succeeds. A failure is retried.")
 	}
 	return append(out, "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")
 }
 
+func (x Explanation) hasLostHost() bool { return x.Reset != nil && x.Reset.hasLostHost }
+
 func describeResetHooks(x Explanation) string {
 	switch {
-	case len(x.Cleaners) > 0:
+	case len(x.Cleaners) > 0 && !x.hasLostHost():
 		return "These nodes have a reset hook for it, and the next free one runs it: " + strings.Join(x.Cleaners, ", ") + "."
 	case len(x.HookNodes) > 0:
 		return "These nodes have declared a reset hook for it, and one runs it when it is connected and free: " + strings.Join(x.HookNodes, ", ") + "."

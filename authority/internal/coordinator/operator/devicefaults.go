@@ -18,7 +18,7 @@ type FaultCause string
 
 // The causes. The first that applies counts.
 const (
-	FaultNoNode FaultCause = "no-node" // none of its nodes is alive, or none that can run the reset that it waits for
+	FaultNoNode FaultCause = "no-node" // none of its nodes is alive, or none that has its reset hook
 	FaultReset  FaultCause = "reset"   // its reset or health check keeps failing or is late, or it is quarantined
 )
 

@@ -41,7 +41,7 @@ func (c *Coordinator) showKeptDevices(ctx context.Context, inv *inventory.Invent
 			job = w.Holder.String()
 		}
 		row.State = DeviceKept
-		row.Reason = job + " starts next, and waits for another device; until then only a job that names this one gets it"
+		row.Reason = job + " starts next, and waits for another device"
 		row.keptFor = w.ID
 	}
 	return nil

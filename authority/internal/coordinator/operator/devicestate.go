@@ -55,7 +55,7 @@ type deviceFacts struct {
 	reset        *Reset       // nil unless it is stored as blocked until a reset
 	leases       []lease.Lease
 	reservations []reservation.Reservation
-	resetNodes   []string // that have its hook; only with reset
+	resetNodes   []string // that have its hook
 	nodes        *liveNodes
 }
 
@@ -236,7 +236,7 @@ func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection,
 	}
 	isLimited := slices.ContainsFunc(devices, func(d *inventory.Device) bool { return len(d.Nodes) > 0 })
 	var sessions []lease.Session
-	if isLimited || len(leases)+len(out.resets) > 0 { // no other state depends on a node
+	if isLimited || !c.cfg.ResetHooks.IsEmpty() || len(leases)+len(out.resets) > 0 { // no other state depends on a node
 		sessions, err = c.cfg.Store.Sessions(ctx)
 	}
 	out.nodes = newLiveNodes(c.Facts(), sessions)
@@ -268,7 +268,7 @@ func (c *Coordinator) collectDeviceFacts(f lease.Facts, r deviceRecords, d *inve
 	if len(r.reservations) > 0 { // an id is slow to compute
 		facts.reservations = r.reservations[d.Scope.ID()]
 	}
-	if facts.reset != nil {
+	if facts.reset != nil || p.ResetHook != lease.NoResetHook {
 		facts.resetNodes = c.core.ListResetNodes(d.Scope)
 	}
 	return facts

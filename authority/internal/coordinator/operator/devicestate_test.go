@@ -173,6 +173,8 @@ func TestDeviceFaults_NameADeadHostUntilItIsBack(t *testing.T) {
 		require.Equal(t, []operator.DeviceFault{{Scope: l.readPhone().Scope, Cause: operator.FaultNoNode, Nodes: []string{"ho*"}}}, faults)
 
 		l.Register("host-2", "")
+		require.Equal(t, 1.0, l.countDownDevices(), "that node has no hook")
+		l.Register("host", "")
 		require.Zero(t, l.countDownDevices())
 	})
 }

@@ -54,7 +54,11 @@ func (c Closure) describeStatus() []string {
 	case StepAwaitReports:
 		out = append(out, c.describeAwaitedReports())
 	case StepAwaitReset:
-		out = append(out, "No job gets the scope yet: "+c.Reset.String()+". No operator is needed, and waiting jobs keep their positions")
+		need := "No operator is needed"
+		if c.Reset.hasLostHost {
+			need = "If its host is still down, start that. It needs no reopening"
+		}
+		out = append(out, "No job gets the scope yet: "+c.Reset.String()+". "+need+", and waiting jobs keep their positions")
 	case StepUndrain:
 		out = append(out, "No job gets the scope: "+c.Reset.String())
 	case StepRepairDevice:

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -15,6 +17,8 @@ const (
 	hostTimeout = 30 * time.Second
 	// maxGap is the longest time without an observation, or without a renewal of any node, that is no outage.
 	maxGap = hostTimeout / 2
+	// startTime is how long after its sidecar the USB or the relay of a host may start.
+	startTime = 5 * time.Minute
 )
 
 // HostWatch tells a dead node from one that restarts, and from an outage of the authority. Its times are by the
@@ -23,7 +27,7 @@ type HostWatch struct {
 	observedAt time.Time
 	// watchedSince is the end of the last gap between two observations.
 	watchedSince time.Time
-	// unreachedAt is the last observation at which no node had renewed lately.
+	// unreachedAt is the last observation at which all nodes had fallen silent together.
 	unreachedAt time.Time
 	// aliveUntil has the nodes that are not dead. It outlasts a session that was closed.
 	aliveUntil map[tenantNode]time.Time
@@ -37,18 +41,34 @@ func (w *HostWatch) ObserveSessions(now time.Time, sessions []lease.Session) {
 		*w = HostWatch{watchedSince: now, aliveUntil: map[tenantNode]time.Time{}}
 	}
 	w.observedAt = now
-	isReached := false
 	for _, s := range sessions {
-		renewedAt := s.ExpiresAt.Add(-s.TTL)
-		isReached = isReached || now.Sub(renewedAt) <= maxGap
 		for _, tenant := range s.Tenants {
-			w.aliveUntil[tenantNode{tenant, s.Node}] = renewedAt.Add(max(hostTimeout, s.TTL))
+			w.aliveUntil[tenantNode{tenant, s.Node}] = findLastRenewal(s).Add(max(hostTimeout, s.TTL))
 		}
 	}
-	if !isReached {
+	if haveFallenSilentTogether(now, sessions) {
 		w.unreachedAt = now
 	}
 	maps.DeleteFunc(w.aliveUntil, func(_ tenantNode, until time.Time) bool { return !now.Before(until) })
+}
+
+func findLastRenewal(s lease.Session) time.Time { return s.ExpiresAt.Add(-s.TTL) }
+
+// haveFallenSilentTogether reports whether no node has renewed lately, and several were among the last that did.
+func haveFallenSilentTogether(now time.Time, sessions []lease.Session) bool {
+	var latest time.Time
+	for _, s := range sessions {
+		if findLastRenewal(s).After(latest) {
+			latest = findLastRenewal(s)
+		}
+	}
+	together := 0
+	for _, s := range sessions {
+		if latest.Sub(findLastRenewal(s)) <= maxGap {
+			together++
+		}
+	}
+	return now.Sub(latest) > maxGap && together > 1
 }
 
 // AreAllDead reports whether there are nodes, and none has renewed in time although the store has worked.
@@ -62,8 +82,8 @@ func (w *HostWatch) AreAllDead(tenant string, nodes ...string) bool {
 	})
 }
 
-// WasAuthorityReachable reports whether other nodes have renewed all that time. If none has, the network of the
-// authority may have failed instead of a host.
+// WasAuthorityReachable is false if all nodes have lately been silent together. Then the network of the
+// authority has probably failed, and not a host.
 func (w *HostWatch) WasAuthorityReachable() bool {
 	return w.observedAt.Sub(w.unreachedAt) >= hostTimeout
 }
@@ -78,4 +98,23 @@ func (r *Registry) HasDeadHost(w *HostWatch) bool {
 		}
 	}
 	return false
+}
+
+// RecordReturn notes that a node which had hooks before has begun a new session, as after a reboot. That covers the
+// outages that a HostWatch misses, because they are short or the authority has shared them.
+func (r *Registry) RecordReturn(n store.Node, now boottime.Instant) {
+	key := store.NodeKey(n.Name, n.Tenants)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if d, hasHooks := r.declared[key]; hasHooks {
+		d.startingUntil = now.Add(startTime)
+		r.declared[key] = d
+	}
+}
+
+// HasJustReturned reports whether this replica has recorded the return of a node within startTime.
+func (r *Registry) HasJustReturned(node string, tenants []string, now boottime.Instant) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return now.Before(r.declared[store.NodeKey(node, tenants)].startingUntil)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -36,6 +37,8 @@ type Registry struct {
 type declaration struct {
 	store.DeclaredHooks
 	group *group
+	// startingUntil is the end of the time in which the devices of a node that has returned may still be missing.
+	startingUntil boottime.Instant
 }
 
 // New returns an empty registry. Call Refresh before the first decision.
