@@ -225,6 +225,9 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 	n.clients.trackRequest(r)
 	n.jobs.onBindingChanged(r)
 	for _, h := range r.holds {
+		if h.stage.isHeld() {
+			n.sharing.indexDeviceHold(h)
+		}
 		h.hasSeenWorkEnd = h.hasSeenWorkEnd && !h.stage.isHeld() // a new caller may follow one that has died
 		if wasPausable != r.Binding.Pausable || wasGated != r.isGated() {
 			n.suspension.onWorkChanged(h)

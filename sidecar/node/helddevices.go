@@ -13,11 +13,14 @@ import (
 // maxHeldDevices bounds the cost of a request. A process with more holds on devices names none of them.
 const maxHeldDevices = 32
 
-// identifyOwner returns the process of r. For a caller in another PID namespace, the id of its client stands in.
-// The result is zero if neither is known.
+// identifyOwner returns the process of r, or the one that ends its detached hold. For a caller in another PID
+// namespace, the id of its client stands in. The result is zero if none of these is known.
 func (r *request) identifyOwner() Binding {
 	if process := r.process(); process.PID != 0 {
 		return process
+	}
+	if b := r.Binding; b.WatchedPID != 0 {
+		return Binding{PID: b.WatchedPID, StartTime: b.WatchedStart}
 	}
 	return Binding{Client: r.Binding.Client}
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -67,4 +69,15 @@ func TestShortage_EveryCallerLearnsOfTheLoanAndTheOtherHost(t *testing.T) {
 	for line := ""; !strings.Contains(line, otherHost); {
 		line = waiting.awaitQueued()
 	}
+}
+
+func TestAcquire_GetsTheDeviceThatIsKeptForAJobBehindItsProcess(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phoneEntry(1), phoneEntry(2))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	acquire := []string{"acquire", "--any", "model=pixel8", "--for", "1h", "--pid", strconv.Itoa(os.Getpid())}
+	l.runForgeyard(node, 0, acquire...)
+	l.startJob(node, "", "--any", "model=pixel8", "--any", "model=pixel8").awaitQueued()
+	l.awaitStates("held kept")
+	l.runForgeyard(node, 0, acquire...)
 }

@@ -21,7 +21,7 @@ type Line struct {
 	waiting []waitqueue.Waiter
 
 	setAside map[*Device]waitqueue.Waiter
-	// waitsForWaiter has the ids of the waiters in setAside that lack a device which a waiting process holds.
+	// waitsForWaiter says for the id of each waiter in setAside whether it lacks a device of a waiting process.
 	waitsForWaiter map[string]bool
 	// claims are what the waiters so far lack. Equal ones appear once.
 	claims   []claim
@@ -69,11 +69,11 @@ func NewLine(inv *Inventory, rules Rules, waiting []waitqueue.Waiter, mayExpect 
 // because they may wait for what its operation holds. A process that holds a device may take one from a waiter that
 // waits for this process, or for another one that waits in turn.
 func (l *Line) MayTake(w waitqueue.Waiter, d *Device) bool {
-	keeper, isSetAside := l.setAside[d]
+	first, isSetAside := l.setAside[d]
 	if !isSetAside || w.Nested {
 		return true
 	}
-	return len(w.HeldDevices) > 0 && l.waitsForWaiter[keeper.ID]
+	return len(w.HeldDevices) > 0 && l.waitsForWaiter[first.ID]
 }
 
 // SetAsideFor returns the waiter for which d is set aside. A nil Line sets nothing aside.
