@@ -110,7 +110,7 @@ func TestAForceReleaseFailsOnlyTheTestThatHeldTheBoard(t *testing.T) {
 			for _, name := range failing {
 				require.Regexp(t, `FAILED test_board.py::test_loses_`+name+` - forgeyard.LostError: .* was lost: revoked \(.*went home\)`, out)
 			}
-			require.Regexp(t, `= 3 failed, 1 passed(, 5 deselected)? in `, out)
+			require.Regexp(t, `= 3 failed, 1 passed(, 6 deselected)? in `, out)
 			require.FileExists(t, filepath.Join(s.opts.Dir, "cleaned-up"))
 			require.FileExists(t, filepath.Join(s.opts.Dir, "not-interrupted-again"))
 		})

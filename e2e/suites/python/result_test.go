@@ -46,8 +46,9 @@ func TestPytest_CountsAFailedTestForItsDevices(t *testing.T) {
 	out := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_results.py").wait()
 	require.Contains(t, out, "4 failed, 1 passed, 1 skipped, 1 xfailed, 1 error")
 	for result, names := range map[string][]string{
-		"failed":  {"fails", "module", "setup", "own", "unittest"},
-		"unknown": {"passes", "skips", "expected", "refused"},
+		"failed":    {"fails", "module", "setup", "own", "unittest"},
+		"unknown":   {"passes", "skips", "expected", "refused", "block"},
+		"succeeded": {"unrelated"},
 	} {
 		for _, name := range names {
 			require.Regexp(t, " "+result+` +- +0 +0\n`, s.runForgeyard("leases", "--ended", "--scope", "acme/device:"+name))

@@ -299,6 +299,8 @@ def _describe_result(error: BaseException | None) -> _Message:
     """Return the fields of a release for a block that has ended with this exception, or with none."""
     if isinstance(error, GeneratorExit):  # a generator was closed inside the block, which says nothing about the work
         return {}
+    if type(error).__name__ in ("Skipped", "XFailed", "SkipTest"):  # these tests of pytest and unittest have not failed
+        return {}
     if error is None or (isinstance(error, SystemExit) and error.code in (None, 0)):
         return {"succeeded": True}
     if isinstance(error, SystemExit) and isinstance(error.code, int):
@@ -654,6 +656,7 @@ class _Acquisition:
         self._result: _Message = {}  # the fields of the release that say how the block has ended
         self.reports_result = False  # there is no result before the block has begun
         self.has_failed_test = False
+        self.fixture: str | None = None  # the pytest fixture that has acquired it
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
@@ -1282,7 +1285,8 @@ def hold(
 class _FixtureHolds:
     """The holds of one pytest fixture: of a test, a module or the session."""
 
-    def __init__(self, node_id: str) -> None:
+    def __init__(self, name: str | None, node_id: str) -> None:
+        self._name = name
         self._holder = "run:" + node_id.encode(errors="replace")[-200:].decode(errors="ignore")
         self._stack = contextlib.ExitStack()
         self.holds: list[Hold] = []
@@ -1295,6 +1299,7 @@ class _FixtureHolds:
         scopes = [scope] if isinstance(scope, str) else scope
         holds = self._stack.enter_context(hold(scopes, wait=wait, on_stop=self._interrupt_test, **options))
         holds[0]._acquisition.reports_result = False  # a fixture ends without an exception, also after a failed test
+        holds[0]._acquisition.fixture = self._name
         self.holds += holds
         return holds[0] if isinstance(scope, str) else holds
 
@@ -1381,11 +1386,13 @@ class _GuardedTest:
             held.check()
 
 
-def _record_failed_test(unused_fixtures: list[_FixtureHolds]) -> None:
-    """Count a failure for the devices that are held now, also by a fixture that calls hold by itself."""
-    unused = {held._acquisition for fixture in unused_fixtures for held in fixture.holds}
-    for acquisition in _held_devices - unused:
-        acquisition.has_failed_test = True
+def _record_failed_test(item: pytest.Item) -> None:
+    """Count a failure for the devices that are held now, except those of fixtures that the test does not use."""
+    request = getattr(item, "_request", item)  # only the request knows the fixtures from getfixturevalue
+    used = getattr(request, "fixturenames", ())
+    for acquisition in _held_devices.copy():
+        if acquisition.fixture is None or acquisition.fixture in used:
+            acquisition.has_failed_test = True
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -1395,14 +1402,15 @@ def pytest_configure(config: pytest.Config) -> None:
     active: dict[str | None, _FixtureHolds] = {}  # by the name of the fixture
 
     def serve_holds(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
-        holds = active[request.fixturename] = _FixtureHolds(request.node.nodeid or "pytest")
+        holds = active[request.fixturename] = _FixtureHolds(request.fixturename, request.node.nodeid or "pytest")
         yield holds.acquire
         del active[request.fixturename]
         holds.release()
 
-    def list_used(item: pytest.Item) -> list[_FixtureHolds]:
-        names = ["forgeyard_hold", *getattr(item, "fixturenames", ())]  # the first is active only for this test
-        return [holds for name, holds in active.items() if name in names]
+    def mark_wrapper(hook: _Function) -> _Function:
+        """Make it the outermost wrapper, which sees what xfail has decided."""
+        marked: _Function = pytest.hookimpl(hookwrapper=True, tryfirst=True)(hook)
+        return marked
 
     class Fixtures:
         @pytest.fixture
@@ -1422,17 +1430,25 @@ def pytest_configure(config: pytest.Config) -> None:
 
         def pytest_runtest_call(self, item: pytest.Item) -> None:
             """Guard the test. This runs before pytest's own hook, which was registered earlier and calls runtest."""
-            if used := list_used(item):
+            names = ["forgeyard_hold", *getattr(item, "fixturenames", ())]  # the first is active only for this test
+            if used := [holds for name, holds in active.items() if name in names]:
                 # An exception that is raised inside runtest fails one test. Elsewhere it could end the session.
                 patch = pytest.MonkeyPatch()
                 patch.setattr(item, "runtest", _GuardedTest(item.runtest, used).run)
                 item.addfinalizer(patch.undo)
 
-        @pytest.hookimpl(hookwrapper=True, tryfirst=True)  # the outermost wrapper sees what xfail has decided
+        @mark_wrapper
         def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Any:
             report = (yield).get_result()
             lacked_lease = call.excinfo is not None and isinstance(call.excinfo.value, Error)
             if report.failed and not lacked_lease:
-                _record_failed_test([holds for holds in active.values() if holds not in list_used(item)])
+                _record_failed_test(item)
+
+        @mark_wrapper
+        def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Iterator[None]:
+            held_before = _held_devices.copy()
+            yield
+            for acquisition in _held_devices - held_before:
+                acquisition.fixture = request.fixturename
 
     config.pluginmanager.register(Fixtures(), "forgeyard-fixtures")

@@ -10,7 +10,13 @@ import forgeyard
 Acquire = Callable[..., forgeyard.Hold]
 
 
-def test_passes(forgeyard_session_hold: Acquire) -> None:
+@pytest.fixture(scope="session")
+def unrelated() -> Iterator[None]:
+    with forgeyard.hold("acme/device:unrelated"):
+        yield
+
+
+def test_passes(unrelated: None, forgeyard_session_hold: Acquire) -> None:
     forgeyard_session_hold("acme/device:passes")
 
 
@@ -22,7 +28,8 @@ def test_fails(forgeyard_hold: Acquire, forgeyard_module_hold: Acquire) -> None:
 
 def test_skips(forgeyard_hold: Acquire) -> None:
     forgeyard_hold("acme/device:skips")
-    pytest.skip("no camera")
+    with forgeyard.hold("acme/device:block"):
+        pytest.skip("no camera")
 
 
 @pytest.mark.xfail
@@ -52,7 +59,8 @@ def own() -> Iterator[None]:
         yield
 
 
-def test_own(own: None) -> None:
+def test_own(request: pytest.FixtureRequest) -> None:
+    request.getfixturevalue("own")
     pytest.fail("no boot")
 
 
