@@ -68,7 +68,7 @@ func startRemoteLab(t *testing.T) *remoteLab {
 	}
 	ownnet.CoverFolders(t, "etc")
 	requireSuccess(t, exec.Command("sh", "-euc", labWiring))
-	inventory := readLabFile[map[string][]map[string]any](t, "authority.yaml")
+	inventory := readLabFile[map[string][]map[string]any](t, "inventory.yaml")
 	l := &remoteLab{
 		lab:      startLab(t, cluster.Serving{Address: net.IPv4(192, 0, 2, 1)}, inventory["devices"]...),
 		sidecars: map[string]*cluster.Sidecar{},
