@@ -136,7 +136,7 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 		if err := c.cfg.ResetHooks.Declare(ctx, node, r.hooks); err != nil {
 			return lease.Answer{}, false, err
 		}
-		if a.Code == lease.Registered && len(node.ResetHooks) > 0 {
+		if len(node.ResetHooks) > 0 { // A process that only reconnects seldom needs a commit.
 			c.cfg.ResetHooks.RecordReturn(node, c.cfg.Clock.Boot())
 		}
 	}

@@ -100,7 +100,7 @@ func (r *Registry) HasDeadHost(w *HostWatch) bool {
 	return false
 }
 
-// RecordReturn notes that a node which had hooks before has begun a new session, as after a reboot. That covers the
+// RecordReturn notes that a node which had hooks before has a new sidecar process, as after a reboot. That covers the
 // outages that a HostWatch misses, because they are short or the authority has shared them.
 func (r *Registry) RecordReturn(n store.Node, now boottime.Instant) {
 	key := store.NodeKey(n.Name, n.Tenants)
