@@ -66,9 +66,9 @@ func checkTampering(q *queue, db *sql.DB) {
 		code      int
 		says      string
 	}{
-		{`UPDATE audit SET actor = 'person:oncall-2' WHERE seq = ` + line, 1, `tampered with: line ` + line + ` of \S+ was changed`},
+		{`UPDATE audit SET actor = 'person:oncall-2' WHERE seq = ` + line, 1, `tampered with: line ` + line + ` of \S+ \S+ UTC was changed`},
 		{`UPDATE audit SET actor = 'person:admin' WHERE seq = ` + line, 0, `chain +intact`},
-		{`DELETE FROM audit WHERE seq = ` + line, 1, `tampered with: line ` + line + ` of \S+ was deleted`},
+		{`DELETE FROM audit WHERE seq = ` + line, 1, `tampered with: line ` + line + ` of \S+ \S+ UTC was deleted`},
 		{`DELETE FROM audit_link`, 1, `the end of the log was removed(.|\n)*(link \d+ has another hash|the chain ends before)`},
 	} {
 		_, err := db.Exec(step.statement)

@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // twoNodes starts an authority with these rules, and two sidecars with these providers.
@@ -95,7 +97,9 @@ func TestOnARunningStackEachRequirementAdmitsItsHolders(t *testing.T) {
 	refusal = lastLine(b.startHolder(other, "acme/custom:optimistic", "--expected-version", "0").requireExit(117))
 	var read struct{ Epoch string }
 	require.NoError(t, json.Unmarshal([]byte(b.runAsOperator("concurrency", "explain", "acme/custom:optimistic", "-o", "json")), &read))
-	require.Contains(t, refusal, read.Epoch)
+	present, err := epoch.Parse(read.Epoch)
+	require.NoError(t, err)
+	require.Contains(t, refusal, fmt.Sprintf("the present epoch is %d.%d", present.Generation(), present.Counter()))
 	second = b.startHolder(other, "acme/custom:optimistic", "--expected-version", read.Epoch)
 	second.waitUntilStarted()
 	first.requireExit(0)
