@@ -92,11 +92,14 @@ groups:
     rules:
       - alert: ForgeyardDeviceDown
         # The range bridges a restart of the authority, after which the series is missing for a moment.
-        expr: max by (job, scope, nodes) (max_over_time(concurrency_device_down[2m]))
+        # If the scan of the devices fails, the doctor still gives one alert without these labels.
+        expr: |-
+          max by (job, scope, nodes) (max_over_time(concurrency_device_down[2m]))
+          or on (job) max by (job) (forgeyard_doctor_severity{check="resets"} == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.scope }} on {{ or $labels.nodes "any node" }} cannot work: its reset keeps failing, it is quarantined, or its host is down.'
+          summary: '{{ or $labels.scope "A device" }} on {{ or $labels.nodes "any node" }} cannot work: its reset keeps failing, it is quarantined, or its host is down.'
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-device-is-down
 
   - name: forgeyard-queues

@@ -133,6 +133,16 @@ tests:
         eval_time: 40m
         exp_samples: [{labels: '{alertname="ForgeyardDeviceDown"}', value: 30}]
 
+  - name: ForgeyardDeviceDown is the only alert of an overdue reset
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x20}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="resets"}', values: 0 1x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="ForgeyardDeviceDown"}', value: 1}]
+
   - name: ForgeyardUnknownCall
     interval: 1m
     input_series:

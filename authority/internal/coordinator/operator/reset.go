@@ -29,6 +29,7 @@ type Reset struct {
 	IsOverdue   bool   // a hook should have opened it by now
 	IsFailing   bool   // it is overdue because the hook fails again and again. The retries go on
 	IsStopped   bool   // a drain stops the retries
+	IsDrained   bool   // a drain of ResetFacts.Reservations is in force
 	Node        string // that runs the hook now; empty: none
 	Failures    int
 	LastFailure string
@@ -77,7 +78,8 @@ func (f ResetFacts) DeriveReset() *Reset {
 	for _, l := range ends {
 		r.LastFailure = cmp.Or(l.ResetFailure(), r.LastFailure)
 	}
-	r.IsStopped = r.Failures > 0 && r.Node == "" && f.isDrained()
+	r.IsDrained = f.isDrained()
+	r.IsStopped = r.Failures > 0 && r.Node == "" && r.IsDrained
 	hasHook := f.HasHook || r.Node != ""
 	if !hasHook || len(ends) == 0 || f.isBeyondHook() {
 		return r

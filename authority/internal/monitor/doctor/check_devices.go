@@ -6,8 +6,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 )
 
-// checkDeviceResets reports the devices that need a repair, and no check or reopening. Their alert comes from
-// the gauge concurrency_device_down.
+// checkDeviceResets reports the devices that need a repair, and no check or reopening. Like the gauge
+// concurrency_device_down, it leaves out those that an operator has drained.
 func checkDeviceResets(f *facts) verdict {
 	v := verdict{summary: fmt.Sprintf("Checked %s.", formatCount(len(f.inventory.All()), "device"))}
 	closures := f.judgeClosedScopes()
@@ -16,7 +16,7 @@ func checkDeviceResets(f *facts) verdict {
 		if c == nil || f.rules.Elsewhere(r.Scope) != nil {
 			continue
 		}
-		if f.healsByItself(c) && c.Reset.IsOverdue {
+		if f.healsByItself(c) && c.Reset.IsOverdue && !c.Reset.IsDrained {
 			found := v.addFinding(Warning, "%s is out of service: %s.", r.Scope, c.Reset).withScope(r.Scope)
 			f.adviseReopen(found, c)
 		}

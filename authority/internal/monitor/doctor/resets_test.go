@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -104,5 +105,8 @@ func TestResets_AloneReportsADeviceThatHeals(t *testing.T) {
 		gauge := newBlockedScopeGauge(prometheus.NewRegistry())
 		gauge.updateFromFacts(f)
 		require.Empty(t, gauge.series)
+
+		f.Promises = []reservation.Reservation{{Kind: reservation.Drain, On: board.String(), State: reservation.Active}}
+		require.Empty(t, checkDeviceResets(f).findings)
 	}
 }
