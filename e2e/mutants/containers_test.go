@@ -7,8 +7,8 @@ import (
 
 const (
 	forwardFolder = "sidecar/internal/egress/forward/"
-	confineFolder = "sidecar/internal/process/confine/"
-	confineTest   = "./sidecar/internal/process/confine -run="
+	confineFolder = "sidecar/internal/confine/"
+	confineTest   = "./sidecar/internal/confine -run="
 )
 
 // containerGuards end what a job runs at a container engine, and keep a job to its own rights at a unix socket.

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

@@ -26,9 +26,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

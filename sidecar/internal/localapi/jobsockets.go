@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

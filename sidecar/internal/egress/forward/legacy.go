@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

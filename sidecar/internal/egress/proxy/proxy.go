@@ -16,9 +16,9 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

@@ -21,7 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )

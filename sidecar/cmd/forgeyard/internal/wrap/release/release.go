@@ -24,7 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

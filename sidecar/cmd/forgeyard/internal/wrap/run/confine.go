@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 )
 
 // This file serves the requests of Enter, and those of package control.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
 const waitTimeout = time.Minute

@@ -78,5 +78,5 @@
 //
 // To test it:
 //
-//	go test ./sidecar/internal/process/confine ./sidecar/cmd/forgeyard
+//	go test ./sidecar/internal/confine ./sidecar/cmd/forgeyard
 package confine

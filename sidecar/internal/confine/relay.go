@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
 // acceptPause is between two attempts when this process has no descriptor left.

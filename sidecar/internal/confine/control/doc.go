@@ -10,5 +10,5 @@
 //
 // To test it:
 //
-//	go test ./sidecar/internal/process/confine/... ./sidecar/cmd/forgeyard
+//	go test ./sidecar/internal/confine/... ./sidecar/cmd/forgeyard
 package control

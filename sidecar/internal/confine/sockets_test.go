@@ -20,8 +20,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
