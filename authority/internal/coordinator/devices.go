@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -141,3 +143,43 @@ func (c *Core) RefreshResetHooks(ctx context.Context) error { return c.cfg.Reset
 // ListResetNodes returns the sorted names of the nodes whose reset hooks count for s, connected or not.
 // It does not consider the policy of s.
 func (c *Core) ListResetNodes(s scope.Scope) []string { return c.cfg.ResetHooks.ListNodes(s) }
+
+// ReadCasesWithoutLeases returns the record and the reservations of each scope, in the order of scopes.
+// It takes two queries for any number of them.
+func (c *Core) ReadCasesWithoutLeases(ctx context.Context, scopes []scope.Scope) ([]lease.Case, error) {
+	records, err := c.cfg.Store.RecordsOf(ctx, scopes)
+	if err != nil {
+		return nil, err
+	}
+	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: SelectKindsOf(scopes), AsOf: c.cfg.Engine.EarliestNow()})
+	if err != nil {
+		return nil, err
+	}
+	stored := make(map[scope.Scope]lease.Record, len(records))
+	for _, r := range records {
+		stored[r.Scope] = r
+	}
+	promised := store.PromisedOn(scopes, reservations)
+	cases := make([]lease.Case, len(scopes))
+	for i, s := range scopes {
+		record, exists := stored[s]
+		if !exists {
+			record = lease.Record{Scope: s, State: lease.Open}
+		}
+		cases[i] = lease.Case{
+			Scope:    record,
+			Sessions: map[string]lease.Session{},
+			Promises: promised[s.ID()],
+		}
+	}
+	return cases, nil
+}
+
+// SelectKindsOf selects all scopes that have the tenant and the kind of one of these.
+func SelectKindsOf(scopes []scope.Scope) store.Selection {
+	patterns := map[string]bool{}
+	for _, s := range scopes {
+		patterns[s.Tenant()+"/"+string(s.Kind())+":*"] = true
+	}
+	return store.Selection{slices.Sorted(maps.Keys(patterns))}
+}

@@ -3,7 +3,6 @@ package nodes
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -279,28 +278,22 @@ func (c *Coordinator) readDevicesToCheck(ctx context.Context, devices []scope.Sc
 	if len(devices) == 0 {
 		return nil, nil
 	}
-	kinds := selectKindsOf(devices)
-	records, errRecords := c.cfg.Store.RecordsOf(ctx, devices)
-	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: kinds, Limit: math.MaxInt32})
-	reservations, errReservations := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: kinds, AsOf: c.cfg.Engine.EarliestNow()})
-	if err := errors.Join(errRecords, errLeases, errReservations); err != nil {
+	cases, err := c.core.ReadCasesWithoutLeases(ctx, devices)
+	if err != nil {
 		return nil, err
 	}
-	promised := store.PromisedOn(devices, reservations)
-	out, byScope := make([]lease.Case, len(devices)), make(map[scope.Scope]*lease.Case, len(devices))
-	for i, s := range devices {
-		out[i] = lease.Case{Scope: lease.Record{Scope: s, State: lease.Open}, Sessions: map[string]lease.Session{}, Promises: promised[s.ID()]}
-		byScope[s] = &out[i]
+	leases, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: coordinator.SelectKindsOf(devices), Limit: math.MaxInt32})
+	if err != nil {
+		return nil, err
 	}
-	for _, r := range records {
-		byScope[r.Scope].Scope = r
-	}
+	leasesOf := map[scope.Scope][]lease.Lease{}
 	for _, l := range leases {
-		if found := byScope[l.Scope]; found != nil {
-			found.Leases = append(found.Leases, l)
-		}
+		leasesOf[l.Scope] = append(leasesOf[l.Scope], l)
 	}
-	return out, nil
+	for i, s := range devices {
+		cases[i].Leases = leasesOf[s]
+	}
+	return cases, nil
 }
 
 // dropPostponedResets removes the blocked scopes whose retry must wait: for the pause after a failure,
@@ -343,7 +336,7 @@ func (c *Coordinator) readCases(ctx context.Context, scopes []scope.Scope) ([]le
 	if len(scopes) == 0 {
 		return nil, nil
 	}
-	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: selectKindsOf(scopes), AsOf: c.cfg.Engine.EarliestNow()})
+	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: coordinator.SelectKindsOf(scopes), AsOf: c.cfg.Engine.EarliestNow()})
 	if err != nil {
 		return nil, err
 	}
@@ -372,13 +365,4 @@ func (c *Coordinator) readCase(ctx context.Context, s scope.Scope) (lease.Case, 
 		found.Unsettled, err = c.cfg.Store.Unsettled(ctx, s, math.MaxInt32)
 	}
 	return found, err
-}
-
-// selectKindsOf selects all scopes that have the tenant and the kind of one of these.
-func selectKindsOf(scopes []scope.Scope) store.Selection {
-	patterns := map[string]bool{}
-	for _, s := range scopes {
-		patterns[s.Tenant()+"/"+string(s.Kind())+":*"] = true
-	}
-	return store.Selection{slices.Sorted(maps.Keys(patterns))}
 }

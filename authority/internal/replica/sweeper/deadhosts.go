@@ -3,7 +3,6 @@ package sweeper
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -89,24 +87,15 @@ func (c *Maintenance) recordDeadHosts(ctx context.Context, mustClose map[scope.S
 
 // readDeviceCases takes three queries for any number of devices. Each case has only the latest leases.
 func (c *Maintenance) readDeviceCases(ctx context.Context, devices []scope.Scope) ([]lease.Case, error) {
-	records, errRecords := c.cfg.Store.RecordsOf(ctx, devices)
-	latest, errLatest := c.cfg.Store.LastLeases(ctx, devices, 2) // a reset that never began, and the job before it
-	reservations, errReservations := c.cfg.Store.Promises(ctx, store.PromiseFilter{AsOf: c.cfg.Engine.EarliestNow()})
-	if err := errors.Join(errRecords, errLatest, errReservations); err != nil {
+	cases, err := c.core.ReadCasesWithoutLeases(ctx, devices)
+	if err != nil {
 		return nil, err
 	}
-	stored := make(map[scope.Scope]lease.Record, len(records))
-	for _, r := range records {
-		stored[r.Scope] = r
+	latest, err := c.cfg.Store.LastLeases(ctx, devices, 2) // a reset that never began, and the job before it
+	if err != nil {
+		return nil, err
 	}
-	promised := store.PromisedOn(devices, reservations)
-	cases := make([]lease.Case, len(devices))
 	for i, s := range devices {
-		record, exists := stored[s]
-		if !exists {
-			record = lease.Record{Scope: s, State: lease.Open}
-		}
-		cases[i] = lease.Case{Scope: record, Promises: promised[s.ID()]}
 		for _, l := range latest[s] {
 			if l.State != lease.Ended {
 				cases[i].Leases = append(cases[i].Leases, l)
