@@ -7,6 +7,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -141,14 +142,14 @@ func (r *reopenRun) printEffectsAndCommand(a *cli.App, s *pb.ClosedState) {
 	default:
 		g.Line("Check what happened. Then run this, with succeeded, failed or unknown for OUTCOME:")
 	}
-	g.Line("  %s", show.ShortenEpochs(r.formatCommand(s, list)))
+	g.Line("  %s", r.formatCommand(s, list))
 	_ = g.Write(a.Err) // there is no other place to report a failure of standard error
 }
 
 // formatCommand returns the command that reopens s as it was listed, with the text of --seen. It names each
 // effect that gets an outcome, so that the user finds it in the list above. Checklist.Command leaves out a single one.
 func (r *reopenRun) formatCommand(s *pb.ClosedState, list lease.Checklist) string {
-	words := []string{"forgeyard", "reopen", s.GetScope(), "--epoch", fmt.Sprint(s.GetEpoch())}
+	words := []string{"forgeyard", "reopen", s.GetScope(), "--epoch", show.FormatShortEpoch(epoch.Epoch(s.GetEpoch()))}
 	for _, id := range list.ListRequired(nil) {
 		words = append(words, "--effect", id, "--outcome", "OUTCOME")
 	}

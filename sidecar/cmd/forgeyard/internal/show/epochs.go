@@ -35,8 +35,8 @@ func endsWithEpochLabel(words []string) bool {
 	return label == "epoch" || label == "expected_version"
 }
 
-// formatShortEpoch leaves a number as it is that was never an epoch, such as 0 or a typing error.
-func formatShortEpoch(e epoch.Epoch) string {
+// FormatShortEpoch leaves a number as it is that was never an epoch, such as 0 or a typing error.
+func FormatShortEpoch(e epoch.Epoch) string {
 	if e.Generation() == 0 || e.Generation() > epoch.MaxGeneration {
 		return e.String()
 	}

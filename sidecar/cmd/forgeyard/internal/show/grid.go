@@ -88,7 +88,7 @@ func (g *Grid) Row(cells ...any) {
 func (g *Grid) formatCell(cell any) string {
 	e, isEpoch := cell.(epoch.Epoch)
 	if isEpoch && g.IsTerminal() {
-		return formatShortEpoch(e)
+		return FormatShortEpoch(e)
 	}
 	text := plaintext.Visible(fmt.Sprint(cell))
 	if text == "" {
