@@ -13,7 +13,7 @@ func resetGuards() []mutant {
 		hostTests = "./authority/inmemory -run=TestDeadHost"
 	)
 	return []mutant{
-		{"the device of a dead host is not granted", deadHost, `if standInID != "" &&`, "if false &&", story("device-of-a-dead-host")},
+		{"the device of a dead host is not granted", deadHost, "if mustClose &&", "if false &&", story("device-of-a-dead-host")},
 		{"the return of a host quarantines nothing", deadHost, " || c.hasLostHost()", "", hostTests},
 		{"a quick reboot of a host quarantines nothing", healing, "if r.IsHostStarting {", "if false {", story("device-whose-host-reboots")},
 		{"a dead host closes no held device", deadHost, " && len(c.Leases) == 0", "", hostTests},

@@ -25,13 +25,13 @@ func (c Case) hasLostHost() bool {
 func (p Policy) retriesReset(c Case) bool { return p.ResetHook == HealingHook || c.hasLostHost() }
 
 // RecordDeadHost handles a device whose nodes with the reset hook are all dead. It marks the leases of the device,
-// and ends none. An idle device is blocked until its reset, if standInID is a fresh lease id and not empty.
-func (f Facts) RecordDeadHost(p Policy, c Case, standInID string) Change {
+// and ends none. With mustClose, an idle device is blocked until its reset. standInID is a fresh lease id.
+func (f Facts) RecordDeadHost(p Policy, c Case, mustClose bool, standInID string) Change {
 	if p.ResetHook == NoResetHook || f.Barred(c.Scope.Scope.String(), false) != nil {
 		return Change{}
 	}
 	var ch Change
-	if standInID != "" && f.isIdleInService(p, c) {
+	if mustClose && f.isIdleInService(p, c) {
 		ch, _ = f.CloseForMissedReset(p, c.Scope, standInID, "its host was down") // without an epoch, no grant follows either
 	} else {
 		ch.Leases = slices.DeleteFunc(slices.Concat(c.Leases, c.Unsettled), Lease.HasLostHost)

@@ -141,9 +141,9 @@ func OpenWithoutHook(s scope.Scope) Action {
 }
 
 // RecordDeadHost applies lease.Facts.RecordDeadHost to a device.
-func RecordDeadHost(s scope.Scope, standInID string) Action {
+func RecordDeadHost(s scope.Scope, mustClose bool, standInID string) Action {
 	rule := func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-		return f.RecordDeadHost(p, c, standInID), lease.Answer{Code: lease.Done}
+		return f.RecordDeadHost(p, c, mustClose, standInID), lease.Answer{Code: lease.Done}
 	}
 	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: rule}
 }

@@ -68,13 +68,10 @@ func (c *Maintenance) recordDeadHosts(ctx context.Context, mustClose map[scope.S
 	var commands []decide.Command
 	for _, found := range cases {
 		s := found.Scope.Scope
-		standInID := ""
-		if mustClose[s] {
-			standInID = c.cfg.NewID()
-		}
-		change := facts.RecordDeadHost(c.cfg.Policies.Find(s).Policy, found, standInID)
+		standInID := c.cfg.NewID()
+		change := facts.RecordDeadHost(c.cfg.Policies.Find(s).Policy, found, mustClose[s], standInID)
 		if len(change.Leases) > 0 {
-			commands = append(commands, decide.Command{Action: decide.RecordDeadHost(s, standInID)})
+			commands = append(commands, decide.Command{Action: decide.RecordDeadHost(s, mustClose[s], standInID)})
 		}
 	}
 	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
