@@ -66,7 +66,7 @@ func all() []mutant {
 		{"I6: unknown effects make an end unclean", "shared/lease/release.go", "r.Quiescence.Unknown == 0 &&", "true &&", rules},
 		{"I6: a blocked scope admits nobody who wants to work", "shared/lease/acquire.go", "case r.State == Blocked && !admitted:", "case !admitted && admitted:", rules},
 		{"I6: only the node itself accounts for its lease", "shared/lease/evidence.go", "if !ok || l.Node != s.Node {", "if !ok {", rules},
-		{"I10: a node is not taken for its namesake of another tenant", "authority/internal/engine/decide/command.go", "s.Node == node && lease.SameNode(tenants, s.Tenants) &&", "s.Node == node &&", "./authority/internal/rpc -run=TestTwoTenantsHaveNodes"},
+		{"I10: a node is not taken for its namesake of another tenant", "authority/internal/engine/decide/actions.go", "s.Node == node && lease.SameNode(tenants, s.Tenants) &&", "s.Node == node &&", "./authority/internal/rpc -run=TestTwoTenantsHaveNodes"},
 		{"a join token takes no name that a rule reserves", "authority/internal/auth/join/rules.go", "if lease.SameNode(rule.Tenants, tenants) && matchesAny(rule.Nodes, node) {", "if lease.SameNode(rule.Tenants, tenants) && false {", "./authority/internal/rpc -run=TestNoJoinTokenTakes"},
 		{"an identity token needs a signature", "authority/internal/auth/join/rules.go", "if !t.isSignedBy(keys) {", "if !t.isSignedBy(keys) && false {", "./authority/internal/auth/join -run=TestATokenIsRejected"},
 		{"a join rule that fixes no owner admits nobody", "authority/internal/auth/join/rules.go", "rule.checkFixesOwner(t.standard.Issuer); err != nil {", "rule.checkFixesOwner(rule.Issuer); err != nil {", "./authority/internal/auth/join -run=TestARuleThatFixesNoOwnerAdmitsNobody"},

@@ -12,7 +12,7 @@ func survivorGuards() []mutant {
 		{"I5: time ends no drain with survivors", settle, "if l.hasSurvivors() && !f.isSessionSilent(s, f.scopeLockDelay(p)) {", "if false {", rules + " -run=Survivors"},
 		{"I5: survivors block a scope whatever its policy", settle, "if l.hasSurvivors() && !how.clean {", "if false {", storyBreaks("survivor-and-a-long-restart", "I5")},
 		{"I5: no reset and no check beside survivors", "shared/lease/evidence.go", "if i < 0 || c.Scope.State != Blocked {", "if i < 0 || true {", rules + " -run=Survivors"},
-		{"I5: a request to clean loads the leases that have survivors", "authority/internal/engine/decide/command.go", "a.evidence = r.Waiter.Purpose == lease.Clean ||", "a.evidence = false ||", storyBreaks("survivor-and-another-nodes-reset", "I5")},
+		{"I5: a request to clean loads the leases that have survivors", "authority/internal/engine/decide/actions.go", "a.evidence = r.Waiter.Purpose == lease.Clean ||", "a.evidence = false ||", storyBreaks("survivor-and-another-nodes-reset", "I5")},
 		{"I5: a restart keeps the processes of a hold", survivors, "stored.BootID == n.cfg.BootID &&", "false &&", storyBreaks("survivor-after-a-release", "I5")},
 		{"I5: the processes of a reset hook are searched for", "sidecar/node/resethooks.go", "n.survivors.trackHook(h)", "", storyBreaks("survivor-of-a-reset-hook", "I5")},
 		{"I5: a process that cannot be read is not gone", "sidecar/internal/process/observe/process.go", "if errors.Is(unix.Kill(pid, 0), unix.ESRCH) {", "if true {", "./sidecar/internal/process/observe -run=Hidden"},
