@@ -227,14 +227,19 @@ func originFromCIEnv(env func(string) string) (o lease.Origin) {
 	switch {
 	case env("GITHUB_ACTIONS") == "true":
 		o.By = cmp.Or(env("GITHUB_TRIGGERING_ACTOR"), env("GITHUB_ACTOR")) // they differ in a re-run
-		if server, repository, run := env("GITHUB_SERVER_URL"), env("GITHUB_REPOSITORY"), env("GITHUB_RUN_ID"); repository != "" && run != "" {
-			o.Link = server + "/" + repository + "/actions/runs/" + run
+		repository := env("GITHUB_REPOSITORY")
+		run := env("GITHUB_RUN_ID")
+		if repository != "" && run != "" {
+			o.Link = env("GITHUB_SERVER_URL") + "/" + repository + "/actions/runs/" + run
 		}
 	case env("GITLAB_CI") == "true":
 		o.Link, o.By = env("CI_JOB_URL"), env("GITLAB_USER_LOGIN")
 	case strings.EqualFold(env("TF_BUILD"), "true"):
 		o.By = env("BUILD_REQUESTEDFOR")
-		if server, project, build := env("SYSTEM_COLLECTIONURI"), env("SYSTEM_TEAMPROJECTID"), env("BUILD_BUILDID"); project != "" && build != "" {
+		server := env("SYSTEM_COLLECTIONURI")
+		project := env("SYSTEM_TEAMPROJECTID")
+		build := env("BUILD_BUILDID")
+		if project != "" && build != "" {
 			o.Link = strings.TrimSuffix(server, "/") + "/" + project + "/_build/results?buildId=" + build
 		}
 	case env("BUILDKITE") == "true":
