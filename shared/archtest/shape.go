@@ -66,8 +66,7 @@ func checkPackageDocs(t *Tree) []string {
 	return out
 }
 
-// checkFileAndFunctionSizes counts lines of files and of function bodies; a test function whose
-// length is its table is excepted.
+// checkFileAndFunctionSizes counts lines of files and of function bodies.
 func checkFileAndFunctionSizes(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
@@ -88,17 +87,16 @@ func checkFileAndFunctionSizes(t *Tree) []string {
 	return out
 }
 
+// checkFunctionLength counts a composite literal as one line, so that the limit is no reason to pack its fields.
 func (t *Tree) checkFunctionLength(f *File, fn *ast.FuncDecl) []string {
 	lines := t.countLines(fn.Body)
-	if f.Test {
-		ast.Inspect(fn.Body, func(n ast.Node) bool {
-			if lit, ok := n.(*ast.CompositeLit); ok {
-				lines -= t.countLines(lit) - 1
-				return false
-			}
-			return true
-		})
-	}
+	ast.Inspect(fn.Body, func(n ast.Node) bool {
+		if lit, ok := n.(*ast.CompositeLit); ok {
+			lines -= t.countLines(lit) - 1
+			return false
+		}
+		return true
+	})
 	if lines <= maxFunctionLines {
 		return nil
 	}
