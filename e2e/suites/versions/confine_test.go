@@ -42,7 +42,7 @@ func testConfineReachesProviders(t *testing.T, from release) {
 		require.NoError(t, err)
 		t.Cleanup(func() { authority.Kill() })
 		node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: pair.sidecar.bin, Dir: dir}, authority, cluster.SidecarConfig{
-			Node: "runner", Session: productionSession(), More: map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
+			Node: "runner", Session: steadySession(), More: map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { node.Kill() })

@@ -31,7 +31,9 @@ func databaseAddress(db *pgtest.Server) string {
 
 func upgradeOneReplica(t *testing.T, from release, session cluster.Session) *halfUpgraded {
 	t.Helper()
-	primary, err := pgtest.New(t.Context(), pgtest.Options{})
+	// The standby inherits this setting. Otherwise it syncs all its files at its start, in the middle of the outage.
+	settings := map[string]string{"fsync": "off"}
+	primary, err := pgtest.New(t.Context(), pgtest.Options{Settings: settings})
 	require.NoError(t, err)
 	t.Cleanup(primary.Stop)
 	way, err := relay.New(databaseAddress(primary))
@@ -81,7 +83,7 @@ func (h *halfUpgraded) awaitRow(query string) (text string) {
 // that has not seen them.
 func failOverDuringUpgrade(t *testing.T, from release) *site {
 	t.Helper()
-	h := upgradeOneReplica(t, from, productionSession())
+	h := upgradeOneReplica(t, from, steadySession())
 	h.makeStaleStandby()
 	s := h.startJobs()
 	h.failOver()
@@ -103,7 +105,7 @@ func TestAFailoverInTheMiddleOfAnUpgradeMakesNoSecondOwner(t *testing.T) {
 func TestFailover_DuringAnUpgradeEndsNoJob(t *testing.T) {
 	t.Parallel()
 	s := failOverDuringUpgrade(t, previousRelease(t))
-	tick := time.NewTicker(productionSession().TTL / 3)
+	tick := time.NewTicker(steadySession().TTL / 3)
 	defer tick.Stop()
 	for range 4 { // by then a lease that was lost has ended
 		<-tick.C

@@ -26,12 +26,6 @@ rules:
   - {match: "acme/release-channel:*", why: "somebody has to look", on_unclean_end: reconcile}
 `
 
-// shortSession outlives what a busy machine keeps a process waiting, and ends soon enough for
-// a test.
-func shortSession() cluster.Session {
-	return cluster.Session{TTL: 10 * time.Second, Interval: time.Second, UncertainAfter: 6 * time.Second, KillGrace: time.Second, Margin: time.Second}
-}
-
 const idLength = 26
 
 // pair is an authority, a sidecar and a command, of which one at least is new.
@@ -100,7 +94,7 @@ func (p *pair) enrollNode(node string) *cluster.Sidecar {
 	a := *p.authority
 	a.JoinTokenFile = token
 	s, err := cluster.StartSidecar(p.t.Context(), p.opts, &a, cluster.SidecarConfig{
-		Node: p.name + "-" + node, Session: shortSession(), Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
+		Node: p.name + "-" + node, Session: steadySession(), Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
 	})
 	require.NoError(p.t, err)
 	p.t.Cleanup(func() { s.Kill() })

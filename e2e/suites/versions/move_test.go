@@ -105,7 +105,7 @@ func TestMove_ResumesAJobThatWasPausedBeyondItsTTL(t *testing.T) {
 	a, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: map[string]any{"version": 1}})
 	require.NoError(t, err)
 	t.Cleanup(func() { a.Stop() })
-	session := productionSession()
+	session := steadySession()
 	session.Grace = 2 * time.Minute
 	node, err := cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "node-a", Session: session})
 	require.NoError(t, err)

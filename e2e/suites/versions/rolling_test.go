@@ -52,11 +52,11 @@ func TestRollingUpgrade_LosesNoJob(t *testing.T) {
 	u.installProgram("forgeyard-sidecar", u.new)
 	for _, node := range u.nodes {
 		u.replaceAndCheck(func() {
-			require.NoError(t, node.Stop())
+			require.NoError(t, stopSidecar(node))
 			require.NoError(t, node.Restart(t.Context()))
 		})
 	}
-	u.awaitWrites(time.Now().Add(productionSession().UncertainAfter)) // by then a job that did not attach again has lost its hold
+	u.awaitWrites(time.Now().Add(steadySession().UncertainAfter)) // by then a job that did not attach again has lost its hold
 
 	useOldestRecords()
 	u.finishQueues()
@@ -123,9 +123,12 @@ func (u *rollingUpgrade) newScope(kind string) string {
 	return fmt.Sprintf("acme/custom:%s-%03d", kind, u.scopes)
 }
 
+// startJob starts a job that counts. Each one has a wait, because a job without one gives the authority only
+// five seconds to respond.
 func (u *rollingUpgrade) startJob(command version, node *cluster.Sidecar, scope, script string, flags ...string) *job {
 	u.t.Helper()
 	u.started++
+	flags = append([]string{"--wait", "30s"}, flags...) // A later --wait replaces this one.
 	return u.userWith(command).startJob(node, scope, script, flags...)
 }
 
@@ -264,7 +267,7 @@ func (u *rollingUpgrade) makeGivenBackLease(node, other *cluster.Sidecar) (use f
 		u.t.Helper()
 		j.goesOn("")
 		require.Contains(u.t, u.finishWith(j, exitRefused), "is not kept")
-		require.Greater(u.t, u.runJob(u.new, other, scope, "--wait", "30s"), epoch)
+		require.Greater(u.t, u.runJob(u.new, other, scope), epoch)
 	}
 }
 
@@ -274,9 +277,9 @@ func (u *rollingUpgrade) makeDelegation(node, other *cluster.Sidecar) (use func(
 	scope, before := u.delegateScope(node)
 	return func() {
 		u.t.Helper()
-		after := u.runJob(u.new, node, scope, "--wait", "30s")
+		after := u.runJob(u.new, node, scope)
 		require.Greater(u.t, after, before)
-		require.Greater(u.t, u.runJob(u.new, other, scope, "--wait", "30s"), after)
+		require.Greater(u.t, u.runJob(u.new, other, scope), after)
 	}
 }
 
@@ -286,7 +289,7 @@ func (u *rollingUpgrade) delegateScope(node *cluster.Sidecar) (scope string, epo
 	scope = u.newScope("delegated")
 	u.runJob(u.old, node, scope)
 	isDelegated := poll.Until(waitTimeout, time.Millisecond, func() bool {
-		epoch = u.runJob(u.old, node, scope, "--wait", "30s")
+		epoch = u.runJob(u.old, node, scope)
 		return strings.Contains(u.userWith(u.old).mustRun("explain", scope), "is delegated to node "+node.Node)
 	})
 	require.True(u.t, isDelegated, scope)

@@ -56,7 +56,7 @@ func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	t.Parallel()
 	east, west := installRelease(t, firstRelease(t), pgtest.Database(t)), installRelease(t, firstRelease(t), "")
 	old := east.replicas[1]
-	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: productionSession()})
+	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: steadySession()})
 	require.NoError(t, err)
 	t.Cleanup(func() { onOld.Kill() })
 	east.becomesSite("east", east.new)

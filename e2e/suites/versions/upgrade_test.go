@@ -1,6 +1,7 @@
 package versions_test
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"io"
@@ -49,7 +50,7 @@ func (m *machine) userWith(v version) user { return user{t: m.t, command: v, aut
 // two nodes.
 func installRelease(t *testing.T, from release, postgres string) *machine {
 	t.Helper()
-	return installedWithSession(t, from, postgres, productionSession())
+	return installedWithSession(t, from, postgres, steadySession())
 }
 
 func installedWithSession(t *testing.T, from release, postgres string, session cluster.Session) *machine {
@@ -71,7 +72,7 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 	for len(m.replicas) == 0 || postgres != "" && len(m.replicas) < 2 {
 		a, err := cluster.ServeAuthority(t.Context(), m.opts, serving)
 		require.NoError(t, err)
-		t.Cleanup(func() { a.Stop() })
+		t.Cleanup(func() { a.Kill() }) // A stop would wait for a database that a test has ended.
 		m.replicas, addresses = append(m.replicas, a), append(addresses, a.Nodes)
 		serving.Replica, serving.Of = 1, a
 	}
@@ -115,9 +116,16 @@ func (m *machine) addNode(name string, addresses ...string) {
 	m.nodes = append(m.nodes, s)
 }
 
-// productionSession is the session of production, which outlives restarts.
-func productionSession() cluster.Session {
-	return cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second}
+// steadySession outlasts a restart or a failover during which the machine freezes. It is shorter than
+// cluster.LongSession, because some tests wait for its end.
+func steadySession() cluster.Session {
+	return cluster.Session{
+		TTL:            30 * time.Second,
+		Interval:       time.Second,
+		UncertainAfter: 20 * time.Second,
+		KillGrace:      2 * time.Second,
+		Margin:         5 * time.Second,
+	}
 }
 
 // site is what goes on while the programs are replaced: one run writes, another one waits.
@@ -176,12 +184,17 @@ func (s *site) restartsNodes(end func(*cluster.Sidecar) error) {
 	}
 }
 
-func stopSidecar(s *cluster.Sidecar) error { return s.Stop() }
+// stopSidecar sends one signal, as systemd does. The second signal of Stop would cut a write that is in flight.
+func stopSidecar(s *cluster.Sidecar) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	defer cancel()
+	return s.Terminate(ctx)
+}
 
 // stopWhole also ends the process that keeps the sockets for calls open, as systemd does when a
 // service is stopped and not restarted. The old version would find its port taken.
 func stopWhole(s *cluster.Sidecar) error {
-	if err := s.Stop(); err != nil {
+	if err := stopSidecar(s); err != nil {
 		return err
 	}
 	if conn, err := net.Dial("unix", filepath.Join(s.DataDir(), "next.sock")); err == nil { // without holds there is none
@@ -323,7 +336,7 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 		}, waitTimeout, 20*time.Millisecond)
 		tick := time.NewTicker(2 * time.Second)
 		defer tick.Stop()
-		for range productionSession().UncertainAfter/(2*time.Second) + 2 { // by then a job that did not attach again has lost its hold
+		for range steadySession().UncertainAfter/(2*time.Second) + 2 { // by then a job that did not attach again has lost its hold
 			for j, epoch := range epochs {
 				j.goesOn(v.name)
 				require.Equal(t, epoch, j.waitForLine("written "))
