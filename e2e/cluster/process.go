@@ -141,7 +141,10 @@ func (p *Process) Kill() error {
 	return err
 }
 
-// Stop asks the process to end, kills it after ten seconds, and waits. A Sidecar cuts what is in flight.
+// stopTimeout is above the sum of the timeouts within the stop of an authority, 12 s, and a freeze of the machine.
+const stopTimeout = 30 * time.Second
+
+// Stop asks the process to end, kills it after stopTimeout, and waits. A Sidecar cuts what is in flight.
 func (p *Process) Stop() error {
 	if p.drains {
 		return p.StopAtOnce()
@@ -176,13 +179,13 @@ func (p *Process) stopWith(signals ...syscall.Signal) error {
 			return err
 		}
 	}
-	timer := time.NewTimer(10 * time.Second)
+	timer := time.NewTimer(stopTimeout)
 	defer timer.Stop()
 	select {
 	case <-p.gone:
 		return nil
 	case <-timer.C:
-		return errors.Join(fmt.Errorf("%s did not stop within 10 s", p.Name), p.Kill())
+		return errors.Join(fmt.Errorf("%s did not stop within %s", p.Name, stopTimeout), p.Kill())
 	}
 }
 
