@@ -16,7 +16,7 @@ type Result struct {
 	Stopped     time.Duration // the slowest of the restarts
 
 	StaleWrites int
-	Shards      [Replicas]int // of each replica, after the restarts
+	Shards      [Replicas]int // of each replica, after the last fault
 }
 
 // fault takes a replica out of service, and brings it back.
@@ -25,31 +25,50 @@ type fault struct {
 	end   func(ctx context.Context, replica int) error
 }
 
-// RunFaults kills a replica, freezes one, and kills a machine. Each time it picks the replica with the most
-// shards. Then it restarts all replicas in turn.
+// RunFaults is RunSilences followed by RunExits.
 func (c *Controller) RunFaults(ctx context.Context) (r Result, err error) {
-	r.Killed, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.killReplica, end: c.startReplica})
-	if err != nil {
-		return r, fmt.Errorf("kill a replica: %w", err)
+	if err := c.RunSilences(ctx, &r); err != nil {
+		return r, err
 	}
+	err = c.RunExits(ctx, &r)
+	return r, err
+}
+
+// RunSilences causes the faults that only a timeout can detect, and records them in r. It freezes a replica, and
+// kills a machine. Each time it picks the replica with the most shards.
+func (c *Controller) RunSilences(ctx context.Context, r *Result) (err error) {
 	r.Frozen, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.freezeReplica, end: c.wakeReplica})
 	if err != nil {
-		return r, fmt.Errorf("freeze a replica: %w", err)
+		return fmt.Errorf("freeze a replica: %w", err)
 	}
 	r.DeadMachine, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.killMachine, end: c.startReplica})
 	if err != nil {
-		return r, fmt.Errorf("kill a machine: %w", err)
+		return fmt.Errorf("kill a machine: %w", err)
+	}
+	c.recordCounts(r)
+	return nil
+}
+
+// RunExits kills the replica with the most shards, and then restarts all replicas in turn. It records that in r.
+func (c *Controller) RunExits(ctx context.Context, r *Result) (err error) {
+	r.Killed, err = c.measureTakeover(ctx, c.findBusiestReplica(), fault{begin: c.killReplica, end: c.startReplica})
+	if err != nil {
+		return fmt.Errorf("kill a replica: %w", err)
 	}
 	for replica := range Replicas {
 		took, err := c.measureTakeover(ctx, replica, fault{begin: c.stopReplica, end: c.startReplica})
 		if err != nil {
-			return r, fmt.Errorf("restart replica %d: %w", replica, err)
+			return fmt.Errorf("restart replica %d: %w", replica, err)
 		}
 		r.Stopped = max(r.Stopped, took)
 	}
+	c.recordCounts(r)
+	return nil
+}
+
+func (c *Controller) recordCounts(r *Result) {
 	r.StaleWrites = c.provider.countStaleWrites()
 	r.Shards = c.provider.countShards()
-	return r, nil
 }
 
 // measureTakeover returns when the replica is back in service.

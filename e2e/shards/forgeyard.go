@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -59,7 +60,7 @@ func BuildGuide(ctx context.Context, dir string) (Guide, error) {
 	return guide, nil
 }
 
-// Forgeyard is the System that gives each replica a sidecar, with the times of an installed one.
+// Forgeyard is the System that gives each replica a sidecar.
 // It serves one Controller, because a sidecar keeps the provider of its first start.
 type Forgeyard struct {
 	Options   cluster.Options
@@ -67,6 +68,8 @@ type Forgeyard struct {
 	Program   string // of the Guide
 	// DatabaseURL is passed to each replica at its start. Without it, the replica writes only to the provider.
 	DatabaseURL string
+	// Session has the times of the sidecars. Without it, they have those of an installed one.
+	Session cluster.Session
 
 	sidecars [Replicas]*cluster.Sidecar
 }
@@ -99,7 +102,7 @@ func (f *Forgeyard) ensureSidecar(ctx context.Context, replica int, providerURL 
 	s, err := cluster.StartSidecar(ctx, f.Options, f.Authority, cluster.SidecarConfig{
 		Node:      fmt.Sprint("node-", replica),
 		Providers: []cluster.Provider{{Name: "plans", URL: providerURL, Profile: "http"}},
-		Session:   cluster.InstalledSession(),
+		Session:   cmp.Or(f.Session, cluster.InstalledSession()),
 	})
 	if err != nil {
 		return err

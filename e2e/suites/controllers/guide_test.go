@@ -13,11 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	"github.com/forgeyard/concurrency/e2e/shards"
 	"github.com/forgeyard/concurrency/shared/guard"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const (
@@ -25,12 +27,9 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-// A takeover must be faster than these limits.
-const (
-	machineStall = 5 * time.Second
-	afterExit    = 14 * time.Second // less than any expiry takes
-	afterSilence = 20*time.Second + machineStall
-)
+// afterSilence is the limit for a takeover from a silent replica, on a machine that does not freeze.
+// It allows 20 s for the takeover, and the rest for other programs on the machine.
+const afterSilence = 25 * time.Second
 
 // startSystem starts an authority with the policy of the guide, followed by more rules. The replicas
 // get a database with the guard and the table of the guide.
@@ -61,17 +60,45 @@ func startController(t *testing.T, system *shards.Forgeyard) *shards.Controller 
 	return c
 }
 
-func TestGuideController_StandbysTakeOver(t *testing.T) {
-	r, err := startController(t, startSystem(t)).RunFaults(t.Context())
-	require.NoError(t, err)
+// The session is long, so that even a slow machine takes over well before any timeout could have caused it.
+func TestGuideController_StandbysTakeOverAfterAnExit(t *testing.T) {
+	system := startSystem(t)
+	system.Session = cluster.LongSession()
+	hardDeadline := system.Session.TTL - system.Session.Margin
+	var r shards.Result
+	require.NoError(t, startController(t, system).RunExits(t.Context(), &r))
 	t.Logf("%+v", r)
 
 	require.Zero(t, r.StaleWrites)
-	require.Less(t, r.Stopped, afterExit)
-	require.Less(t, r.Killed, afterExit)
-	require.Less(t, r.Frozen, afterSilence)
-	require.Less(t, r.DeadMachine, afterSilence)
+	require.Less(t, r.Stopped, hardDeadline)
+	require.Less(t, r.Killed, hardDeadline)
 	require.Equal(t, [shards.Replicas]int{67, 67, 66}, r.Shards)
+}
+
+func TestGuideController_StandbysTakeOverAfterSilence(t *testing.T) {
+	system := startSystem(t)
+	controller := startController(t, system)
+	freezes := freeze.StartWatcher(t.Context())
+	pausesBefore := countExpiryPauses(t, system)
+	var r shards.Result
+	require.NoError(t, controller.RunSilences(t.Context(), &r))
+	pauses := countExpiryPauses(t, system) - pausesBefore
+	t.Logf("%+v, with %d expiry pauses", r, pauses)
+
+	require.Zero(t, r.StaleWrites)
+	limit := afterSilence + freezes.MeasureLongest()
+	require.Less(t, r.Frozen, limit)
+	// An authority that has stalled must wait for a whole session again, before it lets one expire.
+	budget := lease.DefaultBudget()
+	paused := time.Duration(pauses) * (budget.TTL + budget.LockDelay)
+	require.Less(t, r.DeadMachine, limit+paused)
+	require.Equal(t, [shards.Replicas]int{67, 67, 66}, r.Shards)
+}
+
+func countExpiryPauses(t *testing.T, system *shards.Forgeyard) int {
+	pauses, err := measure.Metric(t.Context(), system.Authority.Ops, "forgeyard_time_pauses_total", "")
+	require.NoError(t, err)
+	return int(pauses)
 }
 
 func TestGuideController_StandbysAreNoProblem(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/shards"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
@@ -87,6 +88,7 @@ func TestGuideController_FreezeInTransactionStallsNoStandby(t *testing.T) {
 	_, err = barrier.ExecContext(t.Context(), "TRUNCATE applied")
 	require.NoError(t, err)
 	awaitRows(t, db, poolSize, "pg_stat_activity WHERE application_name = 'frozen' AND wait_event = 'relation'")
+	freezes := freeze.StartWatcher(t.Context())
 	require.NoError(t, frozen.Pause())
 	frozenAt := time.Now()
 	require.NoError(t, barrier.Commit())
@@ -94,7 +96,7 @@ func TestGuideController_FreezeInTransactionStallsNoStandby(t *testing.T) {
 	awaitRows(t, db, shards.Count, "applied WHERE writer = 'standby'")
 	took := time.Since(frozenAt)
 	t.Logf("the standby has written all shards %s after the freeze", took)
-	require.Less(t, took, afterSilence)
+	require.Less(t, took, afterSilence+freezes.MeasureLongest())
 
 	// Postgres has closed every connection of the pool, and the replica must recover from that.
 	require.NoError(t, frozen.Resume())
