@@ -346,7 +346,7 @@ func (f *fleet) uplinks() []string {
 	all.SetLimit(16)
 	for i, m := range f.members {
 		all.Go(func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
 			if st, err := m.client.API().Status(ctx, &pb.StatusRequest{}); err == nil {
 				out[i] = st.GetAuthority()

@@ -49,9 +49,9 @@ type tickingJob struct {
 	ticks, stop string
 }
 
-func (s *site) startGraceSidecar(node string, addresses ...string) *cluster.Sidecar {
+func (s *site) startSidecar(node string, session sidecar.SessionConfig, addresses ...string) *cluster.Sidecar {
 	s.t.Helper()
-	side, err := cluster.StartSidecar(s.t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{Node: node, Session: cluster.Session(graceSession()), Addresses: addresses})
+	side, err := cluster.StartSidecar(s.t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{Node: node, Session: cluster.Session(session), Addresses: addresses})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { side.Kill() })
 	return side
@@ -104,7 +104,7 @@ func (j *tickingJob) awaitExitCode() int {
 func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
 	withAndWithoutCgroup(t, func(t *testing.T, prefix []string) {
 		s := newSite(t)
-		job := s.startTickingJob("job", s.startGraceSidecar("node-a", s.addresses()...), prefix)
+		job := s.startTickingJob("job", s.startSidecar("node-a", graceSession(), s.addresses()...), prefix)
 		outage := graceSession().TTL + 2*lockDelay
 		if os.Getenv("LONG") != "" {
 			outage = 90 * time.Second
@@ -145,11 +145,11 @@ func TestI5_APausedCommandNeverRunsAfterItsSuccessor(t *testing.T) {
 		link, err := relay.New(s.replicas[0].Nodes)
 		require.NoError(t, err)
 		t.Cleanup(link.Close)
-		first := s.startTickingJob("first", s.startGraceSidecar("node-a", link.Addr), prefix)
+		first := s.startTickingJob("first", s.startSidecar("node-a", graceSession(), link.Addr), prefix)
 
 		link.Refuse()
 		paused := first.awaitPause()
-		second := s.startTickingJob("second", s.startGraceSidecar("node-b", s.addresses()...), prefix)
+		second := s.startTickingJob("second", s.startSidecar("node-b", graceSession(), s.addresses()...), prefix)
 		require.NoError(t, os.WriteFile(second.stop, nil, 0o600))
 		require.Zero(t, second.awaitExitCode())
 		require.NotContains(t, first.Tail(), "KILL", "it still waits for the authority")

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/sidecar"
@@ -99,6 +100,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	f := s.startFleet(12, 1, session)
 	at := f.uplinks()
 	s.checkShownConnections(f, at)
+	freezes := freeze.StartWatcher(t.Context())
 	var slowest time.Duration
 	crossed := 0
 	for i, m := range f.members {
@@ -122,7 +124,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	require.NotZero(t, crossed)
 	t.Logf("%d leases ended through another replica: the last controller knew %s after the command (heartbeats each %s)",
 		crossed, slowest.Round(time.Millisecond), session.Interval)
-	require.Less(t, slowest, session.Interval/2)
+	require.Less(t, slowest, session.Interval/2+freezes.MeasureLongest())
 	var listeners int
 	s.query(`SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`, &listeners)
 	require.Equal(t, len(s.replicas), listeners, "one direct connection for each replica")

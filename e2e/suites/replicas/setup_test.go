@@ -83,7 +83,10 @@ func newDatabase(t *testing.T) *site {
 	// one shared disk would measure nothing but that.
 	disks, _ := disktest.DirInMemory(t)
 	s := &site{t: t, dir: dir, disks: disks, opts: cluster.Options{Bin: bin, Dir: dir}}
-	s.postgres, err = pgtest.New(t.Context(), pgtest.Options{})
+	// A shared disk that stalls would stop the renewals of all tests at once. A killed server loses nothing
+	// without a sync, because the kernel keeps its writes.
+	settings := map[string]string{"fsync": "off"}
+	s.postgres, err = pgtest.New(t.Context(), pgtest.Options{Settings: settings})
 	require.NoError(t, err)
 	t.Cleanup(s.postgres.Stop)
 	s.url = s.postgres.URL("postgres")

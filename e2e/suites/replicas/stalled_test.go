@@ -17,13 +17,17 @@ import (
 // they lose anything.
 func failoverSession() sidecar.SessionConfig {
 	s := steadySession()
-	s.TTL, s.Margin = 15*time.Second, 1500*time.Millisecond
+	s.TTL = longSession().TTL
+	s.Margin = longSession().Margin
 	return s
 }
 
-// A replica that is stopped, and goes on after three ttl with whatever it was
-// in the middle of, revokes nothing that is live. Its sidecars have left it by
-// then: it accepts connections and does not answer.
+// sweepGrace is the default time after which the sweeper ends an expired lease that nobody waits for.
+const sweepGrace = 15 * time.Second
+
+// A replica that is stopped, and goes on with whatever it was in the middle of, revokes nothing that is live.
+// It was stopped for long enough to take every lease for expired. Its sidecars have left it by then: it accepts
+// connections and does not answer.
 func TestFC07_AStalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 	s := newSite(t)
 	session := failoverSession()
@@ -36,10 +40,10 @@ func TestFC07_AStalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 	began := time.Now()
 	require.NoError(t, stalled.Pause())
 	moved := waitUntil(t, session.TTL, "nobody waits for the stalled replica", func() bool { return countEqual(f.uplinks(), stalled.Nodes) == 0 })
-	letTimePass(t, 3*session.TTL-time.Since(began))
+	letTimePass(t, session.TTL+lockDelay+sweepGrace-time.Since(began))
 	require.NoError(t, stalled.Resume())
 	resumed := time.Now()
-	letTimePass(t, session.TTL+lockDelay)
+	letTimePass(t, lockDelay+sweepGrace)
 	stopLoad()
 	t.Logf("stopped for %s: %d of %d sidecars moved within %s; longest renewal gap %s of ttl %s, uncertain after %s; %d of %d holds were uncertain for a moment",
 		resumed.Sub(began).Round(time.Millisecond), on, len(f.members), moved.Round(time.Millisecond),
@@ -75,9 +79,9 @@ func TestAReplicaCutOffFromPostgresIsLeft(t *testing.T) {
 	longest := s.watchRenewalGaps(session.TTL)
 	r.Silence(relay.ToServer, true)
 	moved := waitUntil(t, session.TTL, "nobody waits for the replica without Postgres", func() bool { return countEqual(f.uplinks(), cut.Nodes) == 0 })
-	letTimePass(t, 2*session.TTL)
+	letTimePass(t, session.TTL+lockDelay)
 	r.Heal()
-	letTimePass(t, session.TTL)
+	letTimePass(t, sweepGrace)
 	t.Logf("%d of %d sidecars left the replica within %s; longest renewal gap %s of ttl %s, uncertain after %s; %d of %d holds were uncertain for a moment",
 		on, len(f.members), moved.Round(time.Millisecond), longest().Round(time.Millisecond), session.TTL, session.UncertainAfter, f.uncertain.Load(), len(before))
 	s.requireNoLeaseLost(f, before)

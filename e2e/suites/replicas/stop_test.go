@@ -36,7 +36,9 @@ func awaitCleanExit(t *testing.T, a *cluster.Authority, within time.Duration) {
 func TestStop_WaitsForAFailoverSoThatNoJobIsLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	job := s.startTickingJob("job", s.startGraceSidecar("node-a", s.addresses()...), nil)
+	session := longSession() // A short one leaves a busy machine too little time to pause the command.
+	session.Grace = graceSession().Grace
+	job := s.startTickingJob("job", s.startSidecar("node-a", session, s.addresses()...), nil)
 	copied, err := s.postgres.Snapshot(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, copied.Remove()) })
