@@ -9,6 +9,8 @@
 //   - The sidecar serves while a call is in flight (TestAwait_ServesUntilNothingIsInFlight).
 //   - A connection that was accepted just before is finished, if its call begins within a quarter of a
 //     second (TestAwait_FinishesACallThatWasAcceptedJustBefore).
+//   - A client has the same time for its next write on an open connection, however long the last one took
+//     (TestAwait_LeavesTimeForTheWriteAfterASlowOne).
 //   - New writes wait in the last ten seconds (TestAwait_PausesNewWritesInItsLastTenSeconds). Before that they wait
 //     only for a moment (TestAwait_ResumesIfALongCallBeginsAtTheIdleMoment).
 //   - A later connection stays in the queue of its socket (TestEntrance_LeavesLaterConnectionsToTheNextProcess).

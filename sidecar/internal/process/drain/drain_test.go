@@ -108,6 +108,36 @@ func TestAwait_FinishesACallThatWasAcceptedJustBefore(t *testing.T) {
 	})
 }
 
+func TestAwait_LeavesTimeForTheWriteAfterASlowOne(t *testing.T) {
+	t.Parallel()
+	for name, isHandlerLate := range map[string]bool{"the handler returns first": false, "the stop wakes first": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				f := setup(t)
+				write := f.admit()
+				slow := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+					f.beginStop()
+					f.advance(time.Second)
+					if isHandlerLate {
+						write.Done()
+						synctest.Wait()
+					}
+				})
+				f.Entrance.WrapHandler(slow).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("PUT", "/", nil))
+				if !isHandlerLate {
+					write.Done()
+				}
+				require.False(t, f.hasStopped())
+				require.Equal(t, "close", f.readConnectionHeader())
+
+				f.advance(time.Second)
+				require.True(t, f.hasStopped())
+			})
+		})
+	}
+}
+
 func TestAwait_WaitsForWorkWithoutAPermit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -24,6 +24,8 @@ type Entrance struct {
 	isShut      bool          // it is paused too, for good
 	listeners   map[*listener]bool
 	admittedAll boottime.Instant // when the last connection has had its admissionTime
+	// keptAlive counts the running requests whose connection stays open after the response.
+	keptAlive int
 }
 
 // NewEntrance returns an Entrance that is open.
@@ -65,11 +67,41 @@ func (e *Entrance) enterOrWatch() (resumed <-chan struct{}) {
 // new connection, which waits. Closing an idle connection instead could meet a write that is just being sent.
 func (e *Entrance) WrapHandler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !e.Enter() {
+		if e.beginKeptAlive() {
+			defer e.endKeptAlive()
+		} else {
 			w.Header().Set("Connection", "close")
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// beginKeptAlive reports whether a request may leave its connection open. If so, endKeptAlive must follow.
+func (e *Entrance) beginKeptAlive() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.resumed != nil {
+		return false
+	}
+	e.keptAlive++
+	return true
+}
+
+// endKeptAlive gives the client time for its next request. The end of a write is the very moment at which a stop
+// finds nothing in flight, and at which a busy client writes again.
+func (e *Entrance) endKeptAlive() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.keptAlive--
+	e.admittedAll = e.clock.Boot().Add(admissionTime)
+}
+
+// admissionLeftLocked returns how long a call on an open connection may still take to reach the gate.
+func (e *Entrance) admissionLeftLocked() time.Duration {
+	if e.keptAlive > 0 { // A write leaves the gate before its handler returns.
+		return admissionTime
+	}
+	return e.admittedAll.Sub(e.clock.Boot())
 }
 
 // pausable is a listener whose socket the next process gets, so that connections can wait in it.
@@ -108,7 +140,7 @@ func (e *Entrance) pause() time.Duration {
 	for l := range e.listeners {
 		l.setPausedLocked(true)
 	}
-	return e.admittedAll.Sub(e.clock.Boot())
+	return e.admissionLeftLocked()
 }
 
 func (e *Entrance) resume() {
@@ -154,7 +186,7 @@ func (e *Entrance) shutListeners() time.Duration {
 	e.accepting.Wait()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.admittedAll.Sub(e.clock.Boot())
+	return e.admissionLeftLocked()
 }
 
 // beginAccept reports whether a listener may accept. If so, endAccept must follow.
