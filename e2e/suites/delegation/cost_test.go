@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,9 +33,11 @@ func TestTheReconcileExample(t *testing.T) {
 	require.InDelta(t, 200, s.countDelegations(t), 5, "a pause of the machine converts the use that it meets")
 }
 
-// On a slow machine, some delegations go back as unused before the end. Package node tests the exact limit.
+// On a slow machine, some delegations go back as unused before the end. Package node tests the limit with a manual clock.
 func TestTheMemoryOfManyDelegations(t *testing.T) {
+	const idleTimeout = time.Minute // This is the key delegate of the policy.
 	s := startStack(t, "")
+	start := time.Now()
 	for i := range 1020 {
 		for range 3 {
 			s.a.useScope(t, parseScope(t, strconv.Itoa(i)))
@@ -43,6 +46,9 @@ func TestTheMemoryOfManyDelegations(t *testing.T) {
 	delegations := s.countDelegations(t)
 	require.Positive(t, delegations)
 	require.LessOrEqual(t, delegations, 1000)
+	if time.Since(start) < idleTimeout {
+		require.Equal(t, 1000, delegations)
+	}
 	memory, err := measure.MemoryOf(s.a.PID())
 	require.NoError(t, err)
 	t.Logf("with %d delegations, the sidecar has %.1f MB resident", delegations, memory.Resident/1e6)

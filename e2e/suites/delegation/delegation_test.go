@@ -71,6 +71,7 @@ func (s *stack) checkRuns(t *testing.T) {
 		return
 	}
 	s.awaitOutput(t, leaseID, "audit", sc.String(), "--action", "delegation-used", "-o", "json")
+	require.Contains(t, s.runCommand(t, "audit", sc.String(), "--action", "delegation-used"), "by run:")
 }
 
 // runWrite runs a job with one fenced write, and returns the id of its lease.
