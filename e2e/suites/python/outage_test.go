@@ -151,11 +151,12 @@ func TestGrace_CountsOnlyForAHoldThatHasAsked(t *testing.T) {
 	})}
 	go func() { _ = mock.Serve(listener) }() // it ends with Close
 	t.Cleanup(func() { mock.Close() })
-	require.Regexp(t, `^LostError expired: .*the hard deadline passed`, s.startHolder(socket, arguments{"scope": board}).waitForLine("on_stop"))
+	// The text depends on whether the machine has stalled, so test_expiry.py pins it for this case.
+	require.Regexp(t, `^LostError expired: .* deadline passed `, s.startHolder(socket, arguments{"scope": board}).waitForLine("on_stop"))
 }
 
 func TestExpiry_NamesItsCause(t *testing.T) {
 	t.Parallel()
 	pytest := startStack(t, "clean").startPython("", "-m", "pytest", "-W", "error", "test_expiry.py")
-	require.Contains(t, pytest.wait(), "= 11 passed in ")
+	require.Contains(t, pytest.wait(), "= 12 passed in ")
 }

@@ -97,3 +97,10 @@ def test_other_holds_end_without_asking(monkeypatch: pytest.MonkeyPatch, step: f
         while bed.now < 13:
             bed.check_after(step)
     assert bed.asked == 0
+
+
+def test_grace_counts_only_for_a_hold_that_has_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+    bed = Bed(monkeypatch, grace="3600s")
+    with pytest.raises(forgeyard.LostError, match="the hard deadline passed without a confirmation"):
+        while bed.now < 13:
+            bed.check_after(0.5)
