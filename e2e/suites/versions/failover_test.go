@@ -129,7 +129,7 @@ func TestFailover_ReplaysTheCheckInOfTheOtherRelease(t *testing.T) {
 			h.makeStaleStandby()
 			s := h.startJobs()
 			const loseResponse = `curl -sS -X PUT -d half "$FORGEYARD_URL_PLANS/plans/half?answer=lost"`
-			h.userWith(h.old).startJob(h.nodes[0], "acme/environment:half", loseResponse).requireExit(0)
+			h.userWith(h.old).startJob(h.nodes[0], "acme/environment:half", loseResponse, "--wait", "1m").requireExit(0)
 
 			require.NoError(t, reader.Pause())
 			h.failOver()

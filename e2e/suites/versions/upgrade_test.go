@@ -142,7 +142,7 @@ func (m *machine) startJobs() *site {
 	// A sidecar that has just started refuses calls until the authority has confirmed the lease.
 	const script = `echo "epoch $FORGEYARD_EPOCH"; while read plan; do
 		until curl -fsS -X PUT -d "$plan" "$FORGEYARD_URL_PLANS/plans/it"; do sleep 0.2; done; echo "written $FORGEYARD_EPOCH"; done`
-	s := &site{machine: m, holder: m.userWith(m.old).startJob(m.nodes[0], prod, script)}
+	s := &site{machine: m, holder: m.userWith(m.old).startJob(m.nodes[0], prod, script, "--wait", "1m")}
 	s.epoch = s.holder.waitForLine("epoch ")
 	s.next = m.userWith(m.old).startJob(m.nodes[1], prod, script, "--wait", "5m")
 	s.goesOn("at first")
@@ -323,7 +323,7 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 	m := installRelease(t, previousRelease(t), "")
 	node, epochs := m.nodes[0], map[*job]string{}
 	for i := range 10 {
-		j := m.userWith(m.old).startJob(node, fmt.Sprint(prod, "-", i), script)
+		j := m.userWith(m.old).startJob(node, fmt.Sprint(prod, "-", i), script, "--wait", "1m")
 		epochs[j] = j.waitForLine("epoch ")
 	}
 	replace := func(v version, end func(*cluster.Sidecar) error) {
