@@ -81,6 +81,15 @@ func TestReplaceControlPath_LeavesOtherCallsAlone(t *testing.T) {
 	require.True(t, isOpenSSH(ssh))
 }
 
+func TestContainsWord_FindsItOnTheBorderOfTwoParts(t *testing.T) {
+	const word = openSSHOption
+	for offset := partBytes - 2*len(word); offset <= partBytes+len(word); offset++ {
+		before := strings.Repeat("x", offset)
+		require.True(t, containsWord(strings.NewReader(before+word), word), offset)
+		require.False(t, containsWord(strings.NewReader(before+word[:len(word)-1]), word), offset)
+	}
+}
+
 func TestNewFolder_LeavesRoomForTheSockets(t *testing.T) {
 	t.Setenv("TMPDIR", "/var/"+strings.Repeat("long", 20))
 

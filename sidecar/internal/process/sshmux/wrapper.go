@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -78,11 +79,40 @@ func (f Folder) hasChecked(ssh string) bool {
 	return err == nil && checked == ssh
 }
 
+const (
+	elfMagic = "\x7fELF"
+	// openSSHOption is the name of an option that only the ssh of OpenSSH has.
+	openSSHOption = "controlpersist"
+	partBytes     = 32 << 10
+)
+
 // isOpenSSH looks at the file instead of starting it. A script or another client may ignore the option -G,
 // and would then run the remote command twice.
 func isOpenSSH(path string) bool {
-	program, _ := os.ReadFile(path) // what cannot be read is left alone
-	return bytes.HasPrefix(program, []byte("\x7fELF")) && bytes.Contains(program, []byte("controlpersist"))
+	program, err := os.Open(path)
+	if err != nil {
+		return false // what cannot be read is left alone
+	}
+	defer program.Close()
+	start := make([]byte, len(elfMagic))
+	_, err = io.ReadFull(program, start)
+	return err == nil && string(start) == elfMagic && containsWord(program, openSSHOption)
+}
+
+// containsWord reads a file in parts, because a buffer for a whole program would start the garbage collector.
+// The parts overlap, so that it also finds a word on the border between two of them.
+func containsWord(file io.ReaderAt, word string) bool {
+	part := make([]byte, partBytes)
+	step := int64(partBytes - len(word))
+	for offset := int64(0); ; offset += step {
+		n, err := file.ReadAt(part, offset)
+		if bytes.Contains(part[:n], []byte(word)) {
+			return true
+		}
+		if err != nil {
+			return false
+		}
+	}
 }
 
 // replaceControlPath returns the arguments of ssh with a control path in the folder, if they lead to one.
