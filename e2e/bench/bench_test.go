@@ -75,7 +75,19 @@ func TestTheReportHasTheMedianOfTheRatiosOfEachRound(t *testing.T) {
 	got := results{"cold/128/etcd-job": {{rate: 100}, {rate: 1000}, {rate: 200}}, "cold/128/job": {{rate: 150}, {rate: 100}, {rate: 380}}}
 	var out strings.Builder
 	printTargets(&out, rows, got, nil)
-	require.Regexp(t, `cold/128/job \| operations a second, etcd-job = 1 \| 1.50 +\| at least 1.45 \| yes`, out.String())
+	require.Regexp(t, `cold/128/job \| operations a second, etcd-job = 1 \| 1.50 \(0.10 to 1.90\) \| at least 1.45 \| yes`, out.String())
+}
+
+func TestPrintTurns_HasTheRangeBesideEachRatio(t *testing.T) {
+	rows := selectRows(allRows(), regexp.MustCompile("pairs/1/free$"), true)
+	round := func(rate, micros float64) result { return result{rate: rate, costs: []cost{{"client", micros}}} }
+	got := results{
+		"pairs/1/etcd": {round(100, 10), round(200, 10), round(100, 20)},
+		"pairs/1/free": {round(30, 40), round(40, 50), round(50, 60)},
+	}
+	var out strings.Builder
+	printTurns(&out, rows, got)
+	require.Regexp(t, `pairs/1/free .* 0.30 \(0.20 to 0.50\) .* 4 \(3 to 5\) `, out.String())
 }
 
 func TestTheReportHasCountsRoundTripsAndTheSlowestAcquire(t *testing.T) {

@@ -403,7 +403,7 @@ func recordLimits(ctx context.Context, o options, path string) error {
 			limits[operation][name] = limitFor(name, count)
 		}
 	}
-	printLimits(os.Stdout, got, limits)
+	printCountsBeside(os.Stdout, got, "limit", limits)
 	err = compareCounts(got, limits)
 	if err != nil {
 		return err
@@ -430,7 +430,7 @@ func checkLimits(ctx context.Context, o options, path string) error {
 	if err != nil {
 		return err
 	}
-	printLimits(os.Stdout, got, limits)
+	printCountsBeside(os.Stdout, got, "limit", limits)
 	err = compareCounts(got, limits)
 	if err != nil {
 		return fmt.Errorf("%w\nIf the change is intended, write %s again:\n  make bench-record", err, path)

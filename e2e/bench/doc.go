@@ -3,7 +3,10 @@
 //
 // A row is one kind of work with a number of callers, such as pairs/16. Each system that can do the
 // work is a contender of the row. In a round, every contender of every row has one turn. The report
-// has the medians of the rounds.
+// has the medians of the rounds, and their range beside each ratio.
+//
+// With -other, two builds of Forgeyard take alternating turns. The report marks a figure as worse only if chance
+// does not explain it (TestJudge_NeedsMoreRoundsOnOneSideThanChanceExplains).
 //
 // A turn fails at the first error of an operation, and when two callers hold one lock
 // (TestATurnFailsIfALockDoesNotExclude).

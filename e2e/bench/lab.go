@@ -108,17 +108,29 @@ func (l *lab) runRounds(ctx context.Context, rows []row) (results, error) {
 				slices.Reverse(order)
 			}
 			for _, c := range order {
-				res, err := l.runTurn(ctx, r, c)
-				if err != nil {
+				if err := l.recordTurn(ctx, round, r, c, got); err != nil {
 					return nil, err
 				}
-				name := r.turnName(c.name)
-				got[name] = append(got[name], res)
-				log.Printf("round %d of %d  %-30s %7s/s %7s µs  %s", round+1, l.rounds, name, measure.Number(res.rate), measure.Number(res.totalMicros()), res.disturbance)
 			}
 		}
 	}
 	return got, nil
+}
+
+// recordTurn runs a turn, adds its result to got, and prints a line of progress.
+func (l *lab) recordTurn(ctx context.Context, round int, r row, c contender, got results) error {
+	res, err := l.runTurn(ctx, r, c)
+	if err != nil {
+		return err
+	}
+	name := r.turnName(c.name)
+	got[name] = append(got[name], res)
+	progress := fmt.Sprintf("round %d of %d  %-30s %7s/s %7s µs", round+1, l.rounds, name, measure.Number(res.rate), measure.Number(res.totalMicros()))
+	if l.other != "" {
+		progress += "  " + l.bin
+	}
+	log.Printf("%s  %s", progress, res.disturbance)
+	return nil
 }
 
 // server is a peer that listens on a port of the loopback.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -32,6 +33,7 @@ type options struct {
 	seconds  float64
 	store    string
 	bin      string
+	other    string
 	profiles string
 	check    string
 	record   string
@@ -46,6 +48,7 @@ func main() {
 	flag.Float64Var(&o.seconds, "seconds", 2, "length of a turn")
 	flag.StringVar(&o.store, "store", "postgres", "store of the authority: postgres or sqlite")
 	flag.StringVar(&o.bin, "bin", "bin", "`folder` with the programs of Forgeyard; etcd and etcdctl are taken from beside this program")
+	flag.StringVar(&o.other, "other", "", "`folder` with another build of Forgeyard: compare the programs of -bin with these, and not with the peers")
 	flag.StringVar(&o.profiles, "profiles", "", "`folder` for CPU profiles of client, sidecars and authority")
 	flag.StringVar(&o.check, "check", "", "`file` of limits: fail if a count is above its limit")
 	flag.StringVar(&o.record, "record", "", "`file` of limits: measure the counts and write the file")
@@ -72,6 +75,8 @@ func (o options) validate() error {
 		return fmt.Errorf("-seconds %v: must be at least 1 with -profiles", o.seconds)
 	case o.store != "postgres" && o.store != "sqlite":
 		return fmt.Errorf("-store %q: must be postgres or sqlite", o.store)
+	case o.other != "" && (o.shards || cmp.Or(o.profiles, o.check, o.record) != ""):
+		return errors.New("-other cannot be combined with -shards, -profiles, -check or -record")
 	}
 	return nil
 }
@@ -97,8 +102,11 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.close()) }()
-	if o.shards {
+	switch {
+	case o.shards:
 		return compareControllers(ctx, l)
+	case o.other != "":
+		return compareBuilds(ctx, l, pattern)
 	}
 	return runBenchmark(ctx, l, pattern)
 }
@@ -109,7 +117,7 @@ func runBenchmark(ctx context.Context, l *lab, pattern *regexp.Regexp) error {
 	if len(rows) == 0 && len(operations) == 0 {
 		return fmt.Errorf("-rows %q: matches no turn; names look like pairs/16/free", l.rows)
 	}
-	l.omitsDelegation = len(selectRows(rows, regexp.MustCompile("/delegated$"), false)) == 0
+	l.omitsDelegation = !needsDelegation(rows)
 	before := loadAverage()
 	counted, err := countOperations(ctx, l.options, operations)
 	if err != nil {

@@ -29,17 +29,13 @@ func authorityLoad(r result) float64 {
 	return 100 * r.rate * micros / 1e6
 }
 
-func median(rounds []result, f figure) float64 {
-	var values []float64
-	for _, r := range rounds {
-		values = append(values, f(r))
-	}
-	return measure.Median(values)
-}
+func median(rounds []result, f figure) float64 { return measure.Median(valuesByRound(rounds, f)) }
 
-// medianRatio divides round by round, and returns the median.
-func medianRatio(rounds, others []result, f figure) float64 {
-	return measure.Median(ratiosByRound(rounds, others, f))
+func valuesByRound(rounds []result, f figure) (each []float64) {
+	for _, r := range rounds {
+		each = append(each, f(r))
+	}
+	return each
 }
 
 func ratiosByRound(rounds, others []result, f figure) (each []float64) {
@@ -49,17 +45,32 @@ func ratiosByRound(rounds, others []result, f figure) (each []float64) {
 	return each
 }
 
-// differenceToPeer subtracts round by round, and returns the median.
-func differenceToPeer(rounds, others []result, f figure) float64 {
-	var each []float64
+func differencesByRound(rounds, others []result, f figure) (each []float64) {
 	for i := range others {
 		each = append(each, f(rounds[i])-f(others[i]))
 	}
-	return measure.Median(each)
+	return each
+}
+
+// formatMedianAndRange prints the median of the rounds with their range, such as "0.37 (0.29 to 0.41)".
+func formatMedianAndRange(each []float64) string {
+	middle := measure.Number(measure.Median(each))
+	if len(each) < 2 {
+		return middle
+	}
+	return fmt.Sprintf("%s (%s to %s)", middle, measure.Number(slices.Min(each)), measure.Number(slices.Max(each)))
+}
+
+// formatCells returns the measured value, the target, and whether the median of the rounds meets it.
+func (g goal) formatCells(rounds, ofPeer []result) []string {
+	each := g.compute(rounds, ofPeer)
+	cells := g.target.Cells(measure.Median(each))
+	cells[0] = formatMedianAndRange(each)
+	return cells
 }
 
 func printSetting(w io.Writer, l *lab, load float64) {
-	fmt.Fprintf(w, "Medians of %d rounds of %v s, store %s. %s. Load average %.1f at the start.\n\n",
+	fmt.Fprintf(w, "Medians of %d rounds of %v s, with their range in brackets. Store %s. %s. Load average %.1f at the start.\n\n",
 		l.rounds, l.seconds, l.store, strings.Join(append([]string{describeMachine()}, slices.Sorted(slices.Values(l.versions))...), ", "), load)
 }
 
@@ -80,7 +91,7 @@ func printTargets(w io.Writer, rows []row, got results, counted map[string]count
 			for _, g := range c.goals {
 				ofPeer := got[r.turnName(g.peer)]
 				if g.peer == "" || len(ofPeer) > 0 {
-					lines = append(lines, append([]string{name, g.text}, g.target.Cells(g.compute(got[name], ofPeer))...))
+					lines = append(lines, append([]string{name, g.text}, g.formatCells(got[name], ofPeer)...))
 				}
 			}
 		}
@@ -105,15 +116,18 @@ func printCounts(w io.Writer, counted map[string]counts) {
 	}
 }
 
-func printLimits(w io.Writer, counted, limits map[string]counts) {
+// printCountsBeside prints each count beside another value for it, whose column has this title.
+func printCountsBeside(w io.Writer, counted map[string]counts, title string, others map[string]counts) {
 	var lines [][]string
 	for _, operation := range sortedKeys(counted) {
 		for _, name := range sortedKeys(counted[operation]) {
-			count, limit := counted[operation][name], limits[operation][name]
-			lines = append(lines, []string{operation, name, measure.Number(count), measure.Number(limit)})
+			count, other := counted[operation][name], others[operation][name]
+			lines = append(lines, []string{operation, name, measure.Number(count), measure.Number(other)})
 		}
 	}
-	measure.Table(w, []string{"operation", "count", "measured", "limit"}, lines)
+	if len(lines) > 0 {
+		measure.Table(w, []string{"operation", "count", "measured", title}, lines)
+	}
 }
 
 func printTurns(w io.Writer, rows []row, got results) {
@@ -123,10 +137,13 @@ func printTurns(w io.Writer, rows []row, got results) {
 			rounds, peer := got[r.turnName(c.name)], got[r.turnName(r.peer)]
 			plain := func(f figure) string { return measure.Number(median(rounds, f)) }
 			compared := func(f figure) string {
-				if len(peer) == 0 {
+				switch {
+				case len(peer) == 0:
 					return ""
+				case c.name == r.peer:
+					return "1"
 				}
-				return measure.Number(medianRatio(rounds, peer, f))
+				return formatMedianAndRange(ratiosByRound(rounds, peer, f))
 			}
 			var costs []string
 			for i, role := range rounds[0].costs {

@@ -45,6 +45,8 @@ type contender struct {
 	name    string
 	prepare func(context.Context, *lab, row) (*work, error)
 	goals   []goal
+	// isWithoutForgeyard is true if no program of -bin takes part in its turns.
+	isWithoutForgeyard bool
 }
 
 // turnName names the turn of a contender, for example pairs/16/free or run-30ms/1/etcdctl.
@@ -75,7 +77,7 @@ func allRows() []row {
 		}},
 		leaseRow(queue, 16), leaseRow(queue, 128),
 		{kind: renewals, callers: 128, peer: "etcd", contenders: []contender{
-			{name: "etcd", prepare: etcdKeepAlives},
+			{name: "etcd", prepare: etcdKeepAlives, isWithoutForgeyard: true},
 			{name: "forgeyard", prepare: heartbeatWorkload},
 		}},
 		proxyRow(reads, 1), proxyRow(reads, 16), proxyRow(reads, 64),
@@ -92,7 +94,7 @@ func allRows() []row {
 
 func leaseRow(k kind, callers int) row {
 	r := row{kind: k, callers: callers, peer: "etcd", contenders: []contender{
-		{name: "etcd", prepare: etcdLocks},
+		{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
 		{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
 		{name: "default", prepare: leaseWorkload(defaultScopes, releaseAndWait)},
 		{name: "free-nowait", prepare: leaseWorkload(freeScopes, releaseWithoutWaiting)},
@@ -100,7 +102,9 @@ func leaseRow(k kind, callers int) row {
 	}}
 	if k == pairs { // Redis has no queue, and a scope with waiters is not delegated
 		r.contenders = append(r.contenders,
-			contender{name: "delegated", prepare: leaseWorkload(delegatedScopes, releaseAndWait)}, contender{name: "redis", prepare: redisLocks})
+			contender{name: "delegated", prepare: leaseWorkload(delegatedScopes, releaseAndWait)},
+			contender{name: "redis", prepare: redisLocks, isWithoutForgeyard: true},
+		)
 	}
 	return r
 }
@@ -121,9 +125,9 @@ func jobContender(g goal) contender {
 // coldRow has a target for the rate of jobs, with etcd-job = 1.
 func coldRow(callers int, target measure.Target) row {
 	return row{kind: cold, callers: callers, peer: "etcd", contenders: []contender{
-		{name: "etcd", prepare: etcdLocks},
+		{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
 		{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
-		{name: "etcd-job", prepare: etcdJobs},
+		{name: "etcd-job", prepare: etcdJobs, isWithoutForgeyard: true},
 		jobContender(ratioGoal("operations a second", rate, "etcd-job", target)),
 	}}
 }
@@ -131,22 +135,22 @@ func coldRow(callers int, target measure.Target) row {
 // acquireRow has a target for the acquire of a job, in round trips.
 func acquireRow(target measure.Target) row {
 	return row{kind: acquires, callers: 1, peer: "etcd", contenders: []contender{
-		{name: "etcd", prepare: etcdLocks},
-		{name: "etcd-job", prepare: etcdJobs},
+		{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
+		{name: "etcd-job", prepare: etcdJobs, isWithoutForgeyard: true},
 		jobContender(roundTripGoal(target)),
 	}}
 }
 
 func commandRow() row {
 	return row{kind: command, callers: 1, peer: "etcdctl", contenders: []contender{
-		{name: "etcdctl", prepare: etcdctlLock},
+		{name: "etcdctl", prepare: etcdctlLock, isWithoutForgeyard: true},
 		{name: "forgeyard", prepare: forgeyardRun},
 	}}
 }
 
 func proxyRow(k kind, callers int) row {
 	r := row{kind: k, callers: callers, peer: "nginx", contenders: []contender{
-		{name: "nginx", prepare: throughNginx("/")},
+		{name: "nginx", prepare: throughNginx("/"), isWithoutForgeyard: true},
 		{name: "forgeyard", prepare: throughSidecar(providerName)},
 	}}
 	if k == changes {
@@ -158,7 +162,7 @@ func proxyRow(k kind, callers int) row {
 // httpsRow has changes to a provider with TLS.
 func httpsRow(callers int) row {
 	return row{kind: changes, callers: callers, peer: "nginx-https", contenders: []contender{
-		{name: "nginx-https", prepare: throughNginx("/https/")},
+		{name: "nginx-https", prepare: throughNginx("/https/"), isWithoutForgeyard: true},
 		{name: "https", prepare: throughSidecar(httpsProvider)},
 		{name: "https-reuse", prepare: throughSidecar(reuseProvider)},
 	}}
@@ -178,7 +182,7 @@ func distantRow(r row) row {
 // confineRow compares a job under --confine with the same job without it.
 func confineRow(k kind, peer string, job jobWork, goals ...goal) row {
 	return row{kind: k, callers: 1, peer: peer, contenders: []contender{
-		{name: peer, prepare: job.prepare(false)},
+		{name: peer, prepare: job.prepare(false), isWithoutForgeyard: peer == "direct"},
 		{name: "confined", prepare: job.prepare(true), goals: goals},
 	}}
 }
@@ -204,6 +208,10 @@ func selectRows(rows []row, pattern *regexp.Regexp, peers bool) (selected []row)
 	return selected
 }
 
+func needsDelegation(rows []row) bool {
+	return len(selectRows(rows, regexp.MustCompile("/delegated$"), false)) > 0
+}
+
 func (r row) peersOf(c contender) []string {
 	names := []string{r.peer}
 	for _, g := range c.goals {
@@ -215,31 +223,32 @@ func (r row) peersOf(c contender) []string {
 // goal is a figure of a contender that the report prints first, with its target if it has one.
 type goal struct {
 	text    string
-	peer    string // the contender that it needs too; empty: none
-	compute func(rounds, ofPeer []result) float64
+	peer    string                                  // the contender that it needs too; empty: none
+	compute func(rounds, ofPeer []result) []float64 // one value for each round
 	target  measure.Target
 }
 
 // ratioGoal divides a figure by that of a peer.
 func ratioGoal(what string, f figure, peer string, target measure.Target) goal {
-	compute := func(rounds, ofPeer []result) float64 { return medianRatio(rounds, ofPeer, f) }
+	compute := func(rounds, ofPeer []result) []float64 { return ratiosByRound(rounds, ofPeer, f) }
 	return goal{text: what + ", " + peer + " = 1", peer: peer, compute: compute, target: target}
 }
 
 // addedGoal is the milliseconds of p50 above those of a peer.
 func addedGoal(peer string, target measure.Target) goal {
-	compute := func(rounds, ofPeer []result) float64 { return differenceToPeer(rounds, ofPeer, p50) }
+	compute := func(rounds, ofPeer []result) []float64 { return differencesByRound(rounds, ofPeer, p50) }
 	return goal{text: "ms more than " + peer, peer: peer, compute: compute, target: target}
 }
 
 // addedLoadGoal is the CPU time of the authority and its database above that of a peer.
 func addedLoadGoal(peer string, target measure.Target) goal {
-	compute := func(rounds, ofPeer []result) float64 { return differenceToPeer(rounds, ofPeer, authorityLoad) }
+	compute := func(rounds, ofPeer []result) []float64 { return differencesByRound(rounds, ofPeer, authorityLoad) }
 	return goal{text: "authority and store, % of a core more than " + peer, peer: peer, compute: compute, target: target}
 }
 
 // roundTripGoal is p50 in round trips of the link.
 func roundTripGoal(target measure.Target) goal {
-	compute := func(rounds, _ []result) float64 { return median(rounds, p50) / float64(roundTrip/time.Millisecond) }
+	inRoundTrips := func(r result) float64 { return r.p50 / float64(roundTrip/time.Millisecond) }
+	compute := func(rounds, _ []result) []float64 { return valuesByRound(rounds, inRoundTrips) }
 	return goal{text: "duration in round trips of the link", compute: compute, target: target}
 }
