@@ -7,9 +7,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/seccomptest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -107,4 +110,34 @@ func TestARunConfinesBesideTheSmallSupervisor(t *testing.T) {
 	require.NotEqual(t, ours, p.hear(p.lines))
 	code, last := p.end()
 	require.Zero(t, code, last)
+}
+
+// The machine allows the namespace and denies its first use, as AppArmor can.
+func TestConfineRefusesAlikeWithEitherSupervisor(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	in, s := install(t), sidecartest.Start(t, slow())
+	s.Authority.Occupy(parse(t, prod))
+	enableInterface := seccomptest.Call{Number: unix.SYS_IOCTL, Argument: 1, Mask: ^uint32(0), Value: unix.SIOCSIFFLAGS}
+	require.NoError(t, seccomptest.Deny(enableInterface, unix.EPERM))
+	var complaints []string
+	for _, by := range [][]string{nil, in.by()} {
+		p := startRunBy(t, by, s.Socket, []string{"--confine", "--wait", "1h"}, "true")
+		code, line := p.end()
+		require.Equal(t, cli.ExitRefused, code, line)
+		require.Equal(t, "cannot-confine", p.status().Reason)
+		complaints = append(complaints, p.stderr())
+	}
+	require.Contains(t, complaints[0], "no network namespace (enable loopback: operation not permitted)")
+	require.Equal(t, complaints[0], complaints[1])
+}
+
+func TestQuickCheck_PassesWithTheSmallSupervisor(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	label, _ := os.ReadFile("/proc/self/attr/current") // it fails without a security module
+	if len(label) > 0 && string(label) != "unconfined\n" {
+		t.Skipf("the label %q rules out the quick check", label)
+	}
+	require.True(t, confine.PassesQuickCheck(install(t).dir+"/forgeyard-supervisor"))
 }

@@ -85,7 +85,7 @@ func Enter(ctx context.Context, arg, path string, inner, env []string) error {
 
 // setUpNamespace returns nil for a job that does without a gateway.
 func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) {
-	if err := enableLoopback(); err != nil { // AppArmor allows the namespace, and denies its capabilities
+	if err := runsupervisor.EnableLoopback(); err != nil { // AppArmor allows the namespace, and denies its capabilities
 		return nil, explainRefusal(fmt.Errorf("enable loopback: %w", err), machine{needsUserNamespace: true, read: readSetting})
 	}
 	if p.IsCheck {
@@ -119,20 +119,6 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		return nil, err
 	}
 	return g, run.tell(readyRequest, "")
-}
-
-func enableLoopback() error {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	lo, err := unix.NewIfreq("lo")
-	if err != nil {
-		return err
-	}
-	lo.SetUint16(unix.IFF_UP | unix.IFF_LOOPBACK)
-	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, lo)
 }
 
 // execSupervisor leaves the capabilities to a supervisor that has to enter the gateway. That drops them for

@@ -137,7 +137,7 @@ func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) 
 	if err := attachFilter(pair.Index, gatewayFilter()); err != nil {
 		return err
 	}
-	if err := errors.Join(enableLoopback(), enableWithoutARP(pair), addGatewayRoutes(pair.Index, machine)); err != nil {
+	if err := errors.Join(runsupervisor.EnableLoopback(), enableWithoutARP(pair), addGatewayRoutes(pair.Index, machine)); err != nil {
 		return fmt.Errorf("configure the gateway: %w", err)
 	}
 	_ = offerNameServer(run, netip.IPv6Unspecified()) // IPv6 may be disabled

@@ -150,30 +150,6 @@ func (n *Network) Argument() string { return n.plan.formatArgument() }
 // AddNamespaces makes that process start in a new namespace.
 func (n *Network) AddNamespaces(attr *syscall.SysProcAttr) { addNamespaces(attr) }
 
-// Check makes a namespace and gives it up again, before anything depends on it. The program at path must
-// call Enter with the argument that is added to args. The error says why there is none.
-func Check(path string, args, env []string) error {
-	setup, fd, err := newSetupConn()
-	if err != nil {
-		return err
-	}
-	defer setup.Close()
-	check := plan{FD: fd, IsCheck: true}
-	attr := &os.ProcAttr{Env: env, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Sys: &syscall.SysProcAttr{}}
-	addNamespaces(attr.Sys)
-	child, err := os.StartProcess(path, append(slices.Clip(args), check.formatArgument()), attr)
-	unix.Close(fd)
-	if failed, ok := errors.AsType[*os.PathError](err); ok {
-		return explainRefusal(failed.Err, readMachine())
-	} else if err != nil {
-		return err
-	}
-	err = serveSetup(setup, rejectSetupRequest)
-	setup.Close()
-	_, _ = child.Wait() // it ends without a response
-	return err
-}
-
 // Serve lets the command start, and relays its connections in the background.
 func (n *Network) Serve() {
 	unix.Close(n.plan.FD)

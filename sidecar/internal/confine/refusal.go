@@ -103,10 +103,19 @@ func (m machine) hasSeccompFilter() bool {
 	return strings.Contains(m.read("/proc/self/status"), "\nSeccomp:\t2")
 }
 
+// readLabel returns the label that a security module has given to this process, or "". The first file exists from
+// Linux 5.8 on.
+func (m machine) readLabel() string {
+	return cmp.Or(m.read("/proc/self/attr/apparmor/current"), m.read("/proc/self/attr/current"))
+}
+
 // hasEnforcedProfile is false for our own profile of AppArmor, whose mode is unconfined.
-func (m machine) hasEnforcedProfile() bool {
-	label := cmp.Or(m.read("/proc/self/attr/apparmor/current"), m.read("/proc/self/attr/current")) // the first is of Linux 5.8
-	return strings.HasSuffix(label, " (enforce)")
+func (m machine) hasEnforcedProfile() bool { return strings.HasSuffix(m.readLabel(), " (enforce)") }
+
+// hasRestrictiveLabel is true for every label but those with which AppArmor restricts nothing.
+func (m machine) hasRestrictiveLabel() bool {
+	label := m.readLabel()
+	return label != "" && label != "unconfined" && !strings.HasSuffix(label, " (unconfined)")
 }
 
 func isDenial(err error) bool {

@@ -3,7 +3,10 @@
 // forgeyard and forgeyard-supervisor both call them, and so behave alike
 // (TestARunBehavesAlikeWithEitherSupervisor of the command forgeyard).
 //
-// Keep its imports few: each run pays twice for their initialisation
+// Before a confined run waits for its scope, it also starts forgeyard-supervisor with CheckCommand,
+// to see whether the machine allows a namespace.
+//
+// Keep its imports few: each run pays at least twice for their initialisation
 // (TestTheSupervisorStaysSmall of the command forgeyard-supervisor).
 //
 // To test it:

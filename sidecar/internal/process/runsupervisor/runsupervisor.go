@@ -15,6 +15,8 @@ const (
 	InnerCommand    = "supervise-for-run"
 	ConfinedCommand = "supervise-for-confined-run"
 	WatchCommand    = "watch-for-run"
+	// CheckCommand calls EnableLoopback, and exits with 0 if that has succeeded. Only forgeyard-supervisor has it.
+	CheckCommand = "check-for-confined-run"
 )
 
 // ProcessName is what lists of processes show for the inner supervisor.

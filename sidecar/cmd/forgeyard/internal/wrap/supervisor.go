@@ -154,6 +154,9 @@ func NewWatchCommand(a *cli.App) *cobra.Command {
 
 // CheckConfinement says why this machine cannot confine a command.
 func CheckConfinement(env []string) error {
+	if s := FindSupervisor(); s != selfExe && confine.PassesQuickCheck(string(s)) {
+		return nil
+	}
 	return confine.Check(selfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}, env)
 }
 
