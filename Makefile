@@ -9,8 +9,10 @@ $(error make cannot work in "$(CURDIR)": the path has a space. Move the checkout
 endif
 
 GO      ?= go
-# With a larger heap, the compiler and the linker spend less time on garbage.
-BUILD   := GOGC=400 $(GO) build
+# The compiler and the linker collect no garbage until they have 1 GiB, which few packages need.
+BUILD   := GOGC=off GOMEMLIMIT=1GiB $(GO) build
+# `go test` would analyse every dependency again for a few of the checks of `make lint`.
+GO_TEST := $(GO) test -vet=off
 # `go tool` ignores the build flags of GOFLAGS, so it would compile the standard library again.
 TOOL    := $(GO) run -modfile=$(CURDIR)/deploy/tools/go.mod
 BUF     := $(TOOL) github.com/bufbuild/buf/cmd/buf
@@ -126,16 +128,16 @@ test-arm: ## Vet the programs for linux/arm, and run the tests that depend on 32
 	@deploy/deps install arm
 	$(ARM) $(GO) vet ./authority/cmd/... ./sidecar/cmd/...
 	@# qemu-user lacks the ioctl with which a test cuts the power of a disk.
-	$(ARM) $(GO) test -count=1 -timeout=30m -exec=qemu-arm -skip=PowerLoss ./shared/clock ./shared/line ./sidecar/node ./sidecar/journal
-	$(ARM) $(GO) test -count=1 -exec=qemu-arm -run=TestTheKernelAcceptsAKillTimer ./sidecar/internal/process/watchdog
+	$(ARM) $(GO_TEST) -count=1 -timeout=30m -exec=qemu-arm -skip=PowerLoss ./shared/clock ./shared/line ./sidecar/node ./sidecar/journal
+	$(ARM) $(GO_TEST) -count=1 -exec=qemu-arm -run=TestTheKernelAcceptsAKillTimer ./sidecar/internal/process/watchdog
 
 .PHONY: sim
 sim: ## Play simulated histories on all cores (FROM=1 SEEDS=200, or FOR=1h)
-	cd e2e/sim && $(GO) test -count=1 -v -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),200) -for=$(or $(FOR),0)
+	cd e2e/sim && $(GO_TEST) -count=1 -v -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),200) -for=$(or $(FOR),0)
 
 .PHONY: sim-sites
 sim-sites: ## Play simulated histories of two sites on all cores (FROM=1 SEEDS=1000, or FOR=1h)
-	cd e2e/sim && $(GO) test -count=1 -v -timeout=0 -run=TestSiteSeeds -from=$(or $(FROM),1) -site-seeds=$(or $(SEEDS),1000) -for=$(or $(FOR),0)
+	cd e2e/sim && $(GO_TEST) -count=1 -v -timeout=0 -run=TestSiteSeeds -from=$(or $(FROM),1) -site-seeds=$(or $(SEEDS),1000) -for=$(or $(FOR),0)
 
 .PHONY: fuzz
 fuzz: ## What reads other people's input gets random input, six targets at a time (FUZZ=5s)
@@ -144,12 +146,12 @@ fuzz: ## What reads other people's input gets random input, six targets at a tim
 .PHONY: model model-core model-sites mutants
 model: model-core model-sites mutants ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds)
 model-core:
-	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
-	$(if $(LONG),LONG=1 $(GO) test -count=1 -timeout=30m -v -run=TestI11_Exhaustive ./authority/internal/engine)
+	LONG=$(LONG) $(GO_TEST) -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
+	$(if $(LONG),LONG=1 $(GO_TEST) -count=1 -timeout=30m -v -run=TestI11_Exhaustive ./authority/internal/engine)
 model-sites:
-	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
+	LONG=$(LONG) $(GO_TEST) -count=1 -timeout=90m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
 mutants: ## Take out each guard, and see that a test fails
-	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
+	LONG=$(LONG) $(GO_TEST) -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: mutant-texts
 mutant-texts: ## The quick part of `make mutants`: each guard that a mutant removes is still in the code
@@ -202,7 +204,7 @@ generate: ## Regenerate code and the OpenAPI documents from proto/, and the refe
 	cd proto && $(BUF) generate
 	$(GO) run ./proto/internal/openapi authority bin/apidocs.swagger.json proto/openapi.base.yaml proto/openapi.json
 	$(GO) run ./proto/internal/openapi local bin/apidocs.swagger.json proto/local.openapi.base.yaml proto/local.openapi.json
-	$(GO) test -p=1 -vet=off -run=^TestGeneratedReference $(GENERATORS) -update
+	$(GO_TEST) -p=1 -run=^TestGeneratedReference $(GENERATORS) -update
 
 .PHONY: verify
 verify: generate ## Regenerate, then fail when the tree differs or go.mod is untidy
@@ -218,7 +220,7 @@ $(DRIVER)/$(NPM_DONE): $(DRIVER)/package-lock.json
 
 .PHONY: browser
 browser: build $(DRIVER)/$(NPM_DONE) ## Drive every page of the dashboard in Chromium; screenshots go to bin/screenshots
-	FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -timeout=30m -run=TestChromium ./e2e/suites/dashboard
+	FORGEYARD_BIN=$(BIN) $(GO_TEST) -count=1 -timeout=30m -run=TestChromium ./e2e/suites/dashboard
 
 .PHONY: e2e
 e2e: build bin/demo $(DRIVER)/$(NPM_DONE) ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
@@ -268,13 +270,13 @@ BENCH  := $(BIN)/bench
 LIMITS := e2e/bench/limits.json
 .PHONY: $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl $(BENCH)/etcdcontroller
 $(BENCH)/bench:
-	@$(GO) -C e2e/bench build -o $@ .
+	@$(BUILD) -C e2e/bench -o $@ .
 $(BENCH)/etcd:
-	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/server/v3
+	@$(BUILD) -C e2e/bench -o $@ go.etcd.io/etcd/server/v3
 $(BENCH)/etcdctl:
-	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/etcdctl/v3
+	@$(BUILD) -C e2e/bench -o $@ go.etcd.io/etcd/etcdctl/v3
 $(BENCH)/etcdcontroller:
-	@$(GO) -C e2e/bench build -o $@ ./etcdcontroller
+	@$(BUILD) -C e2e/bench -o $@ ./etcdcontroller
 
 .PHONY: bench
 bench: bench-peers bench-shards bench-scale ## All figures of docs/internals/benchmarks.md and docs/alternatives.md, as Markdown
@@ -292,13 +294,13 @@ bench-shards: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdcontroller ## Take
 .PHONY: bench-scale
 bench-scale: build ## Many sidecars, leases, scopes, waiters and effects: 15 minutes (ONLY=Fleet, LONG=1)
 	@deploy/deps install test
-	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) $(ALONE) $(GO) test -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/suites/scale
+	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) $(ALONE) $(GO_TEST) -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/suites/scale
 
 .PHONY: bench-parts
 bench-parts: build ## Go benchmarks of node, gate, journal and engine, and the pages of the dashboard
 	@deploy/deps install test
-	$(ALONE) $(GO) test -run '^$$' -bench . -benchmem ./sidecar/node ./sidecar/gate ./sidecar/journal ./authority/internal/engine
-	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/suites/dashboard
+	$(ALONE) $(GO_TEST) -run '^$$' -bench . -benchmem ./sidecar/node ./sidecar/gate ./sidecar/journal ./authority/internal/engine
+	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO_TEST) -run '^$$' -bench . -timeout 30m ./e2e/suites/dashboard
 
 .PHONY: bench-check
 bench-check: build $(BENCH)/bench ## Fail if a lease or a write through the proxy takes more round trips, transactions, fsyncs, WAL or allocations than e2e/bench/limits.json allows
@@ -317,14 +319,14 @@ packages: ## Build archives, Debian and RPM packages and an image into dist/ (ON
 
 .PHONY: pack-test
 pack-test: ## The tests of deploy/pack, and whether `go install` accepts the last commit
-	$(GO) -C deploy/pack test -count=1 ./...
+	$(GO) -C deploy/pack test -vet=off -count=1 ./...
 
 .PHONY: packages-test
 packages-test: build pack-test ## Install what `make packages` built, start it, and release it to local servers (needs root; LONG=1: the Helm chart on a real kubelet too)
 	@deploy/deps install packages
 	@$(if $(LONG),deploy/deps install kubelet && deploy/clients ready)
-	FORGEYARD_DIST=$(CURDIR)/dist LONG=$(LONG) $(GO) test -count=1 -v -timeout 40m ./e2e/suites/packages
-	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -v -vet=off -run TestOwnReleaseOfThePackages ./e2e/suites/clients
+	FORGEYARD_DIST=$(CURDIR)/dist LONG=$(LONG) $(GO_TEST) -count=1 -v -timeout 40m ./e2e/suites/packages
+	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO_TEST) -count=1 -v -run TestOwnReleaseOfThePackages ./e2e/suites/clients
 
 .PHONY: clean
 clean: ## Remove what was built
