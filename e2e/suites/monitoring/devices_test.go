@@ -47,14 +47,14 @@ func startFaultyLab(t *testing.T) *faultyLab {
 		newEntry(idleOnDead, "lab-2"), newEntry(heldOnDead, "lab-2"),
 	}}})
 	// The hook records its runs, and fails while the file "broken" exists.
-	hook := []string{"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_SCOPE" >>runs && ! test -e broken`, l.opts.Dir}
+	hook := []string{"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_SCOPE" >>runs && ! test -e broken`, l.Dir}
 	l.lab1 = l.startSidecar("lab-1",
 		cluster.Cleaning{Match: failsReset, Command: hook, Timeout: time.Minute, Every: time.Hour},
 		cluster.Cleaning{Match: failsCheck, Command: hook, Timeout: time.Minute, Every: 10 * time.Second},
 		cluster.Cleaning{Match: neverRetried, Command: hook, Timeout: time.Minute})
 	l.lab2 = l.startSidecar("lab-2", cluster.Cleaning{Match: heldOnDead, Command: []string{"/bin/true"}, Timeout: time.Minute})
 	waitUntil(t, "the authority has seen both hosts", func() (string, bool) {
-		_, metrics := getFromOps(t, l.authority.Ops, "/metrics")
+		_, metrics := getFromOps(t, l.Authority.Ops, "/metrics")
 		return metrics, !strings.Contains(metrics, "concurrency_device_down{")
 	})
 	if *shippedTimes {
@@ -71,20 +71,20 @@ func startFaultyLab(t *testing.T) *faultyLab {
 func (l *faultyLab) breakDevices() {
 	l.acquireScope(l.lab2, heldOnDead)
 	require.NoError(l.t, l.lab2.Kill())
-	require.NoError(l.t, os.WriteFile(filepath.Join(l.opts.Dir, "broken"), nil, 0o600))
+	require.NoError(l.t, os.WriteFile(filepath.Join(l.Dir, "broken"), nil, 0o600))
 	for _, device := range []string{failsReset, neverRetried} {
-		l.mustRun("--socket", l.lab1.Socket, "run", "--scope", device, "--wait", "1m", "--", "true")
+		l.MustRun("--socket", l.lab1.Socket, "run", "--scope", device, "--wait", "1m", "--", "true")
 	}
 }
 
 func (l *faultyLab) repairDevices() {
-	require.NoError(l.t, os.Remove(filepath.Join(l.opts.Dir, "broken")))
-	l.mustRun("reopen", neverRetried, "--seen", "it boots again")
+	require.NoError(l.t, os.Remove(filepath.Join(l.Dir, "broken")))
+	l.MustRun("reopen", neverRetried, "--seen", "it boots again")
 	require.NoError(l.t, l.lab2.Restart(l.t.Context()))
 }
 
 func (l *faultyLab) countHookRuns(device string) int {
-	return strings.Count(string(readFile(l.t, filepath.Join(l.opts.Dir, "runs"))), device)
+	return strings.Count(string(readFile(l.t, filepath.Join(l.Dir, "runs"))), device)
 }
 
 // listDeviceAlerts returns the alerts ForgeyardDeviceDown, by device.
@@ -126,10 +126,10 @@ func (l *faultyLab) hasScrapedAfter(at time.Time) bool {
 
 // readCases returns the text of the cases on the first page of the dashboard.
 func (l *faultyLab) readCases() string {
-	roots, err := identity.LoadPool(l.authority.CA)
+	roots, err := identity.LoadPool(l.Authority.CA)
 	require.NoError(l.t, err)
-	browser := web.New(l.authority.People, roots)
-	require.NoError(l.t, browser.SignIn(l.t.Context(), string(readFile(l.t, l.authority.AdminTokenFile))))
+	browser := web.New(l.Authority.People, roots)
+	require.NoError(l.t, browser.SignIn(l.t.Context(), string(readFile(l.t, l.Authority.AdminTokenFile))))
 	page, err := browser.Get(l.t.Context(), "/")
 	require.NoError(l.t, err)
 	_, cases, _ := strings.Cut(page.HTML, `<ul class="cases">`)
@@ -157,8 +157,8 @@ func TestPrometheus_NamesEachDeviceThatCannotWorkUntilItIsBack(t *testing.T) {
 	require.Contains(t, cases, "2 devices cannot work, because lab-2 is down")
 	require.NotContains(t, cases, "device:good")
 
-	require.NoError(t, l.authority.Kill())
-	require.NoError(t, l.authority.Resurrect(t.Context()))
+	require.NoError(t, l.Authority.Kill())
+	require.NoError(t, l.Authority.Resurrect(t.Context()))
 	restartedAt := time.Now()
 	resets := l.countHookRuns(failsReset)
 	checks := l.countHookRuns(failsCheck)

@@ -37,7 +37,7 @@ func TestTheDoctorFindsEachPlantedFaultOnSQLite(t *testing.T) {
 	t.Parallel()
 	s := newStack(t)
 	s.startReplica(cluster.Serving{})
-	db := s.openDatabase("sqlite", "file:"+filepath.Join(s.opts.Dir, "authority", "store", "authority.db")+"?_pragma=busy_timeout(60000)")
+	db := s.openDatabase("sqlite", "file:"+filepath.Join(s.Dir, "authority", "store", "authority.db")+"?_pragma=busy_timeout(60000)")
 	s.plantEverywhere(db, "durability", "disk") // these two judge the machine of the test
 
 	s.execSQL(db, `ALTER TABLE idempotency RENAME TO elsewhere`)
@@ -51,13 +51,13 @@ func TestTheDoctorFindsEachPlantedFaultOnPostgres(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
 	url := server.URL("postgres")
-	first := s.startReplica(cluster.Serving{PostgresURL: url})
+	s.startReplica(cluster.Serving{PostgresURL: url})
 	db := s.openDatabase("pgx", url)
 	s.plantEverywhere(db)
 
 	s.execSQL(db, `ALTER SYSTEM SET fsync = off`, `ALTER SYSTEM SET autovacuum = off`, `SELECT pg_reload_conf()`)
 	pooled := strings.Replace(url, fmt.Sprint(":", server.Port), fmt.Sprint(":", pgtest.Bouncer(t, uint16(server.Port))), 1)
-	s.startReplica(cluster.Serving{PostgresURL: pooled, Replica: 1, Of: first})
+	s.startReplica(cluster.Serving{PostgresURL: pooled})
 	s.waitForFinding("fsync is off", "critical durability: Postgres has fsync = off")
 	s.waitForFinding("autovacuum is off", "warning vacuum: Postgres has autovacuum = off")
 	s.waitForFinding("a replica listens behind PgBouncer", "warning notifications: Replica .* receives no notifications")
@@ -82,8 +82,8 @@ func TestTheDoctorFindsAWrongClockOfPostgres(t *testing.T) {
 		skipUnlessRequired(t, "libfaketime is missing: run `make deps`")
 	}
 	s := newStack(t)
-	clock := filepath.Join(s.opts.Dir, "clock")
-	require.NoError(t, os.Chmod(s.opts.Dir, 0o755)) // the server may run as another user
+	clock := filepath.Join(s.Dir, "clock")
+	require.NoError(t, os.Chmod(s.Dir, 0o755)) // the server may run as another user
 	require.NoError(t, os.WriteFile(clock, []byte("+0\n"), 0o644))
 	server, err := pgtest.New(t.Context(), pgtest.Options{Env: []string{
 		"LD_PRELOAD=" + faketime[0], "FAKETIME_TIMESTAMP_FILE=" + clock, "FAKETIME_CACHE_DURATION=1", "FAKETIME_DONT_FAKE_MONOTONIC=1", "DONT_FAKE_MONOTONIC=1",
@@ -106,11 +106,11 @@ func (s *stack) plantEverywhere(db *sql.DB, ignore ...string) {
 	s.acquireScope(c, "acme/environment:stolen")
 	s.staysQuietOverRestarts(a, ignore)
 
-	s.mustRun("concurrency", "reserve", "acme/device:board-1", "--for", "2h", "--owner", "nightly")
+	s.MustRun("concurrency", "reserve", "acme/device:board-1", "--for", "2h", "--owner", "nightly")
 	s.waitForFinding("a reservation is not used", "warning orphaned-reservations: .*nobody has used it")
-	_, code := s.runForgeyard("concurrency", "doctor")
+	code, _ := s.RunAsOperator("concurrency", "doctor")
 	require.Equal(s.t, warning, code)
-	status, _ := getFromOps(s.t, s.authority.Ops, "/checks/orphaned-reservations")
+	status, _ := getFromOps(s.t, s.Authority.Ops, "/checks/orphaned-reservations")
 	require.Equal(s.t, http.StatusTooManyRequests, status)
 
 	s.plantByUse(a)
@@ -118,41 +118,41 @@ func (s *stack) plantEverywhere(db *sql.DB, ignore ...string) {
 	s.plantBySQL(db, a)
 	s.waitForFinding("a node stands still", "warning renewals: Node node-b has leases, and has not renewed them")
 	s.waitForFinding("its lease has expired", "warning unreconciled: acme/environment:staging has been blocked", func() {
-		s.runForgeyard("--socket", a.Socket, "run", "--scope", "acme/environment:staging", "--", "true") // a request spares the sweeper's grace
+		s.RunAsOperator("--socket", a.Socket, "run", "--scope", "acme/environment:staging", "--", "true") // a request spares the sweeper's grace
 	})
-	_, code = s.runForgeyard("concurrency", "doctor")
+	code, _ = s.RunAsOperator("concurrency", "doctor")
 	require.Equal(s.t, critical, code)
-	status, body := getFromOps(s.t, s.authority.Ops, "/checks")
+	status, body := getFromOps(s.t, s.Authority.Ops, "/checks")
 	require.Equal(s.t, http.StatusServiceUnavailable, status)
 	require.NotRegexp(s.t, "acme|node-", body)
 	waitUntil(s.t, "the replica is ready all the same", func() (string, bool) {
-		status, body := getFromOps(s.t, s.authority.Ops, "/readyz")
+		status, body := getFromOps(s.t, s.Authority.Ops, "/readyz")
 		return body, status == http.StatusOK
 	})
 }
 
 func (s *stack) plantShortCertificate() {
-	file := func(name string) string { return filepath.Join(s.opts.Dir, "authority", name) }
+	file := func(name string) string { return filepath.Join(s.Dir, "authority", name) }
 	ca, err := identity.LoadCAFiles(file("ca.pem"), file("ca-key.pem"), identity.DefaultTrustDomain)
 	require.NoError(s.t, err)
 	pair, err := ca.IssueServer(nil, []net.IP{net.IPv4(127, 0, 0, 1)}, time.Now(), 24*time.Hour)
 	require.NoError(s.t, err)
-	require.NoError(s.t, s.authority.Stop())
+	require.NoError(s.t, s.Authority.Stop())
 	require.NoError(s.t, identity.WritePair(file("server.pem"), file("server-key.pem"), pair.Certificate, pair.PrivateKey.(crypto.Signer)))
-	require.NoError(s.t, s.authority.Restart(s.t.Context()))
+	require.NoError(s.t, s.Authority.Restart(s.t.Context()))
 	s.waitForFinding("the certificate lasts for a day", "critical certificates: The certificate in tls.certificate")
 }
 
 func (s *stack) staysQuietOverRestarts(sidecar *cluster.Sidecar, ignore []string) {
-	require.NoError(s.t, s.authority.Reconfigure("doctor", map[string]any{
+	require.NoError(s.t, s.Authority.Reconfigure("doctor", map[string]any{
 		"certificate": "1h", "long_wait": "1s", "queue_window": "3s", "unused_reservation": "1s", "slow_store": "1m", "ignore": append([]string{}, ignore...),
 	}))
-	require.NoError(s.t, s.authority.Stop())
-	require.NoError(s.t, s.authority.Restart(s.t.Context()))
+	require.NoError(s.t, s.Authority.Stop())
+	require.NoError(s.t, s.Authority.Restart(s.t.Context()))
 	require.NoError(s.t, sidecar.Stop())
 	require.NoError(s.t, sidecar.Restart(s.t.Context()))
 	waitUntil(s.t, "every node is back", func() (string, bool) {
-		out, code := s.runForgeyard("concurrency", "doctor")
+		code, out := s.RunAsOperator("concurrency", "doctor")
 		require.Equal(s.t, passes, code, out)
 		if !strings.Contains(out, "asked 3 of 3") {
 			return out, false
@@ -164,8 +164,8 @@ func (s *stack) staysQuietOverRestarts(sidecar *cluster.Sidecar, ignore []string
 
 func (s *stack) plantByUse(a *cluster.Sidecar) {
 	dies := []string{"--", "sh", "-c", "kill -9 $$"}
-	s.runForgeyard(append([]string{"--socket", a.Socket, "run", "--scope", "acme/migration:orders"}, dies...)...)
-	s.runForgeyard(append([]string{"--socket", a.Socket, "once", "--operation", "acme/release.publish", "--subject", "shop", "--key", "pipeline-7"}, dies...)...)
+	s.RunAsOperator(append([]string{"--socket", a.Socket, "run", "--scope", "acme/migration:orders"}, dies...)...)
+	s.RunAsOperator(append([]string{"--socket", a.Socket, "once", "--operation", "acme/release.publish", "--subject", "shop", "--key", "pipeline-7"}, dies...)...)
 	s.waitForFinding("a command was killed", "warning unknown-calls: .*acme/migration:orders")
 	s.waitForFinding("a command with a key was killed", "warning unknown-keys: .*pipeline-7")
 
@@ -183,14 +183,14 @@ func (s *stack) plantByUse(a *cluster.Sidecar) {
 func (s *stack) plantBySQL(db *sql.DB, a *cluster.Sidecar) {
 	s.acquireScope(a, "acme/runner-fleet:big")
 	s.acquireScope(a, "acme/runner-fleet:big")
-	s.mustRun("--socket", a.Socket, "run", "--scope", "acme/environment:idle", "--", "true")
+	s.MustRun("--socket", a.Socket, "run", "--scope", "acme/environment:idle", "--", "true")
 	s.acquireScope(a, "acme/environment:orphan")
 	s.enqueueRequest(a, "acme/environment:orphan", "forgotten")
 	waitUntil(s.t, "the request waits", func() (string, bool) {
-		out := s.mustRun("concurrency", "waiters", "--scope", "acme/environment:orphan")
+		out := s.MustRun("concurrency", "waiters", "--scope", "acme/environment:orphan")
 		return out, strings.Contains(out, "forgotten")
 	})
-	s.mustRun("concurrency", "audit", "verify") // chains every line
+	s.MustRun("concurrency", "audit", "verify") // chains every line
 	s.execSQL(db,
 		`UPDATE audit SET reason = 'nothing happened' WHERE seq = (SELECT min(seq) FROM audit)`,
 		`UPDATE lease SET slots = (SELECT slots FROM lease WHERE scope = 'acme/runner-fleet:big' ORDER BY epoch LIMIT 1) WHERE scope = 'acme/runner-fleet:big'`,
@@ -203,7 +203,7 @@ func (s *stack) plantBySQL(db *sql.DB, a *cluster.Sidecar) {
 	s.waitForFinding("a node owns what the store gave to another", "critical two-owners: Node node-c reports")
 	s.waitForFinding("an epoch fell", "critical epochs: acme/environment:idle")
 	s.waitForFinding("the session of a waiting request is gone", "warning orphaned-waiters: .*run:forgotten")
-	s.waitForFinding("a line of the audit log was changed", "critical audit-chain: The audit log differs", func() { s.runForgeyard("concurrency", "audit", "verify") })
+	s.waitForFinding("a line of the audit log was changed", "critical audit-chain: The audit log differs", func() { s.RunAsOperator("concurrency", "audit", "verify") })
 	s.waitForFinding("the schema is newer", "warning versions: The database has schema 9999")
 }
 
@@ -217,22 +217,16 @@ func (s *stack) waitForFinding(fault, line string, meanwhile ...func()) (out str
 		for _, f := range meanwhile {
 			f()
 		}
-		out, _ = s.runForgeyard("concurrency", "doctor")
+		_, out = s.RunAsOperator("concurrency", "doctor")
 		found = finding.FindStringSubmatch(out)
 		return out, found != nil
 	})
 	s.t.Logf("%s:\n%s", fault, found[0])
 	if next := found[1]; strings.HasPrefix(next, "forgeyard") { // help is printed only when every flag is known
 		next = strings.ReplaceAll(next, "OUTCOME", "failed")
-		help, err := exec.CommandContext(s.t.Context(), "sh", "-c", s.opts.Bin+"/"+next+" --help").CombinedOutput()
+		help, err := exec.CommandContext(s.t.Context(), "sh", "-c", s.Bin+"/"+next+" --help").CombinedOutput()
 		require.NoError(s.t, err, "%s:\n%s", next, help)
 	}
-	return out
-}
-
-func (s *stack) mustRun(args ...string) string {
-	out, code := s.runForgeyard(args...)
-	require.Zero(s.t, code, out)
 	return out
 }
 
@@ -264,7 +258,7 @@ func (s *stack) execSQL(db *sql.DB, statements ...string) {
 func TestTheDoctorFindsAFullDiskAndReadyzNamesIt(t *testing.T) {
 	t.Parallel()
 	s := newStack(t)
-	disk := filepath.Join(s.opts.Dir, "authority", "store")
+	disk := filepath.Join(s.Dir, "authority", "store")
 	require.NoError(t, os.MkdirAll(disk, 0o700))
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=16m"); err != nil {
 		skipUnlessRequired(t, "a small disk needs root: %v", err)
@@ -279,7 +273,7 @@ func TestTheDoctorFindsAFullDiskAndReadyzNamesIt(t *testing.T) {
 	s.waitForFinding("a write fails", "critical store: .*its disk is full")
 	readyz := func(want string) {
 		waitUntil(t, want, func() (string, bool) {
-			_, body := getFromOps(t, s.authority.Ops, "/readyz")
+			_, body := getFromOps(t, s.Authority.Ops, "/readyz")
 			return body, body == want
 		})
 	}

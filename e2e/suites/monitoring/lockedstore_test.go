@@ -23,9 +23,9 @@ func TestLockedStore_IsNamedToJobsAndOperatorsOnPostgres(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
 	url := server.URL("postgres")
-	first := s.startReplica(cluster.Serving{PostgresURL: url})
+	s.startReplica(cluster.Serving{PostgresURL: url})
 	sidecar := s.startSidecar("node-a")
-	s.authority = s.startReplica(cluster.Serving{PostgresURL: url, Replica: 1, Of: first}) // It has no node.
+	s.Authority = s.startReplica(cluster.Serving{PostgresURL: url}) // It has no node.
 	s.requireLockIsNamed(sidecar, "pgx", url, `LOCK TABLE scope`)
 }
 
@@ -33,7 +33,7 @@ func TestLockedStore_IsNamedToJobsAndOperatorsOnSQLite(t *testing.T) {
 	t.Parallel()
 	s := newStack(t)
 	s.startReplica(cluster.Serving{})
-	address := "file:" + filepath.Join(s.opts.Dir, "authority", "store", "authority.db") + "?_pragma=busy_timeout(60000)"
+	address := "file:" + filepath.Join(s.Dir, "authority", "store", "authority.db") + "?_pragma=busy_timeout(60000)"
 	s.requireLockIsNamed(s.startSidecar("node-a"), "sqlite", address, `DELETE FROM replica_note`)
 }
 
@@ -45,8 +45,8 @@ func TestLockedStore_IsNamedToJobsThatRelease(t *testing.T) {
 	t.Cleanup(server.Stop)
 	s.startReplica(cluster.Serving{PostgresURL: server.URL("postgres")})
 	sidecar := s.startSidecar("node-a")
-	forgeyard := filepath.Join(s.opts.Bin, "forgeyard")
-	marker := filepath.Join(s.opts.Dir, "locked")
+	forgeyard := s.Forgeyard()
+	marker := filepath.Join(s.Dir, "locked")
 	const work = `echo working >&2; until [ -e "$0" ]; do sleep 0.1; done`
 	const steps = `eval "$("$1" acquire --scope acme/environment:acquire --for 5m)"; ` + work + `; "$1" release`
 	jobs := []loggedJob{
@@ -86,14 +86,14 @@ func (s *stack) requireLockIsNamed(sidecar *cluster.Sidecar, driver, address, lo
 	_, err = locker.ExecContext(t.Context(), lock)
 	require.NoError(t, err)
 
-	forgeyard := filepath.Join(s.opts.Bin, "forgeyard")
+	forgeyard := s.Forgeyard()
 	jobs := []loggedJob{
 		s.startLoggedJob(sidecar, forgeyard, "run", "--scope", "acme/environment:run", "--wait", "5m", "--", "true"),
 		s.startLoggedJob(sidecar, forgeyard, "acquire", "--scope", "acme/environment:acquire", "--wait", "5m", "--for", "5m"),
 		s.startLoggedJob(sidecar, "python3", "-B", "-c", "import forgeyard\nwith forgeyard.hold('acme/environment:python', wait=300): pass"),
 	}
 	waitForLogs(t, jobs, lockedStoreText)
-	out, code := s.runForgeyard("--socket", sidecar.Socket, "run", "--scope", "acme/environment:now", "--", "true")
+	code, out := s.RunAsOperator("--socket", sidecar.Socket, "run", "--scope", "acme/environment:now", "--", "true")
 	require.Equal(t, 116, code, out)
 	require.Contains(t, out, "was not granted: the store of the authority")
 	require.NotContains(t, out, "sidecar status")
@@ -107,7 +107,7 @@ func (s *stack) requireLockIsNamed(sidecar *cluster.Sidecar, driver, address, lo
 		require.Equal(t, 1, strings.Count(log, lockedStoreText), log)
 	}
 	waitUntil(t, "the store works again", func() (string, bool) {
-		status, body := getFromOps(t, s.authority.Ops, "/checks/store")
+		status, body := getFromOps(t, s.Authority.Ops, "/checks/store")
 		return body, status == http.StatusOK
 	})
 }
@@ -118,7 +118,7 @@ type loggedJob struct {
 }
 
 func (s *stack) startLoggedJob(sidecar *cluster.Sidecar, program string, args ...string) loggedJob {
-	log, err := os.CreateTemp(s.opts.Dir, "job-*.log")
+	log, err := os.CreateTemp(s.Dir, "job-*.log")
 	require.NoError(s.t, err)
 	defer log.Close()
 	cmd := exec.CommandContext(s.t.Context(), program, args...)

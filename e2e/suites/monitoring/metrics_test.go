@@ -188,7 +188,7 @@ func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
 		_, scrape = getFromOps(t, sidecar.Ops, "/metrics")
 		return scrape, strings.Contains(scrape, "kill_timer_works")
 	})
-	_, ofAuthority := getFromOps(t, s.authority.Ops, "/metrics")
+	_, ofAuthority := getFromOps(t, s.Authority.Ops, "/metrics")
 	scrape += ofAuthority
 	page, served := documentedMetrics(t), seriesOf(scrape)
 

@@ -29,7 +29,7 @@ func installedSession() cluster.Session {
 func (s *stack) startPrometheus(changes ...string) string {
 	t := s.t
 	config := strings.NewReplacer(
-		`"authority-1.example.com:7402", "authority-2.example.com:7402"`, strconv.Quote(s.authority.Ops),
+		`"authority-1.example.com:7402", "authority-2.example.com:7402"`, strconv.Quote(s.Authority.Ops),
 		`"runner-1.example.com:7410"`, "",
 	).Replace(string(readFile(t, rulesDir+"/prometheus.yaml")))
 	require.NotContains(t, config, "example.com")
@@ -90,14 +90,9 @@ func TestPrometheus_NamesAnUncertainNodeBeforeItsGraceEnds(t *testing.T) {
 	requirePrometheus(t, "prometheus")
 	const prod = "acme/environment:prod"
 	s := newStack(t)
-	var err error
-	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, cluster.Serving{})
-	require.NoError(t, err)
-	t.Cleanup(func() { s.authority.Kill() })
-	sidecar, err := cluster.StartSidecar(t.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: "edge-7", Session: installedSession()})
-	require.NoError(t, err)
-	t.Cleanup(func() { sidecar.Kill() })
-	s.mustRun("--socket", sidecar.Socket, "acquire", "--scope", prod, "--wait", "1m", "--for", "1h")
+	s.StartAuthority(cluster.Serving{})
+	sidecar := s.StartSidecar(cluster.SidecarConfig{Node: "edge-7", Session: installedSession()})
+	s.MustRun("--socket", sidecar.Socket, "acquire", "--scope", prod, "--wait", "1m", "--for", "1h")
 	prometheus := s.startPrometheus()
 
 	require.NoError(t, sidecar.Pause())
@@ -106,6 +101,6 @@ func TestPrometheus_NamesAnUncertainNodeBeforeItsGraceEnds(t *testing.T) {
 	t.Logf("after %s: %v", time.Since(paused), alert)
 	require.Contains(t, alert["description"], "It is uncertain since")
 	require.Contains(t, alert["description"], prod+" ends at")
-	require.Contains(t, s.mustRun("explain", prod), "The grace of its session ends in")
-	require.Regexp(t, `live +no +(\dm|\d\ds)`, s.mustRun("leases"), "the list counts the grace")
+	require.Contains(t, s.MustRun("explain", prod), "The grace of its session ends in")
+	require.Regexp(t, `live +no +(\dm|\d\ds)`, s.MustRun("leases"), "the list counts the grace")
 }

@@ -39,7 +39,6 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 	up.listen()
 	config := cluster.Serving{PostgresURL: server.URL("postgres"), More: map[string]any{"webhooks": s.writeWebhooks(up, key)}}
 	first := s.startReplica(config)
-	config.Replica, config.Of = 1, first
 	replicas := []*cluster.Authority{first, s.startReplica(config)}
 	sidecar := s.startSidecar("node-a")
 
@@ -64,7 +63,7 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 	began := time.Now()
 	s.blockScope(sidecar, "acme/environment:billing")
 	shown := s.waitForFinding("the receiver is down", "warning webhooks: Webhook on-call has failed .*connection refused")
-	s.mustRun("--socket", sidecar.Socket, "run", "--scope", "acme/environment:staging", "--", "true")
+	s.MustRun("--socket", sidecar.Socket, "run", "--scope", "acme/environment:staging", "--", "true")
 	shown += awaitMetric(t, first, `concurrency_blocked_scope{scope="acme/environment:billing",state="blocked"} 1`)
 	for _, a := range replicas {
 		require.NoError(t, a.Kill())
@@ -82,7 +81,7 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 		back.Sub(began).Round(time.Second), m.received.Sub(back).Round(time.Millisecond))
 
 	// Messages are in order, so a duplicate would arrive before this one.
-	s.mustRun("concurrency", "force-release", m.Scope, "--epoch", m.Epoch, "--accept-unreconciled", "--reason", "checked")
+	s.MustRun("concurrency", "force-release", m.Scope, "--epoch", m.Epoch, "--accept-unreconciled", "--reason", "checked")
 	down.requireMessage("reopened", m.Scope)
 	require.Empty(t, up.messages)
 	s.requireNoSecrets(shown, replicas, secretPath, up.address, down.address, base64.StdEncoding.EncodeToString(key))
@@ -90,14 +89,14 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 
 // writeWebhooks writes the files of one webhook, and returns its section of the configuration.
 func (s *stack) writeWebhooks(to *receiver, key []byte) []any {
-	urlFile, secretFile := filepath.Join(s.opts.Dir, "webhook.url"), filepath.Join(s.opts.Dir, "webhook.key")
+	urlFile, secretFile := filepath.Join(s.Dir, "webhook.url"), filepath.Join(s.Dir, "webhook.key")
 	require.NoError(s.t, os.WriteFile(urlFile, []byte("http://"+to.address+secretPath+"\n"), 0o600))
 	require.NoError(s.t, os.WriteFile(secretFile, []byte(base64.StdEncoding.EncodeToString(key)+"\n"), 0o600))
 	return []any{map[string]any{"name": "on-call", "scopes": []string{"acme/environment:*"}, "url_file": urlFile, "secret_file": secretFile}}
 }
 
 func (s *stack) blockScope(on *cluster.Sidecar, scope string) {
-	out, code := s.runForgeyard("--socket", on.Socket, "run", "--scope", scope, "--", "sh", "-c", "kill -9 $$")
+	code, out := s.RunAsOperator("--socket", on.Socket, "run", "--scope", scope, "--", "sh", "-c", "kill -9 $$")
 	require.NotZero(s.t, code, out)
 }
 
@@ -111,8 +110,8 @@ func awaitMetric(t *testing.T, a *cluster.Authority, line string) (scrape string
 
 // requireNoSecrets also searches the logs and the output of check-config.
 func (s *stack) requireNoSecrets(shown string, replicas []*cluster.Authority, secrets ...string) {
-	config := filepath.Join(s.opts.Dir, "authority", "authority.yaml")
-	out, err := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard-authority"), "check-config", "-c", config).CombinedOutput()
+	config := filepath.Join(s.Dir, "authority", "authority.yaml")
+	out, err := exec.CommandContext(s.t.Context(), filepath.Join(s.Bin, "forgeyard-authority"), "check-config", "-c", config).CombinedOutput()
 	require.NoError(s.t, err, "%s", out)
 	shown += string(out)
 	for _, a := range replicas {
