@@ -2,8 +2,6 @@ package rights_test
 
 import (
 	"bufio"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -18,7 +17,7 @@ import (
 
 // runUnderScope runs a command under a scope.
 func (s *stack) runUnderScope(n node, scope, wait string) (int, string) {
-	return s.runForgeyard("run", "--socket", n.socket, "--scope", scope, "--wait", wait, "--", "true")
+	return fixture.Run(s.Command("run", "--socket", n.socket, "--scope", scope, "--wait", wait, "--", "true"))
 }
 
 func TestANodeAcquiresOnlyWithinItsGrantsAndKeepsWhatItHolds(t *testing.T) {
@@ -76,7 +75,7 @@ func TestATenantsQuotaCountsTheLeasesOfAnotherReplica(t *testing.T) {
 	})
 	require.Contains(t, second.readMetrics(), `forgeyard_quota_refusals_total{limit="max_leases",of="tenant"} `)
 
-	run := exec.CommandContext(t.Context(), filepath.Join(bin, "forgeyard"), "run", "--socket", b.socket, "--scope", "acme/custom:b", "--wait", "5m", "--", "true")
+	run := second.Command("run", "--socket", b.socket, "--scope", "acme/custom:b", "--wait", "5m", "--", "true")
 	stderr, err := run.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, run.Start())

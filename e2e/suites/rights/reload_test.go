@@ -40,7 +40,7 @@ func TestARemovedTokenIsRefusedAfterSIGHUP(t *testing.T) {
 	} {
 		s.reloadSection("roles_file", s.writeFile("roles.yaml", content))
 		require.Contains(t, s.readMetrics(), `forgeyard_rights_refused{part="roles"} 1`)
-		out, err := exec.Command(filepath.Join(bin, "forgeyard-authority"), "check-config", "-c", filepath.Join(filepath.Dir(s.CA), "authority.yaml")).CombinedOutput()
+		out, err := exec.Command(filepath.Join(s.Bin, "forgeyard-authority"), "check-config", "-c", filepath.Join(filepath.Dir(s.CA), "authority.yaml")).CombinedOutput()
 		require.Error(t, err)
 		require.Contains(t, string(out), problem)
 	}

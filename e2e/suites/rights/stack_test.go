@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,63 +19,35 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/short"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
-
-// bin is the directory of the programs.
-var bin string
-
-func TestMain(m *testing.M) {
-	short.ExitIfSet()
-	dir, err := os.MkdirTemp("", "forgeyard-bin-")
-	if err == nil {
-		bin, err = cluster.Programs(dir)
-	}
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	m.Run()
-}
 
 // root is the name of the person with every right, whom each authority knows.
 const root = "admin"
 
 // stack is one replica of an authority.
 type stack struct {
-	t *testing.T
+	*fixture.Stack
 	*cluster.Authority
-	opts cluster.Options
+	t *testing.T
 }
 
 func startStack(t *testing.T, serving cluster.Serving) *stack {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "fy-") // the path of a socket must be short
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return (&stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}).startReplica(serving)
+	return (&stack{Stack: fixture.New(t), t: t}).startReplica(serving)
 }
 
 // startReplica starts another authority in the same directory.
 func (s *stack) startReplica(serving cluster.Serving) *stack {
 	s.t.Helper()
-	if s.Authority != nil {
-		serving.Replica, serving.Of = 1, s.Authority
-	}
 	if serving.Policy == nil {
 		serving.Policy = map[string]any{"version": 1}
 	}
-	a, err := cluster.ServeAuthority(s.t.Context(), s.opts, serving)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() {
-		a.Stop()
-		if s.t.Failed() {
-			s.t.Log(a.Tail())
-		}
-	})
-	return &stack{t: s.t, Authority: a, opts: s.opts}
+	replica := s.Clone(s.t)
+	replica.Authority = replica.StartAuthority(serving)
+	return &stack{Stack: replica, Authority: replica.Authority, t: s.t}
 }
 
 // tokenOf returns the token of a person.
@@ -102,10 +73,10 @@ func (s *stack) writeFile(name string, content any) string {
 		require.NoError(s.t, err)
 		text = string(encoded)
 	}
-	file, err := os.CreateTemp(s.opts.Dir, "new-") // calls of one person run at the same time
+	file, err := os.CreateTemp(s.Dir, "new-") // calls of one person run at the same time
 	require.NoError(s.t, err)
 	_, err = file.WriteString(text)
-	path := filepath.Join(s.opts.Dir, name)
+	path := filepath.Join(s.Dir, name)
 	require.NoError(s.t, errors.Join(err, file.Close(), os.Rename(file.Name(), path)))
 	return path
 }
@@ -147,20 +118,10 @@ func (s *stack) waitUntil(done func() bool) {
 	require.True(s.t, poll.Until(2*time.Minute, 20*time.Millisecond, done), "it did not happen")
 }
 
-// runForgeyard runs the command, and returns its exit code with all that it printed.
-func (s *stack) runForgeyard(args ...string) (int, string) {
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(bin, "forgeyard"), args...)
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState == nil {
-		return -1, err.Error()
-	}
-	return cmd.ProcessState.ExitCode(), string(out)
-}
-
 // runAs runs the command as a person. line is split at blanks.
 func (s *stack) runAs(name, line string) (int, string) {
 	config := s.writeFile(name+s.People+".yaml", map[string]any{"address": s.People, "ca": s.CA, "token_file": s.writeFile(name+".token", s.tokenOf(name))})
-	return s.runForgeyard(append(strings.Fields(line), "-c", config)...)
+	return fixture.Run(s.Command(append(strings.Fields(line), "-c", config)...))
 }
 
 // mustRun runs the command as root, and returns what it printed.
@@ -180,11 +141,9 @@ type node struct {
 
 func (s *stack) startNode(name string, tenants ...string) node {
 	s.t.Helper()
-	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.Authority, cluster.SidecarConfig{Node: name, Tenants: tenants, Session: cluster.Session{
+	sidecar := s.StartSidecar(cluster.SidecarConfig{Node: name, Tenants: tenants, Session: cluster.Session{
 		TTL: 30 * time.Second, Interval: time.Second, UncertainAfter: 20 * time.Second, KillGrace: 2 * time.Second, Margin: 5 * time.Second,
 	}})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { sidecar.Kill() })
 	cc, err := grpc.NewClient("unix://"+sidecar.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { cc.Close() })
