@@ -15,12 +15,12 @@ import (
 )
 
 func (s *stack) countDelegations(t *testing.T) int {
-	return strings.Count(s.runCommand(t, "leases", "--holder", "delegation", "--limit", "2000"), delegatedPrefix)
+	return strings.Count(s.runCommand("leases", "--holder", "delegation", "--limit", "2000"), delegatedPrefix)
 }
 
 func TestTheReconcileExample(t *testing.T) {
 	s := startStack(t, pgtest.Database(t))
-	program := filepath.Join(s.opts.Dir, "reconcile")
+	program := filepath.Join(s.Dir, "reconcile")
 	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "../../../docs/examples/reconcile").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	for _, prefix := range []string{"", "acme/custom:plain-", delegatedPrefix} {

@@ -4,7 +4,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -44,11 +43,11 @@ func TestADelegatedScope(t *testing.T) {
 
 func (s *stack) checkOutageAndAudit(t *testing.T) {
 	sc := s.delegateScope(t, "outage")
-	require.NoError(t, s.authority.Pause())
+	require.NoError(t, s.Authority.Pause())
 	first, second := s.a.useScope(t, sc), s.a.useScope(t, sc)
 	require.Equal(t, first+1, second)
 	require.NoError(t, s.a.Kill())
-	require.NoError(t, s.authority.Resume())
+	require.NoError(t, s.Authority.Resume())
 	require.NoError(t, s.a.Restart(t.Context()))
 	s.awaitOutput(t, second.String(), "audit", sc.String(), "--action", "delegation-used")
 	require.Greater(t, s.a.useScope(t, sc), second)
@@ -65,20 +64,20 @@ func (s *stack) checkRuns(t *testing.T) {
 	s.runWrite(t, s.b, sc) // This recalls the delegation, so its end is stored.
 	s.runWrite(t, s.a, sc)
 
-	ended := s.runCommand(t, "leases", "--ended", "--scope", sc.String(), "-o", "json")
+	ended := s.runCommand("leases", "--ended", "--scope", sc.String(), "-o", "json")
 	if strings.Contains(ended, "to lease "+leaseID) {
 		require.True(t, mayBeConverted, "a short run has become a lease of its own")
 		return
 	}
 	s.awaitOutput(t, leaseID, "audit", sc.String(), "--action", "delegation-used", "-o", "json")
-	require.Contains(t, s.runCommand(t, "audit", sc.String(), "--action", "delegation-used"), "by run:")
+	require.Contains(t, s.runCommand("audit", sc.String(), "--action", "delegation-used"), "by run:")
 }
 
 // runWrite runs a job with one fenced write, and returns the id of its lease.
 func (s *stack) runWrite(t *testing.T, n node, sc scope.Scope) string {
 	t.Helper()
 	const script = `curl -fsS -o /dev/null -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/runs" && printenv FORGEYARD_LEASE`
-	run := exec.CommandContext(t.Context(), filepath.Join(s.opts.Bin, "forgeyard"),
+	run := exec.CommandContext(t.Context(), s.Forgeyard(),
 		"--socket", n.Socket, "run", "--wait", "1m", "--scope", sc.String(), "--", "sh", "-c", script)
 	run.Stderr = t.Output()
 	out, err := run.Output()
@@ -105,14 +104,14 @@ func (s *stack) checkConversion(t *testing.T) {
 
 func (s *stack) checkFreeze(t *testing.T) {
 	sc := s.delegateScope(t, "frozen")
-	require.NotContains(t, s.runCommand(t, "freeze", sc.String(), "--until", "1h", "--reason", "incident"), "delegated")
+	require.NotContains(t, s.runCommand("freeze", sc.String(), "--until", "1h", "--reason", "incident"), "delegated")
 	_, err := s.a.client.Acquire(t.Context(), sc)
 	require.ErrorContains(t, err, "incident")
 
 	silent := s.delegateScope(t, "silent")
 	require.NoError(t, s.a.Pause())
 	defer func() { require.NoError(t, s.a.Resume()) }()
-	require.Contains(t, s.runCommand(t, "freeze", silent.String(), "--until", "1h", "--reason", "incident"), silent.String()+" is delegated to a")
+	require.Contains(t, s.runCommand("freeze", silent.String(), "--until", "1h", "--reason", "incident"), silent.String()+" is delegated to a")
 }
 
 func (s *stack) checkRejections(t *testing.T) {
@@ -152,19 +151,19 @@ func (s *stack) checkForceRelease(t *testing.T) {
 	sc := s.delegateScope(t, "forced")
 	seen := s.a.useScope(t, sc)
 	h := s.a.acquireScope(t, sc)
-	require.Contains(t, s.runCommand(t, "force-release", sc.String(), "--epoch", seen.String(), "--reason", "stuck"), "is not the present one")
+	require.Contains(t, s.runCommand("force-release", sc.String(), "--epoch", seen.String(), "--reason", "stuck"), "is not the present one")
 	require.NoError(t, h.Context().Err())
-	s.runCommand(t, "force-release", sc.String(), "--epoch", (seen + 1).String(), "--reason", "stuck")
+	s.runCommand("force-release", sc.String(), "--epoch", (seen + 1).String(), "--reason", "stuck")
 	<-h.Context().Done()
 
 	idle := s.delegateScope(t, "forced-idle")
-	s.runCommand(t, "force-release", idle.String(), "--epoch", s.a.useScope(t, idle).String(), "--reason", "ticket 4711")
-	require.Contains(t, s.runCommand(t, "audit", idle.String()), "ticket 4711")
+	s.runCommand("force-release", idle.String(), "--epoch", s.a.useScope(t, idle).String(), "--reason", "ticket 4711")
+	require.Contains(t, s.runCommand("audit", idle.String()), "ticket 4711")
 }
 
 func (s *stack) checkReload(t *testing.T) {
 	sc := s.delegateScope(t, "reloaded")
-	require.NoError(t, s.authority.Signal(syscall.SIGHUP))
+	require.NoError(t, s.Authority.Signal(syscall.SIGHUP))
 	s.awaitOutput(t, "the configuration was reloaded", "audit", sc.String())
 	s.awaitOutput(t, "is free", "explain", sc.String())
 }
@@ -174,5 +173,5 @@ func (s *stack) checkStop(t *testing.T) {
 	last := s.a.useScope(t, sc)
 	require.NoError(t, s.a.Stop())
 	s.awaitOutput(t, last.String(), "audit", sc.String(), "--action", "delegation-used")
-	require.Contains(t, s.runCommand(t, "explain", sc.String()), "is free")
+	require.Contains(t, s.runCommand("explain", sc.String()), "is free")
 }
