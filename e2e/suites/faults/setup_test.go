@@ -3,15 +3,13 @@ package faults_test
 import (
 	"flag"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/short"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -20,28 +18,18 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err) // it is the testing package's own
 	}
-	short.ExitIfSet()
-	os.Exit(m.Run())
+	fixture.Main(m)
 }
 
 // bench is an authority and its sidecars, as processes.
 type bench struct {
-	t         *testing.T
-	opts      cluster.Options
-	authority *cluster.Authority
+	*fixture.Stack
+	t *testing.T
 }
 
 func startBench(t *testing.T) *bench {
 	t.Helper()
-	dir := shortdir.NewForLogs(t)
-	b := &bench{t: t, opts: cluster.Options{Dir: dir}}
-	var err error
-	b.opts.Bin, err = cluster.Programs(dir)
-	require.NoError(t, err)
-	b.authority, err = cluster.ServeAuthority(t.Context(), b.opts, cluster.Serving{Policy: map[string]any{"version": 1}})
-	require.NoError(t, err)
-	t.Cleanup(func() { b.authority.Stop() })
-	return b
+	return &bench{Stack: fixture.Start(t, cluster.Serving{Policy: map[string]any{"version": 1}}), t: t}
 }
 
 // assignSidecars gives each cell a sidecar: one of its own where that is killed, else the
@@ -72,14 +60,12 @@ func (b *bench) startSidecar(node string, callLimit time.Duration, cells ...*cel
 		}
 		providers = append(providers, cluster.Provider{Name: c.id(), URL: c.form.scheme + "://" + c.provider.address, Scopes: []string{scopeOf(c.id())}, Routes: c.form.routes})
 	}
-	s, err := cluster.StartSidecar(b.t.Context(), b.opts, b.authority, cluster.SidecarConfig{
+	s := b.StartSidecar(cluster.SidecarConfig{
 		Node: node, Providers: providers, CallLimit: callLimit, Settle: time.Second,
 		Session: cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second},
 	})
-	require.NoError(b.t, err)
-	b.t.Cleanup(func() { s.Kill() })
 	for _, c := range cells {
-		c.sidecar, c.forgeyard = s, filepath.Join(b.opts.Bin, "forgeyard")
+		c.sidecar, c.forgeyard = s, b.Forgeyard()
 	}
 }
 
