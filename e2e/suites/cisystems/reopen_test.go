@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority"
-	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -21,9 +21,7 @@ import (
 // The patterns that init writes must match the names that convert prints.
 func TestInit_GivesItsTimeToConvertedDeployments(t *testing.T) {
 	t.Parallel()
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
-	s := &site{t: t, bin: bin}
+	s := &site{Stack: fixture.New(t), t: t}
 	dir := t.TempDir()
 	s.runProgram("forgeyard-authority", "init", "--dir", dir, "--data-dir", filepath.Join(dir, "data"),
 		"--host", "localhost", "--user", strconv.Itoa(os.Getuid()), "--reopen-after", "5m")

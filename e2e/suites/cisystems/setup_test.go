@@ -19,7 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -34,22 +34,21 @@ const (
 
 // site is an authority with a converted policy, and two runners.
 type site struct {
-	t              *testing.T
-	bin            string
-	system         string
-	operatorConfig string
-	steps          []step
-	sockets        []string
-	started        int
+	*fixture.Stack
+	t       *testing.T
+	system  string
+	steps   []step
+	sockets []string
+	started int
 }
 
 // step is a job of `forgeyard convert -o json`.
 type step struct{ File, Job, Step string }
 
-func newSite(t *testing.T, bin, system string, patterns ...string) *site {
+func newSite(t *testing.T, system string, patterns ...string) *site {
 	t.Helper()
 	exectest.NeedNamespaces(t)
-	s := &site{t: t, bin: bin, system: system}
+	s := &site{Stack: fixture.New(t), t: t, system: system}
 	args := []string{"convert", system, "--tenant", "acme"}
 	for _, pattern := range patterns {
 		args = append(args, examples+pattern)
@@ -58,19 +57,13 @@ func newSite(t *testing.T, bin, system string, patterns ...string) *site {
 	require.NoError(t, json.Unmarshal(s.runProgram("forgeyard", append(args, "-o", "json")...), &result))
 	s.steps = result.Jobs
 
-	dir := shortdir.New(t)
-	opts := cluster.Options{Bin: bin, Dir: dir}
 	var printed struct{ Policy map[string]any }
 	require.NoError(t, yaml.Unmarshal(s.runProgram("forgeyard", args...), &printed))
-	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: printed.Policy})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = authority.Stop() })
-	s.operatorConfig = authority.OperatorConfig
-	s.runProgram("forgeyard-authority", "check-config", "-c", filepath.Join(dir, "authority", "authority.yaml"))
+	s.StartAuthority(cluster.Serving{Policy: printed.Policy})
+	s.runProgram("forgeyard-authority", "check-config", "-c", filepath.Join(s.Dir, "authority", "authority.yaml"))
 	session := cluster.Session{TTL: time.Minute, Interval: 10 * time.Second, UncertainAfter: 30 * time.Second, KillGrace: 10 * time.Second, Margin: 13 * time.Second}
 	for _, node := range []string{"runner-a", "runner-b"} {
-		sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{Node: node, Session: session})
-		require.NoError(t, err)
+		sidecar := s.StartSidecar(cluster.SidecarConfig{Node: node, Session: session})
 		t.Cleanup(func() { _ = sidecar.Stop() })
 		s.sockets = append(s.sockets, sidecar.Socket)
 	}
@@ -80,17 +73,11 @@ func newSite(t *testing.T, bin, system string, patterns ...string) *site {
 func (s *site) runProgram(program string, args ...string) []byte {
 	s.t.Helper()
 	var stderr strings.Builder
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.bin, program), args...)
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.Bin, program), args...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	require.NoError(s.t, err, stderr.String())
 	return out
-}
-
-// runAsOperator runs a command of an operator.
-func (s *site) runAsOperator(args ...string) {
-	s.t.Helper()
-	s.runProgram("forgeyard", append(args, "--config", s.operatorConfig)...)
 }
 
 // nextRun returns a number that is higher for each job that starts.
@@ -157,7 +144,7 @@ func (s *site) startStep(st step, given values) *job {
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	j := &job{t: s.t, cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+strings.Replace(strings.TrimPrefix(command, "exec "), "COMMAND", work, 1)), log: command}
 	j.cmd.Dir = s.t.TempDir()
-	j.cmd.Env = []string{"PATH=" + s.bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.sockets[s.started%2]}
+	j.cmd.Env = []string{"PATH=" + s.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.sockets[s.started%2]}
 	var expressions []string
 	for name, value := range given {
 		if strings.HasPrefix(name, "$") {

@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
 // Exit codes of a run that a newer one has replaced, and of one that is older than another.
@@ -18,8 +16,6 @@ const (
 
 func TestConvertedJobsBehaveAsInTheirSystem(t *testing.T) {
 	t.Parallel()
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
 	for _, c := range []struct {
 		system  string
 		files   []string
@@ -32,7 +28,7 @@ func TestConvertedJobsBehaveAsInTheirSystem(t *testing.T) {
 		{"jenkins", []string{"public/jenkins/*", "own/jenkins/*"}, []func(*site){buildsDoNotOverlap, resourcesAreLocked}},
 	} {
 		t.Run(c.system, func(t *testing.T) {
-			s := newSite(t, bin, c.system, c.files...)
+			s := newSite(t, c.system, c.files...)
 			for _, story := range c.stories {
 				story(s)
 			}
@@ -208,9 +204,9 @@ func buildsDoNotOverlap(s *site) {
 	second := s.startStepByTitle(first, build("2")).requireWaiting()
 	s.startStepByTitle(last, build("1")).requireExit(0)
 	second.requireExit(0)
-	s.runAsOperator("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "incident")
+	s.MustRun("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "incident")
 	s.startStepByTitle(last, build("2")).requireExit(0)
-	s.runAsOperator("concurrency", "unfreeze", "acme/*", "--reason", "over")
+	s.MustRun("concurrency", "unfreeze", "acme/*", "--reason", "over")
 	s.startStepByTitle(first, build("3")).requireExit(0)
 }
 
