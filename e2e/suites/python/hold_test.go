@@ -19,7 +19,7 @@ func TestRefusalsAreTypedAndSayWhatToDo(t *testing.T) {
 	s := startStack(t, "free")
 	socket := s.startSidecar(cluster.SidecarConfig{Node: "node-a"}).Socket
 	epoch := s.startHolder(socket, arguments{"scope": board, "holder": "run:night"}).waitForLine("held")
-	s.runForgeyard("drain", "acme/device:board-2", "--cause", "maintenance", "--note", "new cable")
+	s.MustRun("drain", "acme/device:board-2", "--cause", "maintenance", "--note", "new cable")
 	busy := board + ` is held by run:night on node node-a with epoch ` + epoch + `. Raise wait`
 	for want, a := range map[string]arguments{
 		`^BusyError refused: ` + busy + `.*\[busy]`:                {"scope": board},
@@ -128,7 +128,7 @@ func TestASupersededHolderIsToldAndReleasesCleanly(t *testing.T) {
 func TestTheClientLooksWhereTheCommandLooks(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "free")
-	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "find.py"), []byte(`
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "find.py"), []byte(`
 import os, sys, forgeyard
 assert "pytest" not in sys.modules
 os.environ.update(HOME="/home/ann", XDG_RUNTIME_DIR="/run/user/7", XDG_STATE_HOME="relative")

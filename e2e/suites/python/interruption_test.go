@@ -1,7 +1,6 @@
 package python_test
 
 import (
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,7 +27,7 @@ func TestHold_GetsTheStatedTimeOnlyIfItIsInterrupted(t *testing.T) {
 	} {
 		holder := s.startHolder(node.Socket, arguments{"scope": prod})
 		holder.waitForLine("held")
-		next := s.startProgram(node.Socket, filepath.Join(s.opts.Bin, "forgeyard"), "run", "--wait", "5m", "--scope", prod, "/bin/true")
+		next := s.startProgram(node.Socket, s.Forgeyard(), "run", "--wait", "5m", "--scope", prod, "/bin/true")
 		s.awaitQueued(node, 1)
 
 		c.end(holder)

@@ -99,8 +99,8 @@ func TestAPendingProbeIsShownAndOutlastsARestart(t *testing.T) {
 	for view, text := range map[string]string{
 		"the release":  writer.wait(),
 		"the next job": s.startHolder(node.Socket, arguments{"scope": prod}).finish(),
-		"explain":      s.runForgeyard("explain", prod),
-		"blocked":      s.runForgeyard("blocked"),
+		"explain":      s.MustRun("explain", prod),
+		"blocked":      s.MustRun("blocked"),
 	} {
 		require.Regexp(t, `a probe for its outcome is due at \d{4}-\S+ \S+ UTC`, text, view)
 		require.NotContains(t, text, "if its route has", view)

@@ -30,9 +30,9 @@ func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	examples := readExamples(t, "python")
 	require.Len(t, examples, 5, "the tests of several devices and of the loops run the last two")
 	const behindProxy = "import os\nos.environ.update(http_proxy='http://127.0.0.1:1', no_proxy='intranet')\n"
-	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "deploy.py"), []byte(behindProxy+examples[0]), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_apps.py"), []byte(examples[1]), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_firmware.py"), []byte(examples[2]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "deploy.py"), []byte(behindProxy+examples[0]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_apps.py"), []byte(examples[1]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_firmware.py"), []byte(examples[2]), 0o600))
 
 	tokens := make(chan string, 1)
 	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -47,7 +47,7 @@ func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	node := s.startSidecar(cluster.SidecarConfig{
 		Node:      "node-a",
 		Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}, {Name: "console", URL: "tcp://" + listener.Addr().String()}},
-		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Command: []string{filepath.Join(s.opts.Bin, "demo"), "-board", listener.Addr().String(), "device", "reset:"}, Timeout: waitTimeout}},
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Command: []string{filepath.Join(s.Bin, "demo"), "-board", listener.Addr().String(), "device", "reset:"}, Timeout: waitTimeout}},
 	})
 
 	deploy := s.startPython(node.Socket, "deploy.py")

@@ -36,7 +36,7 @@ func TestASessionHoldsOneBoardBeyondAModule(t *testing.T) {
 	s := startStack(t, "clean")
 	node, console := s.startLab()
 	const otherModule = "test_other.py"
-	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, otherModule), []byte("def test_other(): pass\n"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, otherModule), []byte("def test_other(): pass\n"), 0o600))
 	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_module.py::test_keeps[0]", otherModule, "test_module.py::test_keeps[1]")
 	require.Len(t, console.serveTests(pytest, 2), 1)
 	require.Contains(t, pytest.wait(), "= 3 passed in ")
@@ -53,5 +53,5 @@ func TestTheLossOfAModulesBoardFailsOnlyTheTestsThatUseIt(t *testing.T) {
 		require.Regexp(t, `FAILED test_module.py::test_loses_`+name+` - forgeyard.LostError: .* was lost: revoked`, out)
 	}
 	require.Contains(t, out, "= 2 failed, 1 passed, 5 deselected in ")
-	require.NoFileExists(t, filepath.Join(s.opts.Dir, "started"))
+	require.NoFileExists(t, filepath.Join(s.Dir, "started"))
 }

@@ -51,12 +51,12 @@ func TestGrace_OutlastsAnOutage(t *testing.T) {
 	pytest := o.startPython(o.node.Socket, "-m", "pytest", "-s", "-W", "error", "test_outage.py")
 	pytestEpoch := pytest.waitForLine("held")
 
-	o.interruptUntilDeadline(o.authority.Kill)
+	o.interruptUntilDeadline(o.Authority.Kill)
 	require.Equal(t, "ok", writer.runCommand("await-uncertain"))
 	writer.sendCommand("write")
 	require.Empty(t, o.tokens)
 
-	require.NoError(t, o.authority.Restart(t.Context()))
+	require.NoError(t, o.Authority.Restart(t.Context()))
 	require.Equal(t, "ok", writer.waitForLine("write"))
 	require.Equal(t, "released", writer.finish())
 	require.NotContains(t, writer.output(), "on_stop")
@@ -69,7 +69,7 @@ func TestGrace_OutlastsARestartOfTheSidecarInAnOutage(t *testing.T) {
 	o := prepareOutage(t, "reconcile", 10*time.Minute)
 	writer, epoch := o.holdWithGrace(board)
 	releasing, _ := o.holdWithGrace(board + "-releasing")
-	o.interruptUntilDeadline(o.authority.Kill)
+	o.interruptUntilDeadline(o.Authority.Kill)
 	require.NoError(t, releasing.input.Close())
 
 	require.NoError(t, o.node.Kill())
@@ -80,7 +80,7 @@ func TestGrace_OutlastsARestartOfTheSidecarInAnOutage(t *testing.T) {
 	require.False(t, releasing.hasEnded(), releasing.output())
 	writer.sendCommand("write")
 
-	require.NoError(t, o.authority.Restart(t.Context()))
+	require.NoError(t, o.Authority.Restart(t.Context()))
 	require.Equal(t, "released", releasing.finish())
 	require.Equal(t, "ok", writer.waitForLine("write"))
 	require.Equal(t, epoch, <-o.tokens)
@@ -107,7 +107,7 @@ func TestGrace_EndsWithoutAConfirmation(t *testing.T) {
 		t.Parallel()
 		o := prepareOutage(t, "free", 8*time.Second)
 		holder, _ := o.holdWithGrace(board)
-		o.interruptUntilDeadline(o.authority.Kill)
+		o.interruptUntilDeadline(o.Authority.Kill)
 		require.Regexp(t, `^LostError expired: .*session.grace`, holder.finish())
 	})
 	t.Run("by the client's clock", func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestGrace_EndsWithoutAConfirmation(t *testing.T) {
 func TestOutage_DoesNotBlameASidecarThatResponds(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "free")
-	socket := filepath.Join(s.opts.Dir, "mock.sock")
+	socket := filepath.Join(s.Dir, "mock.sock")
 	listener, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	mock := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -141,7 +141,7 @@ func TestOutage_DoesNotBlameASidecarThatResponds(t *testing.T) {
 func TestGrace_CountsOnlyForAHoldThatHasAsked(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "free")
-	socket := filepath.Join(s.opts.Dir, "mock.sock")
+	socket := filepath.Join(s.Dir, "mock.sock")
 	listener, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	mock := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -32,7 +32,7 @@ func (s *stack) startLab() (*cluster.Sidecar, console) {
 	return s.startSidecar(cluster.SidecarConfig{
 		Node:      "node-a",
 		Providers: []cluster.Provider{{Name: "console", URL: "tcp://" + listener.Addr().String()}},
-		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Command: []string{"/bin/sh", "-c", "echo >>" + s.opts.Dir + "/resets"}, Timeout: waitTimeout}},
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Command: []string{"/bin/sh", "-c", "echo >>" + s.Dir + "/resets"}, Timeout: waitTimeout}},
 	}), console{s.t, listener}
 }
 
@@ -77,7 +77,7 @@ func TestTwoPytestWorkersShareOneBoard(t *testing.T) {
 	require.Contains(t, out, " 4 passed in ")
 	require.Len(t, workers, 2)
 	require.True(t, poll.Until(waitTimeout, pollInterval, func() bool {
-		resets, _ := os.ReadFile(filepath.Join(s.opts.Dir, "resets")) // the last one may still run
+		resets, _ := os.ReadFile(filepath.Join(s.Dir, "resets")) // the last one may still run
 		return len(resets) == 4
 	}), "one reset after each test")
 }
@@ -111,8 +111,8 @@ func TestAForceReleaseFailsOnlyTheTestThatHeldTheBoard(t *testing.T) {
 				require.Regexp(t, `FAILED test_board.py::test_loses_`+name+` - forgeyard.LostError: .* was lost: revoked \(.*went home\)`, out)
 			}
 			require.Regexp(t, `= 3 failed, 1 passed(, 6 deselected)? in `, out)
-			require.FileExists(t, filepath.Join(s.opts.Dir, "cleaned-up"))
-			require.FileExists(t, filepath.Join(s.opts.Dir, "not-interrupted-again"))
+			require.FileExists(t, filepath.Join(s.Dir, "cleaned-up"))
+			require.FileExists(t, filepath.Join(s.Dir, "not-interrupted-again"))
 		})
 	}
 }
@@ -142,7 +142,7 @@ func TestPytest_GetsTheDeviceThatIsKeptForAJobBehindItsSession(t *testing.T) {
 	conn, _, _ := console.acceptNextTest(pytest)
 	both := s.startPython(node.Socket, "-c", "import forgeyard\nwith forgeyard.hold(['model=imx8', 'model=pixel8'], wait=600): pass")
 	s.awaitQueued(node, 1)
-	require.Regexp(t, `phone-1 .* kept `, s.runForgeyard("devices"))
+	require.Regexp(t, `phone-1 .* kept `, s.MustRun("devices"))
 
 	resumeTest(t, conn)
 	require.Contains(t, pytest.wait(), " 1 passed in ")

@@ -16,12 +16,12 @@ func TestHold_ReportsHowItsBlockEnded(t *testing.T) {
 	failing.waitForLine("held")
 	failing.sendCommand("raise")
 	failing.finish()
-	require.Regexp(t, ` failed +- +0 +0\n`, s.runForgeyard("leases", "--ended"))
+	require.Regexp(t, ` failed +- +0 +0\n`, s.MustRun("leases", "--ended"))
 
 	succeeding := s.startHolder(node.Socket, arguments{"scope": board})
 	succeeding.waitForLine("held")
 	succeeding.finish()
-	require.Regexp(t, ` succeeded +- +0 +0\n`, s.runForgeyard("leases", "--ended"))
+	require.Regexp(t, ` succeeded +- +0 +0\n`, s.MustRun("leases", "--ended"))
 }
 
 func TestHold_ReportsACancelForItsExceptions(t *testing.T) {
@@ -34,7 +34,7 @@ func TestHold_ReportsACancelForItsExceptions(t *testing.T) {
 		"acme/environment:task":   "asyncio.CancelledError",
 	} {
 		s.startPython(node.Socket, "-c", program+exception, scope).wait()
-		ended := s.runForgeyard("leases", "--ended", "--scope", scope, "-o", "json")
+		ended := s.MustRun("leases", "--ended", "--scope", scope, "-o", "json")
 		require.Regexp(t, `"interruption": *"cancelled"`, ended, exception)
 	}
 }
@@ -51,8 +51,8 @@ func TestPytest_CountsAFailedTestForItsDevices(t *testing.T) {
 		"succeeded": {"unrelated"},
 	} {
 		for _, name := range names {
-			require.Regexp(t, " "+result+` +- +0 +0\n`, s.runForgeyard("leases", "--ended", "--scope", "acme/device:"+name))
+			require.Regexp(t, " "+result+` +- +0 +0\n`, s.MustRun("leases", "--ended", "--scope", "acme/device:"+name))
 		}
 	}
-	require.NotContains(t, s.runForgeyard("blocked", "-o", "json"), "acme/device:")
+	require.NotContains(t, s.MustRun("blocked", "-o", "json"), "acme/device:")
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/short"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -32,7 +32,6 @@ const (
 var (
 	scratch  string
 	required = os.Getenv("CI") == "true"
-	programs = sync.OnceValues(func() (string, error) { return cluster.Programs(scratch) })
 	python   = sync.OnceValues(installClient)
 	hasTools = sync.OnceValue(func() bool {
 		return exec.Command(debianPython, "-c", "import venv, xdist, pip, wheel; import importlib.util as u; assert u.find_spec('setuptools')").Run() == nil
@@ -53,9 +52,8 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	code := m.Run()
-	os.RemoveAll(scratch)
-	os.Exit(code)
+	defer os.RemoveAll(scratch)
+	fixture.Main(m)
 }
 
 // installClient returns a Python that has the client. It installs a copy, because pip builds in the folder.
@@ -78,11 +76,10 @@ func installClient() (string, error) {
 
 // stack is an authority, and a folder in which Python runs.
 type stack struct {
-	t         *testing.T
-	opts      cluster.Options
-	authority *cluster.Authority
-	python    string
-	started   int
+	*fixture.Stack
+	t       *testing.T
+	python  string
+	started int
 }
 
 // startStack serves devices with the policy on_unclean_end. The inventory has the board, and a pixel8 for each of phones.
@@ -97,22 +94,20 @@ func startStackWithRule(t *testing.T, rule map[string]any, phones ...string) *st
 		require.False(t, required, "pytest, xdist, pip, setuptools or wheel is missing: run `make deps`")
 		t.Skip("needs pytest, xdist, pip, setuptools and wheel for " + debianPython + ": `make deps` installs them")
 	}
-	bin, err := programs()
-	require.NoError(t, err)
-	s := &stack{t: t, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}}
+	s := &stack{Stack: fixture.New(t), t: t}
+	s.Env = nil
+	var err error
 	s.python, err = python()
 	require.NoError(t, err)
-	require.NoError(t, os.CopyFS(s.opts.Dir, os.DirFS("testdata")))
+	require.NoError(t, os.CopyFS(s.Dir, os.DirFS("testdata")))
 	devices := []any{map[string]any{"scope": board, "labels": map[string]any{"model": "imx8", "port": 4001}}}
 	for _, name := range phones {
 		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]any{"model": "pixel8", "serial": name}})
 	}
-	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, cluster.Serving{
+	s.StartAuthority(cluster.Serving{
 		Policy: map[string]any{"version": 1, "rules": []any{rule}}, Timing: map[string]any{"lock_delay": "3s"},
 		More: map[string]any{"devices": devices},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = s.authority.Stop() })
 	return s
 }
 
@@ -121,25 +116,12 @@ func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	if c.Session == (cluster.Session{}) {
 		c.Session = cluster.LongSession()
 	}
-	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, c)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { _ = sidecar.Kill() })
-	return sidecar
-}
-
-// runForgeyard runs the command of operators, and returns its output.
-func (s *stack) runForgeyard(args ...string) string {
-	s.t.Helper()
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), args...)
-	cmd.Env = []string{"FORGEYARD_CONFIG=" + s.authority.OperatorConfig}
-	out, err := cmd.CombinedOutput()
-	require.NoError(s.t, err, "%s", out)
-	return string(out)
+	return s.StartSidecar(c)
 }
 
 func (s *stack) forceRelease(epoch, reason string) {
 	s.t.Helper()
-	s.runForgeyard("force-release", board, "--epoch", epoch, "--reason", reason)
+	s.MustRun("force-release", board, "--epoch", epoch, "--reason", reason)
 }
 
 // awaitQueued waits until the sidecar has a request at this queue position.
@@ -181,9 +163,9 @@ func (s *stack) startProgram(socket, path string, args ...string) *program {
 	p := &program{t: s.t, read: map[string]int{}}
 	var inputErr, err error
 	p.Process, err = cluster.Start(cluster.Command{
-		Name: fmt.Sprint(filepath.Base(path), "-", s.started), Path: path, Args: args, Dir: s.opts.Dir,
+		Name: fmt.Sprint(filepath.Base(path), "-", s.started), Path: path, Args: args, Dir: s.Dir,
 		Prepare: func(cmd *exec.Cmd) {
-			cmd.Dir, cmd.Env = s.opts.Dir, []string{"FORGEYARD_SOCKET=" + socket, "PATH=" + s.opts.Bin, "COLUMNS=200"}
+			cmd.Dir, cmd.Env = s.Dir, []string{"FORGEYARD_SOCKET=" + socket, "PATH=" + s.Bin, "COLUMNS=200"}
 			p.input, inputErr = cmd.StdinPipe()
 		},
 	})

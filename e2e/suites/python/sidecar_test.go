@@ -39,7 +39,7 @@ func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
 		require.Equal(t, "ok", holder.runCommand("await-uncertain"))
 		require.NoError(t, node.Restart(t.Context()))
 		require.Equal(t, "ok", holder.runCommand("await-confirmed"))
-		require.Contains(t, s.runForgeyard("leases"), epoch)
+		require.Contains(t, s.MustRun("leases"), epoch)
 		s.awaitQueued(node, 1)
 	}
 
