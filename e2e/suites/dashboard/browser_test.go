@@ -42,7 +42,7 @@ func findChromium(t *testing.T) string {
 
 // serverKeyPair returns the files of the authority's certificate.
 func (s *stack) serverKeyPair() (cert, key string) {
-	dir := filepath.Dir(s.authority.CA)
+	dir := filepath.Dir(s.Authority.CA)
 	return filepath.Join(dir, "server.pem"), filepath.Join(dir, "server-key.pem")
 }
 
@@ -52,7 +52,7 @@ func newBrowser(t *testing.T, program string, s *stack) *browser {
 	server, err := identity.LoadPair(s.serverKeyPair())
 	require.NoError(t, err)
 	key := sha256.Sum256(server.Leaf.RawSubjectPublicKeyInfo)
-	cmd := exec.Command("node", "browser/drive.js", program, "https://"+s.authority.People, base64.StdEncoding.EncodeToString(key[:]))
+	cmd := exec.Command("node", "browser/drive.js", program, "https://"+s.Authority.People, base64.StdEncoding.EncodeToString(key[:]))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)

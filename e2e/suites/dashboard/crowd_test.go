@@ -62,7 +62,7 @@ func (s *stack) startCrowd() (*crowd.Crowd, string) {
 	dead := s.startNode("node-a", "", shortSession())
 	s.acquireScopes(dead, "deployment:fleet-7", serviceScopes(42)...)
 	require.NoError(s.t, dead.Kill())
-	c, err := crowd.Gather(s.t.Context(), s.authority, crowd.Config{Nodes: crowdNodes, TTL: time.Minute, Interval: 3 * time.Second})
+	c, err := crowd.Gather(s.t.Context(), s.Authority, crowd.Config{Nodes: crowdNodes, TTL: time.Minute, Interval: 3 * time.Second})
 	require.NoError(s.t, err)
 	require.NoError(s.t, c.Each(func(node int, n *crowd.Node) (err error) {
 		for i := 0; i < leasesOfNode && err == nil; i++ {

@@ -21,7 +21,7 @@ func TestAClosedScopeNamesWhoLeftItAndWhoStillHoldsIt(t *testing.T) {
 	s.acquireScopes(node, "run:stays", pool)
 	s.acquireScopes(gone, "run:lost", pool)
 	for range 5 {
-		require.NoError(t, s.newCommand(node, "run", "--scope", pool, "--holder", "run:quick", "--", "true").Run())
+		require.NoError(t, s.JobCommand(node, "run", "--scope", pool, "--holder", "run:quick", "--", "true").Run())
 	}
 	require.NoError(t, gone.Kill())
 	s.waitForOutput(pool, "blocked")
@@ -82,7 +82,7 @@ func TestALinkLeadsToTheNodeOfItsTenant(t *testing.T) {
 	const foreign = "globex/environment:prod"
 	s := startStack(t, cluster.Serving{})
 	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
-	s.opts.Dir += "/namesake"
+	s.Dir += "/namesake"
 	s.acquireScopes(s.startSidecar(cluster.SidecarConfig{Node: "node-a", Tenants: []string{"globex"}, Session: steadySession()}), "deployment:web-7", foreign)
 	v := s.signInAs("oncall-1")
 	v.waitForText("/leases", foreign)

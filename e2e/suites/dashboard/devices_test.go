@@ -33,7 +33,7 @@ func TestThePageOfDevicesShowsLabelsStateHolderAndHost(t *testing.T) {
 	require.Contains(t, found, "model=pixel7 lab-*")
 	require.NotContains(t, found, "rack-1")
 
-	waiter := s.newCommand(node, "run", "--any", "model=pixel8", "--wait", "1h", "--holder", "run:nightly", "--", "true")
+	waiter := s.JobCommand(node, "run", "--any", "model=pixel8", "--wait", "1h", "--holder", "run:nightly", "--", "true")
 	require.NoError(t, waiter.Start())
 	t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
 	v.waitForText("/waiting", "the holders of the devices")
@@ -49,7 +49,7 @@ func TestThePageOfADevice_ShowsLabelsAndWaitersAndDrains(t *testing.T) {
 	node := s.startNode("node-a", "", steadySession())
 	v := s.signInAs("oncall-1")
 	listDevice := func() string {
-		out, err := s.newCommand(nil, "devices", "--scope", rack).CombinedOutput()
+		out, err := s.OperatorCommand("devices", "--scope", rack).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
@@ -57,7 +57,7 @@ func TestThePageOfADevice_ShowsLabelsAndWaitersAndDrains(t *testing.T) {
 	require.Contains(t, v.open("/find?q=pixel8").Text(), "is in 2 scopes")
 
 	s.acquireScopes(node, "run:first", rack)
-	waiter := s.newCommand(node, "run", "--any", "serial=P8-001", "--wait", "1h", "--patient", "--holder", "run:nightly", "--", "true")
+	waiter := s.JobCommand(node, "run", "--any", "serial=P8-001", "--wait", "1h", "--patient", "--holder", "run:nightly", "--", "true")
 	require.NoError(t, waiter.Start())
 	t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
 	v.waitForText(scopePage(rack), "1 job waits for a device with its labels")
@@ -82,7 +82,7 @@ func TestThePageOfDevices_ShowsMissingPortsAndFailedJobs(t *testing.T) {
 	board := map[string]any{"scope": "acme/device:board", "labels": map[string]any{"model": "imx8", "tty": port}}
 	s := startStack(t, cluster.Serving{More: map[string]any{"devices": []any{board}}})
 	node := s.startNode("node-a", "", steadySession())
-	require.Error(t, s.newCommand(node, "run", "--any", "model=imx8", "--wait", "1m", "--", "false").Run())
+	require.Error(t, s.JobCommand(node, "run", "--any", "model=imx8", "--wait", "1m", "--", "false").Run())
 
 	v := s.signInAs("oncall-1")
 	v.waitForText("/devices", "its port "+port+" is missing")

@@ -17,7 +17,7 @@ func TestPages_ShowWhenALeaseEnds(t *testing.T) {
 	session.Grace = 40 * time.Minute
 	node := s.startNode("node-a", "", session)
 	borrow := func(device, period string) {
-		out, err := s.newCommand(node, "acquire", "--scope", device, "--wait", "1m", "--for", period).CombinedOutput()
+		out, err := s.JobCommand(node, "acquire", "--scope", device, "--wait", "1m", "--for", period).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
 	borrow(phone, "3h")

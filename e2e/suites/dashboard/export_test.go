@@ -16,7 +16,7 @@ import (
 // requestWithToken sends a request as a script does: without cookies, and without following a redirect.
 func (s *stack) requestWithToken(method, path, token string) (status int, body string) {
 	s.t.Helper()
-	req, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.authority.People+path, nil)
+	req, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.Authority.People+path, nil)
 	require.NoError(s.t, err)
 	req.Header.Set("Authorization", "Bearer "+token)
 	resp, err := s.newVisitor().HTTP.Transport.RoundTrip(req)

@@ -56,7 +56,7 @@ func TestARemovedTokenEndsItsSessionAndItsEvents(t *testing.T) {
 
 	others := operatorConfig(s.adminToken())
 	others["tokens"] = others["tokens"].([]any)[:1]
-	require.NoError(t, s.authority.Reconfigure("people", others))
+	require.NoError(t, s.Authority.Reconfigure("people", others))
 	var rest []string
 	for events.Scan() {
 		rest = append(rest, events.Text())
@@ -132,7 +132,7 @@ func startTroubledStack(t *testing.T, text string) *stack {
 	node := s.startNode("node-a", "", steadySession())
 	s.startJob(node, "deployment:<b>web-6", prod, "--by", "<b>shop")
 	s.startJob(node, "deployment:web-7", prod, "--scope", "acme/custom:other")
-	_ = s.newCommand(node, "run", "--scope", billing, "--", "forgeyard", "effect", "--provider", "plans", "--operation", "<b>apply", "--", "sh", "-c", "kill -9 $$").Run()
+	_ = s.JobCommand(node, "run", "--scope", billing, "--", "forgeyard", "effect", "--provider", "plans", "--operation", "<b>apply", "--", "sh", "-c", "kill -9 $$").Run()
 	s.mustRun("freeze", "acme/device:*", "--until", "2h", "--reason", text)
 	s.signInAs("oncall-1").waitForText("/", "closed")
 	return s

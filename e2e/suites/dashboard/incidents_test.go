@@ -26,7 +26,7 @@ import (
 func (s *stack) runShell(line string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-c", line)
-	cmd.Env = s.newCommand(nil).Env
+	cmd.Env = s.Env
 	out, err := cmd.CombinedOutput()
 	require.NoError(s.t, err, "%s\n%s", line, out)
 	lines := strings.Split(string(out), "\n")
@@ -62,7 +62,7 @@ func TestIncidentA_AProductionDeploymentWaits(t *testing.T) {
 	s := startStack(t, cluster.Serving{})
 	node := s.startNode("node-a", "", steadySession())
 	for range 3 {
-		require.NoError(t, s.newCommand(node, "run", "--scope", prod, "--", "true").Run())
+		require.NoError(t, s.JobCommand(node, "run", "--scope", prod, "--", "true").Run())
 	}
 	s.startJob(node, "deployment:web-6", prod, originFlags("48213", "storefront")...)
 	s.startJob(node, "deployment:web-7", prod)
@@ -120,12 +120,12 @@ func failedOver(t *testing.T) *stack {
 	t.Cleanup(standby.Stop)
 
 	require.NoError(t, node.Kill())
-	require.NoError(t, s.authority.Kill())
+	require.NoError(t, s.Authority.Kill())
 	primary.Kill()
 	require.NoError(t, standby.Promote(t.Context()))
 	way.Target(address(standby))
 	way.Cut()
-	require.NoError(t, s.authority.Restart(t.Context()))
+	require.NoError(t, s.Authority.Restart(t.Context()))
 	s.waitForOutput("41 of 42 had no request in flight", "blocked")
 	s.waitForOutput("--without node-a --seen", "blocked")
 	s.waitForOutput(`"time_pause": false`, "status", "-o", "json")
@@ -182,12 +182,10 @@ func TestABlockedScopeShowsItsPendingProbe(t *testing.T) {
 	s := startStack(t, cluster.Serving{})
 	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	t.Cleanup(plans.Close)
-	node, err := cluster.StartSidecar(t.Context(), s.opts, s.authority, cluster.SidecarConfig{
+	node := s.StartSidecar(cluster.SidecarConfig{
 		Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL, Profile: "http"}},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { node.Kill() })
-	out, err := s.newCommand(node, "run", "--scope", prod, "--", "sh", "-c", `curl -sS -X PUT -d v2 "$FORGEYARD_URL_PLANS/plans/prod"`).CombinedOutput()
+	out, err := s.JobCommand(node, "run", "--scope", prod, "--", "sh", "-c", `curl -sS -X PUT -d v2 "$FORGEYARD_URL_PLANS/plans/prod"`).CombinedOutput()
 	require.Contains(t, string(out), "a probe for its outcome is due at", "%v", err)
 
 	text := s.signInAs("oncall-1").open("/scope?s=" + prod).Text()

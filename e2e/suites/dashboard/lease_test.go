@@ -23,16 +23,13 @@ const (
 func (s *stack) startNodeWithRawProvider() *cluster.Sidecar {
 	s.t.Helper()
 	providers := []cluster.Provider{{Name: "plans", URL: s.target}, {Name: "raw", URL: strings.Replace(s.target, "http", "tcp", 1)}}
-	node, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: "node-raw", Session: steadySession(), Providers: providers})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { node.Kill() })
-	return node
+	return s.StartSidecar(cluster.SidecarConfig{Node: "node-raw", Session: steadySession(), Providers: providers})
 }
 
 // runScript runs a job of ada to its end.
 func (s *stack) runScript(on *cluster.Sidecar, holder, scope, script string) error {
 	args := append([]string{"run", "--scope", scope, "--holder", holder}, originFlags("48213", "ada")...)
-	out, err := s.newCommand(on, append(args, "--", "sh", "-c", script)...).CombinedOutput()
+	out, err := s.JobCommand(on, append(args, "--", "sh", "-c", script)...).CombinedOutput()
 	s.t.Logf("%s: %s", holder, out)
 	return err
 }

@@ -53,7 +53,7 @@ func (s *stack) readNginxBlock(listen string) string {
 	block, _, _ = strings.Cut(block, "```")
 	cert, key := s.serverKeyPair()
 	for shown, actual := range map[string]string{
-		"listen 443": "listen " + listen, "127.0.0.1:7401": s.authority.People, "/etc/forgeyard/ca.pem": s.authority.CA,
+		"listen 443": "listen " + listen, "127.0.0.1:7401": s.Authority.People, "/etc/forgeyard/ca.pem": s.Authority.CA,
 		"/etc/ssl/certs/forgeyard.pem": cert, "/etc/ssl/private/forgeyard.key": key,
 	} {
 		require.Contains(s.t, block, shown)
@@ -70,10 +70,10 @@ func (s *stack) startNginx(program string) string {
 	socket, err := l.File()
 	require.NoError(s.t, err)
 	defer socket.Close()
-	config := filepath.Join(s.opts.Dir, "nginx.conf")
+	config := filepath.Join(s.Dir, "nginx.conf")
 	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, s.readNginxBlock(l.Addr().String())), 0o600))
 	p, err := cluster.Start(cluster.Command{
-		Name: "nginx", Path: program, Args: []string{"-p", s.opts.Dir, "-c", config}, Dir: s.opts.Dir,
+		Name: "nginx", Path: program, Args: []string{"-p", s.Dir, "-c", config}, Dir: s.Dir,
 		Env: []string{"NGINX=3;"}, Prepare: func(cmd *exec.Cmd) {
 			cmd.ExtraFiles = []*os.File{socket}
 			cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM // so that it ends its worker
@@ -141,14 +141,14 @@ func TestChromiumSignsInThroughNginxAtAStandardProvider(t *testing.T) {
 		"oncall": {"email": email, "email_verified": true, "groups": groups},
 		"guest":  {"email": "guest@example.com", "email_verified": true},
 	})
-	s.configureSignIn(base, map[string]any{"issuer": issuer, "ca": s.authority.CA}, groups...)
+	s.configureSignIn(base, map[string]any{"issuer": issuer, "ca": s.Authority.CA}, groups...)
 	b := newBrowser(t, program, s)
 
 	b.signInAtProvider(base, "guest")
 	b.runStep("see", `no claim "groups"`)
 	b.runStep("problems") // the status 403, and those of the provider's pages
 	b.checkPage("sign-in-missing-claim", "has no role here")
-	log, err := os.ReadFile(s.authority.Log)
+	log, err := os.ReadFile(s.Authority.Log)
 	require.NoError(t, err)
 	require.Regexp(t, `sign-in refused.*guest@example.com.*no claim \\"groups\\"`, string(log))
 
@@ -169,10 +169,10 @@ func TestChromiumSignsInThroughNginxAtAStandardProvider(t *testing.T) {
 func TestTheOperatorAPIAcceptsTLS12WithStrongCiphersOnly(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
-	roots, err := identity.LoadPool(s.authority.CA)
+	roots, err := identity.LoadPool(s.Authority.CA)
 	require.NoError(t, err)
 	connect := func(version uint16, suites ...uint16) error {
-		conn, err := tls.Dial("tcp", s.authority.People, &tls.Config{RootCAs: roots, MinVersion: version, MaxVersion: version, CipherSuites: suites})
+		conn, err := tls.Dial("tcp", s.Authority.People, &tls.Config{RootCAs: roots, MinVersion: version, MaxVersion: version, CipherSuites: suites})
 		if err == nil {
 			conn.Close()
 		}

@@ -43,7 +43,7 @@ func (n *incidentStack) causeIncidents() {
 	s.startJob(n.east, "deployment:web-7", prod, originFlags("48220", "search")...)
 	s.startJob(n.east, "deployment:web-8", prod, "--scope", orders)
 	s.startJob(n.east, "deployment:hotfix-9", prod, "--priority", "5")
-	log, _ := s.newCommand(n.east, "run", "--scope", prod, "--holder", "deployment:nightly-12", "--", "true").CombinedOutput()
+	log, _ := s.JobCommand(n.east, "run", "--scope", prod, "--holder", "deployment:nightly-12", "--", "true").CombinedOutput()
 	n.refusal = regexp.MustCompile(`[0-9A-Z]{26}`).FindString(string(log))
 	require.NotEmpty(s.t, n.refusal, "%s", log)
 
@@ -57,9 +57,9 @@ func (n *incidentStack) causeIncidents() {
 	s.mustRun("reserve", "acme/signing-slot:hsm-eu-1", "--from", "20h", "--for", "4h", "--reason", "release 42")
 	s.startJob(n.east, "deployment:storefront-912", frozen, "--patient")
 	dies := []string{"--", "sh", "-c", "kill -9 $$"}
-	_ = s.newCommand(n.east, append([]string{"once", "--operation", "acme/release.publish", "--subject", "shop-1.4.2", "--key", "build-4471"}, dies...)...).Run()
-	require.NoError(s.t, s.newCommand(n.east, "once", "--operation", "acme/release.publish", "--subject", "shop-1.4.1", "--key", "build-4466", "--", "true").Run())
-	_ = s.newCommand(n.east, append([]string{"run", "--scope", billing, "--holder", "infrastructure-apply:billing-118", "--",
+	_ = s.JobCommand(n.east, append([]string{"once", "--operation", "acme/release.publish", "--subject", "shop-1.4.2", "--key", "build-4471"}, dies...)...).Run()
+	require.NoError(s.t, s.JobCommand(n.east, "once", "--operation", "acme/release.publish", "--subject", "shop-1.4.1", "--key", "build-4466", "--", "true").Run())
+	_ = s.JobCommand(n.east, append([]string{"run", "--scope", billing, "--holder", "infrastructure-apply:billing-118", "--",
 		"forgeyard", "effect", "--provider", "plans", "--operation", "apply", "--key", "plan-7"}, dies...)...).Run()
 	s.waitForOutput("blocked", "explain", billing)
 	s.startJob(n.east, "deployment:billing-api-77", billing, "--patient")

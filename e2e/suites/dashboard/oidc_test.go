@@ -89,9 +89,9 @@ func (p *identityProvider) serveToken(w http.ResponseWriter, r *http.Request) {
 
 // useIdentityProvider starts a provider, and gives the authority further settings for it.
 func (s *stack) useIdentityProvider(more map[string]any) *identityProvider {
-	base := "https://" + s.authority.People
+	base := "https://" + s.Authority.People
 	p := startIdentityProvider(s.t, base+"/sign-in/callback")
-	ca := filepath.Join(s.opts.Dir, "provider.pem")
+	ca := filepath.Join(s.Dir, "provider.pem")
 	require.NoError(s.t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600))
 	settings := map[string]any{"issuer": p.URL, "ca": ca}
 	maps.Copy(settings, more)
@@ -101,7 +101,7 @@ func (s *stack) useIdentityProvider(more map[string]any) *identityProvider {
 
 // configureSignIn configures the authority as docs/operate/single-sign-on.md says, and restarts it.
 func (s *stack) configureSignIn(base string, settings map[string]any, groups ...string) {
-	secret := filepath.Join(s.opts.Dir, "oidc.secret")
+	secret := filepath.Join(s.Dir, "oidc.secret")
 	require.NoError(s.t, os.WriteFile(secret, []byte(clientSecret+"\n"), 0o600))
 	settings["client_id"], settings["client_secret_file"] = clientID, secret
 	var members []any
@@ -112,10 +112,10 @@ func (s *stack) configureSignIn(base string, settings map[string]any, groups ...
 	}
 	known := operatorConfig(s.adminToken())
 	known["groups"] = members
-	require.NoError(s.t, s.authority.Reconfigure("people", known))
-	require.NoError(s.t, s.authority.Reconfigure("dashboard", map[string]any{"url": base, "oidc": settings}))
-	s.authority.Kill()
-	require.NoError(s.t, s.authority.Restart(s.t.Context()))
+	require.NoError(s.t, s.Authority.Reconfigure("people", known))
+	require.NoError(s.t, s.Authority.Reconfigure("dashboard", map[string]any{"url": base, "oidc": settings}))
+	s.Authority.Kill()
+	require.NoError(s.t, s.Authority.Restart(s.t.Context()))
 }
 
 // visitorOf returns a visitor who trusts the provider's certificate.
@@ -166,7 +166,7 @@ func TestAPersonSignsInAtAnIdentityProviderAndDecidesUnderThatName(t *testing.T)
 	v.press(form, "End web-6", "reason", "it hangs", "holder", "web-6")
 	require.Contains(t, s.mustRun("audit", "--action", "force-released"), "person:"+email)
 
-	require.NoError(t, s.authority.Reconfigure("people", operatorConfig(s.adminToken())))
+	require.NoError(t, s.Authority.Reconfigure("people", operatorConfig(s.adminToken())))
 	assert.Equal(t, "/sign-in", v.waitForText("/", "Sign in with your account").URL.Path, "the group is gone")
 	assert.Contains(t, v.click(v.open("/"), "Sign in with your account").Text(), email+" has no role here")
 

@@ -38,10 +38,7 @@ func (s *stack) startNodeWithHosts() *cluster.Sidecar {
 	for _, name := range []string{"web1", "web2", "db"} {
 		providers = append(providers, cluster.Provider{Name: name, URL: "tcp://" + l.Addr().String()})
 	}
-	node, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: "runner-3", Session: steadySession(), Providers: providers})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { node.Kill() })
-	return node
+	return s.StartSidecar(cluster.SidecarConfig{Node: "runner-3", Session: steadySession(), Providers: providers})
 }
 
 // cancelWithEightConnections cancels a job that has finished one write.
@@ -53,7 +50,7 @@ func (s *stack) cancelWithEightConnections(on *cluster.Sidecar, scope string) {
 		done
 		echo ready; read -r <&$fd`
 	args := slices.Concat([]string{"run", "--scope", scope, "--holder", "deployment:web-6"}, originFlags("48213", "ada"))
-	cmd := s.newCommand(on, append(args, "--", "bash", "-c", script)...)
+	cmd := s.JobCommand(on, append(args, "--", "bash", "-c", script)...)
 	out, err := cmd.StdoutPipe()
 	require.NoError(s.t, err)
 	require.NoError(s.t, cmd.Start())
@@ -71,7 +68,7 @@ func TestChromiumReopensEightConnectionsWithOneQuestion(t *testing.T) {
 	node := s.startNodeWithHosts()
 	s.cancelWithEightConnections(node, prod)
 	s.cancelWithEightConnections(node, billing)
-	onRunner := s.newCommand(node, "reopen", billing, "--seen", "nothing runs on the hosts")
+	onRunner := s.JobCommand(node, "reopen", billing, "--seen", "nothing runs on the hosts")
 	onRunner.Env = slices.DeleteFunc(onRunner.Env, func(v string) bool { return strings.HasPrefix(v, "FORGEYARD_CONFIG=") })
 	out, err := onRunner.CombinedOutput()
 	require.NoError(t, err, "%s", out)

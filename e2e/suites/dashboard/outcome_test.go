@@ -108,7 +108,7 @@ type ofHolder struct {
 
 func (c *scene) readRecords(t require.TestingT) (r records) {
 	for _, list := range []string{"leases", "waiters", "blocked"} {
-		out, err := c.newCommand(nil, "concurrency", list, "-o", "json").Output()
+		out, err := c.OperatorCommand("concurrency", list, "-o", "json").Output()
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(out, &r))
 	}

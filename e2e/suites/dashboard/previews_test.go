@@ -198,7 +198,7 @@ func freezeAndLift(c *scene) {
 	form := c.v.press(c.v.open("/freeze"), "Preview", "on", "acme/environment:*", "until", "2h", "reason", "sale")
 	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsParked: {"web-7", "patient-8"}}, func() {
 		c.submitUntilAccepted(form, "Freeze 1")
-		require.Error(c.t, c.newCommand(node, "run", "--scope", prod, "--", "true").Run()) // it has the queue served
+		require.Error(c.t, c.JobCommand(node, "run", "--scope", prod, "--", "true").Run()) // it has the queue served
 	})
 
 	c.jobs["web-6"].stop()
@@ -275,7 +275,7 @@ func resolveKeys(c *scene) {
 	node := c.start(cluster.Serving{})
 	for choice, label := range map[string]string{"succeeded": "It succeeded", "rerun": "It had no effect", "failed": "It failed"} {
 		once := func(script string) (string, error) {
-			out, err := c.newCommand(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", choice, "--", "sh", "-c", script).Output()
+			out, err := c.JobCommand(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", choice, "--", "sh", "-c", script).Output()
 			return string(out), err
 		}
 		ran := filepath.Join(c.t.TempDir(), "ran")

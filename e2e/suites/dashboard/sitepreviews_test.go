@@ -32,9 +32,9 @@ func moveDomain(c *scene) {
 	c.requireDomain(form, "east", "west", "ok", func() { c.submitUntilAccepted(form, "Name it", confirm...) })
 	form = formOf("/standby")
 	require.Equal(c.t, []string{"letting-go"}, onlyPreview(c.t, form)["State"])
-	require.NoError(c.t, west.authority.Pause()) // so that it does not respond yet
+	require.NoError(c.t, west.Authority.Pause()) // so that it does not respond yet
 	c.requireDomain(form, "east", "west", "letting-go", func() { c.submitUntilAccepted(form, "Dismiss west", "reason", "a test", "name", europe) })
-	require.NoError(c.t, west.authority.Resume())
+	require.NoError(c.t, west.Authority.Resume())
 	c.v.waitForText(domainPagePath("/domain", europe), "none: no other site")
 
 	c.mustRun("reserve", berlin, "--from", "20h", "--for", "1h")
@@ -51,15 +51,15 @@ func moveDomain(c *scene) {
 	form = formOf("/handover")
 	require.Equal(c.t, []string{"unfetched"}, onlyPreview(c.t, form)["State"])
 	c.submitUntilAccepted(form, "Hand it over", confirm...)
-	require.NoError(c.t, west.authority.Pause()) // so that it does not fetch the domain yet
+	require.NoError(c.t, west.Authority.Pause()) // so that it does not fetch the domain yet
 	c.requireDomain(form, "west", "east", "unfetched", c.jobs["web-6"].stop)
-	require.NoError(c.t, west.authority.Resume())
+	require.NoError(c.t, west.Authority.Resume())
 	c.v.waitForText(domainPagePath("/domain", europe), "State elsewhere")
 	takeDomainBack(c, west)
 }
 
 func takeDomainBack(c *scene, west *stack) {
-	require.NoError(c.t, west.authority.Kill())
+	require.NoError(c.t, west.Authority.Kill())
 	form := c.v.pressUntilText("You say that", c.v.open(domainPagePath("/take-over", europe)), "Check", "from", "west", "down_since", "2 minutes ago", "reason", "a test")
 	require.Contains(c.t, form.Text(), "east owns 1 domain "+europe+". When west comes back, it asks first and is the standby.")
 	require.Contains(c.t, form.Text(), "Scopes stay blocked until an operator opens them")

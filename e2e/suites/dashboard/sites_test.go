@@ -34,8 +34,8 @@ func asSite(t testing.TB, name string) map[string]any {
 // withWest starts the site west, whose holders are silent soon, and lets it join the site east.
 func (s *stack) withWest() *stack {
 	west := startStack(s.t, cluster.Serving{More: asSite(s.t, "west"), Timing: map[string]any{"sweep": "200ms", "max_ttl": "5s", "lock_delay": "1s"}})
-	s.retryCommand("sites", "add", "west", "https://"+west.authority.People, "--code", west.siteCode())
-	west.retryCommand("sites", "join", "east", "https://"+s.authority.People, s.siteCode())
+	s.retryCommand("sites", "add", "west", "https://"+west.Authority.People, "--code", west.siteCode())
+	west.retryCommand("sites", "join", "east", "https://"+s.Authority.People, s.siteCode())
 	return west
 }
 
@@ -43,7 +43,7 @@ func (s *stack) withWest() *stack {
 func (s *stack) retryCommand(args ...string) {
 	s.t.Helper()
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		out, err := s.newCommand(nil, args...).CombinedOutput()
+		out, err := s.OperatorCommand(args...).CombinedOutput()
 		assert.NoError(t, err, "%s", out)
 	}, waitTimeout, often)
 }
@@ -126,7 +126,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	form := v.open(domainPagePath("/take-over", europe))
 	word := []string{"from", "west", "down_since", "2 minutes ago", "reason", hostile}
 	require.Equal(t, http.StatusConflict, v.pressUntilText("Site west is up", form, "Check", word...).Status)
-	require.NoError(t, west.authority.Kill())
+	require.NoError(t, west.Authority.Kill())
 	shown := v.pressUntilText("You say that no replica of west has reached its database since", form, "Check", word...)
 	showsTextAsText(t, shown)
 	require.Contains(t, v.press(shown, "Take over from west", "name", "east").Text(), `Name "east": must be west.`)
@@ -144,13 +144,13 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	v.pressUntilText("State ok", v.click(v.open(domainPagePath("/domain", europe)), "Open it"), "Open it", "scopes", "on", "seen", hostile, "name", europe)
 	require.NotContains(t, v.open("/leases").Text(), "waits for an operator")
 
-	require.NoError(t, east.authority.Kill())
-	require.NoError(t, east.authority.Restart(t.Context()))
+	require.NoError(t, east.Authority.Kill())
+	require.NoError(t, east.Authority.Restart(t.Context()))
 	v.waitForText("/nodes", "east came back and has no response from west")
 	checkEverySitePage(t, east)
 	all := v.click(v.waitForText("/sites", "If west is down"), "If west is down")
 	require.Contains(t, v.press(all, "Check", word...).Text(), "east owns 1 domain "+europe)
-	require.NoError(t, west.authority.Restart(t.Context()))
+	require.NoError(t, west.Authority.Restart(t.Context()))
 	there := west.signInAsAdmin()
 	lost := there.waitForText(domainPagePath("/domain", europe), "The other site was said to be down since")
 	require.Contains(t, there.click(lost, "What this site granted meanwhile").Text(), "No lease of this site in "+europe)
@@ -214,7 +214,7 @@ func TestChromiumDrivesEveryPageOfSites(t *testing.T) {
 	b.visitPage("/sites?compare=now", "sites", "Other sites")
 	b.visitPage(scopePage(berlin), "scope-elsewhere", "belongs to site west")
 
-	require.NoError(t, west.authority.Kill())
+	require.NoError(t, west.Authority.Kill())
 	v := east.signInAsAdmin()
 	v.pressUntilText("You say that", v.open(domainPagePath("/take-over", europe)), "Check", "from", "west", "down_since", "5 minutes ago", "reason", "a test")
 	b.visitPage(domainPagePath("/take-over", europe), "take-over", "Cut off is not down")

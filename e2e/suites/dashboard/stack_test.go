@@ -8,8 +8,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/e2e/web"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -34,21 +33,11 @@ const (
 
 // stack is an authority, and a provider for the jobs of its nodes.
 type stack struct {
-	t         testing.TB
-	opts      cluster.Options
-	authority *cluster.Authority
-	provider  *provider.Provider
-	target    string
+	*fixture.Stack
+	t        testing.TB
+	provider *provider.Provider
+	target   string
 }
-
-// programs are built once for the test process.
-var programs = sync.OnceValues(func() (string, error) {
-	dir, err := filepath.Abs("../../../bin")
-	if err != nil {
-		return "", err
-	}
-	return cluster.Programs(dir)
-})
 
 func tokenOf(user string) string { return "token-of-" + user }
 
@@ -67,18 +56,7 @@ func operatorConfig(admin string) map[string]any {
 
 func startStack(t testing.TB, serving cluster.Serving) *stack {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "fy-") // short enough for sockets
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-		} else {
-			os.RemoveAll(dir)
-		}
-	})
-	bin, err := programs()
-	require.NoError(t, err)
-	s := &stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}, provider: provider.New()}
+	s := &stack{Stack: fixture.New(t), t: t, provider: provider.New()}
 	target := httptest.NewServer(s.provider)
 	t.Cleanup(func() { target.CloseClientConnections(); target.Listener.Close() })
 	s.target = target.URL
@@ -88,15 +66,14 @@ func startStack(t testing.TB, serving cluster.Serving) *stack {
 	if serving.Timing == nil {
 		serving.Timing = map[string]any{"sweep": "200ms", "sweep_grace": "500ms"}
 	}
-	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, serving)
-	require.NoError(t, err)
-	t.Cleanup(func() { s.authority.Kill() })
-	require.NoError(t, s.authority.Reconfigure("people", operatorConfig(s.adminToken())))
+	s.StartAuthority(serving)
+	s.Env = []string{"PATH=" + s.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + s.Authority.OperatorConfig, "TZ=UTC"}
+	require.NoError(t, s.Authority.Reconfigure("people", operatorConfig(s.adminToken())))
 	return s
 }
 
 func (s *stack) adminToken() string {
-	token, err := os.ReadFile(s.authority.AdminTokenFile)
+	token, err := os.ReadFile(s.Authority.AdminTokenFile)
 	require.NoError(s.t, err)
 	return string(token)
 }
@@ -126,10 +103,7 @@ func (s *stack) startNode(name, place string, session cluster.Session) *cluster.
 func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	s.t.Helper()
 	c.Providers, c.Settle, c.CallLimit = []cluster.Provider{{Name: "plans", URL: s.target}}, time.Second, time.Hour
-	n, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, c)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { n.Kill() })
-	return n
+	return s.StartSidecar(c)
 }
 
 // acquireScopes takes scopes for the process of the test.
@@ -161,29 +135,18 @@ func (s *stack) sendHangingWrite(h *pb.HoldEvent, path string) {
 	require.Eventually(s.t, func() bool { return len(s.provider.Log()) > sent }, waitTimeout, often)
 }
 
-func (s *stack) newCommand(on *cluster.Sidecar, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), args...)
-	cmd.Env = []string{"PATH=" + s.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + s.authority.OperatorConfig, "TZ=UTC"}
-	if on != nil {
-		cmd.Env = append(cmd.Env, "FORGEYARD_SOCKET="+on.Socket)
-	}
-	return cmd
-}
-
 // mustRun runs `forgeyard concurrency`, which must succeed.
 func (s *stack) mustRun(args ...string) string {
 	s.t.Helper()
-	out, err := s.newCommand(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
-	require.NoError(s.t, err, "%s", out)
-	return string(out)
+	return s.MustRun(append([]string{"concurrency"}, args...)...)
 }
 
 // waitForOutput waits for a text in what `forgeyard concurrency` prints.
 func (s *stack) waitForOutput(text string, args ...string) {
 	s.t.Helper()
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		out, _ := s.newCommand(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
-		assert.Contains(t, string(out), text, args)
+		_, out := s.RunAsOperator(append([]string{"concurrency"}, args...)...)
+		assert.Contains(t, out, text, args)
 	}, waitTimeout, often)
 }
 
@@ -202,7 +165,7 @@ func (s *stack) startJob(on *cluster.Sidecar, holder, scope string, flags ...str
 // jobOf is startJob for a command that ends with its input.
 func (s *stack) jobOf(command []string, on *cluster.Sidecar, holder, scope string, flags ...string) job {
 	s.t.Helper()
-	cmd := s.newCommand(on, slices.Concat([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags, []string{"--"}, command)...)
+	cmd := s.JobCommand(on, slices.Concat([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags, []string{"--"}, command)...)
 	input, err := cmd.StdinPipe()
 	require.NoError(s.t, err)
 	var log strings.Builder
@@ -235,9 +198,9 @@ type visitor struct {
 }
 
 func (s *stack) newVisitor() visitor {
-	roots, err := identity.LoadPool(s.authority.CA)
+	roots, err := identity.LoadPool(s.Authority.CA)
 	require.NoError(s.t, err)
-	v := visitor{s.t, web.New(s.authority.People, roots)}
+	v := visitor{s.t, web.New(s.Authority.People, roots)}
 	s.t.Cleanup(v.HTTP.CloseIdleConnections)
 	return v
 }

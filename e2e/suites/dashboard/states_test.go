@@ -42,7 +42,7 @@ func poolRule() map[string]any {
 
 // killJobDuringWrite runs a job that is killed in the middle of a call.
 func (s *stack) killJobDuringWrite(on *cluster.Sidecar, holder, scope string) {
-	_ = s.newCommand(on, "run", "--scope", scope, "--holder", holder, "--wait", "1h", "--",
+	_ = s.JobCommand(on, "run", "--scope", scope, "--holder", holder, "--wait", "1h", "--",
 		"forgeyard", "effect", "--provider", "plans", "--operation", "apply", "--", "sh", "-c", "kill -9 $$").Run() // the state of the scope says it
 }
 
@@ -72,7 +72,7 @@ func inEveryState(t *testing.T) *stack {
 	for _, scope := range []string{orders, claimed, broken, drained, frozen} {
 		s.startJob(node, "run:patient", scope, "--patient")
 	}
-	_ = s.newCommand(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", "1", "--", "sh", "-c", "kill -9 $$").Run() // leaves a key unknown
+	_ = s.JobCommand(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", "1", "--", "sh", "-c", "kill -9 $$").Run() // leaves a key unknown
 	return s
 }
 

@@ -16,7 +16,7 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	node := s.startNodeWithHosts()
 	s.cancelWithEightConnections(node, prod)
 	s.cancelWithEightConnections(node, billing)
-	waiter := s.newCommand(node, "run", "--scope", prod, "--wait", "1h", "--holder", "run:hotfix", "--", "true")
+	waiter := s.JobCommand(node, "run", "--scope", prod, "--wait", "1h", "--holder", "run:hotfix", "--", "true")
 	require.NoError(t, waiter.Start())
 	t.Cleanup(func() { _ = waiter.Wait() }) // the context of the test ends it
 	s.waitForOutput("hotfix", "waiters")

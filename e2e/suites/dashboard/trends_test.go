@@ -41,11 +41,11 @@ func startWithHistory(t testing.TB, postgresURL string, m madeUpMonth) *stack {
 	timing := map[string]any{"sweep": "200ms", "max_ttl": "10s"} // nothing is summed during the expiry pause after a start
 	s := startStack(t, cluster.Serving{PostgresURL: postgresURL, Timing: timing, More: deviceInventory()})
 	s.signInAs("oncall-1")
-	require.NoError(t, s.authority.Kill())
+	require.NoError(t, s.Authority.Kill())
 	w := historyWriter{t: t, isPostgres: postgresURL != ""}
 	driver, source := "pgx", postgresURL
 	if !w.isPostgres {
-		driver, source = "sqlite", "file:"+filepath.Join(s.authority.StoreDir(), "authority.db")+"?_pragma=busy_timeout(60000)&_pragma=cache_size(-500000)"
+		driver, source = "sqlite", "file:"+filepath.Join(s.Authority.StoreDir(), "authority.db")+"?_pragma=busy_timeout(60000)&_pragma=cache_size(-500000)"
 	}
 	db, err := sql.Open(driver, source)
 	require.NoError(t, err)
@@ -55,7 +55,7 @@ func startWithHistory(t testing.TB, postgresURL string, m madeUpMonth) *stack {
 	w.exec(`ANALYZE lease`)
 	require.NoError(t, w.tx.Commit())
 	require.NoError(t, db.Close())
-	require.NoError(t, s.authority.Resurrect(t.Context()))
+	require.NoError(t, s.Authority.Resurrect(t.Context()))
 	return s
 }
 
@@ -193,15 +193,15 @@ func checkListOfScopes(t *testing.T, s *stack, v visitor) {
 	assert.Contains(t, v.click(first, "Next").Text(), "service-0040")
 	assert.Equal(t, 46, strings.Count(v.open("/scopes?as=csv").HTML, "\n"))
 
-	out, err := s.newCommand(nil, "scopes", "--scope", "acme/device:*", "--limit", "2").CombinedOutput()
+	out, err := s.OperatorCommand("scopes", "--scope", "acme/device:*", "--limit", "2").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	assert.Regexp(t, `rack-1 +unreachable .*\n.*rack-2 +drained `, string(out))
 	assert.Contains(t, string(out), "2 of 3")
 
-	byArgument, err := s.newCommand(nil, "scopes", "acme/device:*", "--limit", "2").CombinedOutput()
+	byArgument, err := s.OperatorCommand("scopes", "acme/device:*", "--limit", "2").CombinedOutput()
 	require.NoError(t, err, "%s", byArgument)
 	assert.Contains(t, string(byArgument), "2 of 3")
-	assert.Error(t, s.newCommand(nil, "scopes", "acme/device:*", "--scope", prod).Run())
+	assert.Error(t, s.OperatorCommand("scopes", "acme/device:*", "--scope", prod).Run())
 }
 
 func TestTrends_PassChecksInChromium(t *testing.T) {
