@@ -90,7 +90,7 @@ func (k *controller) epoch() uint64 {
 // is not counted.
 func (s *site) startFleet(n, scopes int, session sidecar.SessionConfig) *fleet {
 	s.t.Helper()
-	log := fileLogger(s.t, filepath.Join(s.dir, "sidecars.log"))
+	log := fileLogger(s.t, filepath.Join(s.Dir, "sidecars.log"))
 	f := &fleet{t: s.t, scopes: scopes, session: session, log: log}
 	s.t.Cleanup(f.stop)
 	s.addMembers(f, n)
@@ -157,8 +157,8 @@ func (s *site) startMember(f *fleet, node string, session sidecar.SessionConfig,
 	cfg := sidecar.DefaultConfig()
 	cfg.Node, cfg.DataDir, cfg.Session = node, dir, session
 	var err error
-	cfg.Authority.Addresses, cfg.Authority.CAFile = s.addresses(), s.replicas[0].CA
-	cfg.Authority.CertificateFile, cfg.Authority.KeyFile, err = s.replicas[0].Certify(node, dir)
+	cfg.Authority.Addresses, cfg.Authority.CAFile = s.addresses(), s.Replicas[0].CA
+	cfg.Authority.CertificateFile, cfg.Authority.KeyFile, err = s.Replicas[0].Certify(node, dir)
 	require.NoError(s.t, err)
 	sc, err := sidecar.New(cfg, log.With(zap.String("sidecar", node)))
 	require.NoError(s.t, err)

@@ -51,22 +51,19 @@ type tickingJob struct {
 
 func (s *site) startSidecar(node string, session sidecar.SessionConfig, addresses ...string) *cluster.Sidecar {
 	s.t.Helper()
-	side, err := cluster.StartSidecar(s.t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{Node: node, Session: cluster.Session(session), Addresses: addresses})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { side.Kill() })
-	return side
+	return s.StartSidecar(cluster.SidecarConfig{Node: node, Session: cluster.Session(session), Addresses: addresses})
 }
 
 // startTickingJob returns after the first tick. The command would also note a TERM.
 func (s *site) startTickingJob(name string, at *cluster.Sidecar, prefix []string) *tickingJob {
 	s.t.Helper()
-	j := &tickingJob{t: s.t, ticks: filepath.Join(s.dir, name+".ticks"), stop: filepath.Join(s.dir, name+".stop")}
+	j := &tickingJob{t: s.t, ticks: filepath.Join(s.Dir, name+".ticks"), stop: filepath.Join(s.Dir, name+".stop")}
 	args := slices.Concat(prefix, []string{
-		filepath.Join(s.opts.Bin, "forgeyard"), "run", "--socket", at.Socket, "--scope", "acme/environment:prod", "--wait", "2m", "--verbose", "--",
+		s.Forgeyard(), "run", "--socket", at.Socket, "--scope", "acme/environment:prod", "--wait", "2m", "--verbose", "--",
 		"sh", "-c", `trap 'echo TERM >>"$0"' TERM; until [ -e "$1" ]; do echo "$FORGEYARD_EPOCH" >>"$0"; sleep 0.02; done`, j.ticks, j.stop,
 	})
 	var err error
-	j.Process, err = cluster.Start(cluster.Command{Name: name, Path: args[0], Args: args[1:], Dir: s.dir})
+	j.Process, err = cluster.Start(cluster.Command{Name: name, Path: args[0], Args: args[1:], Dir: s.Dir})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { j.Kill() })
 	waitUntil(s.t, 2*time.Minute, name+" has started", func() bool { return len(j.readTicks()) > 0 })
@@ -110,7 +107,7 @@ func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
 			outage = 90 * time.Second
 		}
 
-		for _, a := range s.replicas {
+		for _, a := range s.Replicas {
 			require.NoError(t, a.Kill())
 		}
 		began := time.Now()
@@ -118,7 +115,7 @@ func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
 		letTimePass(t, outage-time.Since(began))
 		require.Len(t, job.readTicks(), paused, "the command has run without a lease")
 		down := time.Since(began)
-		for _, a := range s.replicas {
+		for _, a := range s.Replicas {
 			require.NoError(t, a.Restart(t.Context()))
 		}
 		took := waitUntil(t, time.Minute, "the command continues", func() bool { return len(job.readTicks()) > paused })
@@ -142,7 +139,7 @@ func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
 func TestI5_APausedCommandNeverRunsAfterItsSuccessor(t *testing.T) {
 	withAndWithoutCgroup(t, func(t *testing.T, prefix []string) {
 		s := newSite(t)
-		link, err := relay.New(s.replicas[0].Nodes)
+		link, err := relay.New(s.Replicas[0].Nodes)
 		require.NoError(t, err)
 		t.Cleanup(link.Close)
 		first := s.startTickingJob("first", s.startSidecar("node-a", graceSession(), link.Addr), prefix)

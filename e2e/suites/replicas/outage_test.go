@@ -87,11 +87,9 @@ func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 // startHolderProcess starts a sidecar as a process, which holds a scope.
 func (s *site) startHolderProcess(node string, session sidecar.SessionConfig) (*cluster.Sidecar, scope.Scope) {
 	s.t.Helper()
-	other, err := cluster.StartSidecar(s.t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{
+	other := s.StartSidecar(cluster.SidecarConfig{
 		Node: node, Session: cluster.Session(session), Addresses: s.addresses(),
 	})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { other.Kill() })
 	held := environmentScope(s.t, node)
 	got, err := other.Local().Acquire(s.t.Context(), &pb.HoldRequest{Scope: held.String(), Pid: int32(os.Getpid()), Wait: durationpb.New(time.Minute)})
 	require.NoError(s.t, err)
@@ -174,7 +172,7 @@ func TestFC41_ThousandsOfBrokenLeasesRecoverUnattendedAfterAnOutage(t *testing.T
 	session := steadySession()
 	f := s.startFleet(fleetSize(), each, session)
 	before := f.epochs()
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		require.NoError(t, a.Kill())
 	}
 	s.postgres.Kill()
@@ -182,7 +180,7 @@ func TestFC41_ThousandsOfBrokenLeasesRecoverUnattendedAfterAnOutage(t *testing.T
 	letTimePass(t, session.TTL)
 	require.NoError(t, s.postgres.Start(t.Context()))
 	back := time.Now()
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		require.NoError(t, a.Restart(t.Context()))
 	}
 	serving := time.Now()

@@ -2,8 +2,6 @@ package replicas_test
 
 import (
 	"context"
-	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -104,7 +102,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	var slowest time.Duration
 	crossed := 0
 	for i, m := range f.members {
-		if at[i] == s.replicas[0].Nodes {
+		if at[i] == s.Replicas[0].Nodes {
 			continue
 		}
 		crossed++
@@ -112,7 +110,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 		k.mu.Lock()
 		held := k.hold
 		k.mu.Unlock()
-		s.runForgeyard("concurrency", "force-release", k.scope.String(), "--epoch", held.Token().String(), "--reason", "test")
+		s.MustRun("concurrency", "force-release", k.scope.String(), "--epoch", held.Token().String(), "--reason", "test")
 		began := time.Now()
 		select {
 		case <-held.Context().Done():
@@ -127,7 +125,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	require.Less(t, slowest, session.Interval/2+freezes.MeasureLongest())
 	var listeners int
 	s.query(`SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`, &listeners)
-	require.Equal(t, len(s.replicas), listeners, "one direct connection for each replica")
+	require.Equal(t, len(s.Replicas), listeners, "one direct connection for each replica")
 }
 
 // checkShownConnections compares what the first replica says of every node's connection with
@@ -135,11 +133,11 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 func (s *site) checkShownConnections(f *fleet, at []string) {
 	s.t.Helper()
 	operatorAPI := map[string]string{}
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		operatorAPI[a.Nodes] = a.People
 	}
 	list := &pb.ListNodesResponse{}
-	require.NoError(s.t, protojson.Unmarshal(s.runForgeyard("concurrency", "nodes", "-o", "json"), list))
+	require.NoError(s.t, protojson.Unmarshal([]byte(s.MustRun("concurrency", "nodes", "-o", "json")), list))
 	want, got := map[string]string{}, map[string]string{}
 	for i, m := range f.members {
 		want[m.node] = operatorAPI[at[i]]
@@ -149,14 +147,4 @@ func (s *site) checkShownConnections(f *fleet, at []string) {
 		got[n.GetName()] = n.GetVia()
 	}
 	require.Equal(s.t, want, got)
-}
-
-// runForgeyard runs the command for users against the first replica.
-func (s *site) runForgeyard(args ...string) []byte {
-	s.t.Helper()
-	cmd := exec.CommandContext(s.t.Context(), s.opts.Bin+"/forgeyard", args...)
-	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+s.replicas[0].OperatorConfig)
-	out, err := cmd.CombinedOutput()
-	require.NoError(s.t, err, "%s", out)
-	return out
 }

@@ -28,7 +28,7 @@ func TestRollingRestartOfAllReplicasLosesNoLease(t *testing.T) {
 	stopLoad := f.startLoad(time.Second)
 	for _, way := range []string{"stopped", "killed"} {
 		longest := s.watchRenewalGaps(session.TTL)
-		for _, a := range s.replicas {
+		for _, a := range s.Replicas {
 			on := countEqual(f.uplinks(), a.Nodes)
 			end := a.Stop
 			if way == "killed" {

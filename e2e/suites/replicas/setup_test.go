@@ -2,8 +2,6 @@ package replicas_test
 
 import (
 	"context"
-	"os"
-	"sync"
 	"testing"
 	"time"
 
@@ -11,25 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/sidecar"
 )
-
-// programs are built once for the test process.
-var programs = sync.OnceValues(func() (string, error) {
-	dir := ""
-	if os.Getenv(cluster.EnvBin) == "" {
-		var err error
-		dir, err = os.MkdirTemp("", "forgeyard-bin-")
-		if err != nil {
-			return "", err
-		}
-	}
-	return cluster.Programs(dir)
-})
 
 // shortSession is a session that a test can outwait.
 func shortSession() sidecar.SessionConfig {
@@ -55,13 +40,11 @@ func longSession() sidecar.SessionConfig {
 
 // site is three authorities on one Postgres.
 type site struct {
+	*fixture.Stack
 	t        *testing.T
-	dir      string
 	disks    string // of the sidecars
-	opts     cluster.Options
 	postgres *pgtest.Server
 	url      string
-	replicas []*cluster.Authority
 }
 
 const lockDelay = 2500 * time.Millisecond // the default
@@ -76,16 +59,14 @@ func newSite(t *testing.T) *site {
 // newDatabase is a site without authorities.
 func newDatabase(t *testing.T) *site {
 	t.Helper()
-	bin, err := programs()
-	require.NoError(t, err)
-	dir := shortdir.NewForLogs(t)
+	s := &site{Stack: fixture.New(t), t: t}
 	// Each sidecar has a disk of its own in the field: hundreds of them that sync
 	// one shared disk would measure nothing but that.
-	disks, _ := disktest.DirInMemory(t)
-	s := &site{t: t, dir: dir, disks: disks, opts: cluster.Options{Bin: bin, Dir: dir}}
+	s.disks, _ = disktest.DirInMemory(t)
 	// A shared disk that stalls would stop the renewals of all tests at once. A killed server loses nothing
 	// without a sync, because the kernel keeps its writes.
 	settings := map[string]string{"fsync": "off"}
+	var err error
 	s.postgres, err = pgtest.New(t.Context(), pgtest.Options{Settings: settings})
 	require.NoError(t, err)
 	t.Cleanup(s.postgres.Stop)
@@ -101,20 +82,13 @@ func (s *site) startReplicas(how func(replica int) cluster.Serving) {
 		serving.Policy = map[string]any{
 			"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}},
 		}
-		serving.Replica = i
-		if i > 0 {
-			serving.Of = s.replicas[0]
-		}
-		a, err := cluster.ServeAuthority(s.t.Context(), s.opts, serving)
-		require.NoError(s.t, err)
-		s.t.Cleanup(func() { a.Kill() })
-		s.replicas = append(s.replicas, a)
+		s.StartAuthority(serving)
 	}
 }
 
 func (s *site) addresses() []string {
 	var out []string
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		out = append(out, a.Nodes)
 	}
 	return out

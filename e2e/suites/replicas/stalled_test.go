@@ -32,7 +32,7 @@ func TestFC07_AStalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 	s := newSite(t)
 	session := failoverSession()
 	f := s.startFleet(fleetSize()/2, 2, session)
-	stalled := s.replicas[0]
+	stalled := s.Replicas[0]
 	on := s.ensureMembersOn(f, stalled)
 	before := f.epochs()
 	stopLoad := f.startLoad(time.Second)
@@ -73,7 +73,7 @@ func TestAReplicaCutOffFromPostgresIsLeft(t *testing.T) {
 	})
 	session := failoverSession()
 	f := s.startFleet(50, 2, session)
-	cut := s.replicas[0]
+	cut := s.Replicas[0]
 	on := s.ensureMembersOn(f, cut)
 	before := f.epochs()
 	longest := s.watchRenewalGaps(session.TTL)

@@ -44,14 +44,14 @@ func TestStop_WaitsForAFailoverSoThatNoJobIsLost(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, copied.Remove()) })
 
 	s.postgres.Kill()
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		beginDelayedStop(t, a)
 	}
 	require.NoError(t, s.postgres.PutBack(t.Context(), copied, true)) // on a new timeline
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		awaitCleanExit(t, a, time.Minute)
 	}
-	require.NoError(t, s.replicas[0].Restart(t.Context()))
+	require.NoError(t, s.Replicas[0].Restart(t.Context()))
 
 	require.NoError(t, os.WriteFile(job.stop, nil, 0o600))
 	require.Zero(t, job.awaitExitCode())
@@ -65,7 +65,7 @@ func TestStop_EndsAtASecondSignal(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.postgres.Kill()
-	beginDelayedStop(t, s.replicas[0])
-	require.NoError(t, s.replicas[0].Signal(syscall.SIGINT))
-	awaitCleanExit(t, s.replicas[0], 25*time.Second) // it would wait for 50 s otherwise
+	beginDelayedStop(t, s.Replicas[0])
+	require.NoError(t, s.Replicas[0].Signal(syscall.SIGINT))
+	awaitCleanExit(t, s.Replicas[0], 25*time.Second) // it would wait for 50 s otherwise
 }

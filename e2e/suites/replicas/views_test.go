@@ -15,19 +15,17 @@ func TestViews_ShowANodeOfAnotherReplica(t *testing.T) {
 	s := pooledSite(t)
 	plans := httptest.NewServer(provider.New())
 	t.Cleanup(plans.Close)
-	far, err := cluster.StartSidecar(t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{
-		Node: "far", Session: cluster.Session(longSession()), Addresses: []string{s.replicas[1].Nodes},
+	far := s.StartSidecar(cluster.SidecarConfig{
+		Node: "far", Session: cluster.Session(longSession()), Addresses: []string{s.Replicas[1].Nodes},
 		Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { far.Kill() })
-	s.runForgeyard("--socket", far.Socket, "run", "--scope", prod, "--wait", "1m", "--",
+	s.MustRun("--socket", far.Socket, "run", "--scope", prod, "--wait", "1m", "--",
 		"sh", "-c", `curl -fsS -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/prod"`)
-	s.runForgeyard("--socket", far.Socket, "acquire", "--scope", prod, "--wait", "1m", "--for", "1h")
+	s.MustRun("--socket", far.Socket, "acquire", "--scope", prod, "--wait", "1m", "--for", "1h")
 
-	require.Regexp(t, prod+` +\d+ +far +plans +PUT`, string(s.runForgeyard("effects", "--node", "far")))
-	require.Contains(t, string(s.runForgeyard("explain", prod)), "Its sidecar reports: owned")
+	require.Regexp(t, prod+` +\d+ +far +plans +PUT`, s.MustRun("effects", "--node", "far"))
+	require.Contains(t, s.MustRun("explain", prod), "Its sidecar reports: owned")
 
 	require.NoError(t, far.Pause())
-	require.Contains(t, string(s.runForgeyard("effects")), "no response from node far;", "its replica is not at fault")
+	require.Contains(t, s.MustRun("effects"), "no response from node far;", "its replica is not at fault")
 }
