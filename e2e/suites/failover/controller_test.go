@@ -40,9 +40,8 @@ type controller struct {
 func (f *fleet) startController() *controller {
 	c := &controller{t: f.t, dir: shortdir.NewForLogs(f.t), pods: 1}
 	c.startAPIServer()
-	var err error
-	c.sidecar, err = cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], cluster.SidecarConfig{
-		Node: "controller", Addresses: []string{f.replicas[0].Nodes, f.replicas[1].Nodes},
+	c.sidecar = f.StartSidecar(cluster.SidecarConfig{
+		Node: "controller", Addresses: []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes},
 		More: map[string]any{"session": sessionSettings(), "providers": []any{map[string]any{
 			"name": "cluster", "url": c.server, "ca_file": c.caFile(), "profile": "kubernetes",
 			"leader": map[string]any{
@@ -51,8 +50,6 @@ func (f *fleet) startController() *controller {
 			},
 		}}},
 	})
-	require.NoError(f.t, err)
-	killAtCleanup(f.t, c.sidecar.Process)
 	c.process = startProcess(f.t, cluster.Command{Name: "controller", Path: findProgram(f.t, "kube-controller-manager"), Dir: c.dir, Args: []string{
 		"--secure-port", "0", "--controllers", "replicaset-controller", "--leader-elect-resource-name", "shop",
 		"--kubeconfig", filepath.Join(c.dir, "files", "kubeconfig"),

@@ -38,7 +38,7 @@ func TestEveryKindOfJob_OutlastsMoreWithTheMainRecipe(t *testing.T) {
 	skipUnlessLong(t)
 	f := startMixedFleet(t, strict, "lossless")
 	f.runThroughOutage("a replica dies with the primary", f.failOver(f.killReplicaAndPrimary), nil)
-	f.restartAuthority(f.replicas[1])
+	f.restartAuthority(f.Replicas[1])
 	f.db.setLeaderTTL(60)
 	o := f.runThroughOutage("a failover of 60 s", f.failOver(func(primary, standby *member) { f.db.killPrimary(primary, standby) }), nil)
 	require.Greater(t, o.until.Sub(o.from), 58*time.Second)
@@ -83,17 +83,17 @@ func (f *fleet) failOver(fail incident) disruption {
 
 func (f *fleet) stopReplicas(signal syscall.Signal, d time.Duration) disruption {
 	return func(begun func()) outage {
-		for _, a := range f.replicas {
+		for _, a := range f.Replicas {
 			require.NoError(f.t, a.Signal(signal))
 		}
-		for _, a := range f.replicas {
+		for _, a := range f.Replicas {
 			<-a.Gone()
 		}
 		o := outage{from: time.Now()}
 		begun()
 		require.NoError(f.t, clock.Wait(f.t.Context(), clock.System(), d))
 		o.until = time.Now()
-		for _, a := range f.replicas {
+		for _, a := range f.Replicas {
 			f.restartAuthority(a)
 		}
 		return o
@@ -102,7 +102,7 @@ func (f *fleet) stopReplicas(signal syscall.Signal, d time.Duration) disruption 
 
 // restartReplicas restarts one after another, as a StatefulSet does.
 func (f *mixedFleet) restartReplicas() {
-	for _, a := range f.replicas {
+	for _, a := range f.Replicas {
 		require.NoError(f.t, a.Signal(syscall.SIGTERM))
 		waitUntil(f.t, a.Name+" stops", func() bool { return hasEnded(a.Process) })
 		f.restartAuthority(a)
@@ -110,9 +110,7 @@ func (f *mixedFleet) restartReplicas() {
 }
 
 func (f *fleet) restartAuthority(a *cluster.Authority) {
-	err := a.Resurrect(f.t.Context())
-	killAtCleanup(f.t, a.Process)
-	require.NoError(f.t, err)
+	require.NoError(f.t, a.Resurrect(f.t.Context()))
 }
 
 // runThroughOutage lets one pod end and one start in an outage, and gives the controller work. meanwhile may be nil.

@@ -106,7 +106,7 @@ func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
 	f := startFleet(t, synchronous, "")
 	f.awaitExpiryOfDeadRunner()
 	r := f.runIncident(func(primary, standby *member) {
-		require.NoError(t, f.replicas[1].Kill())
+		require.NoError(t, f.Replicas[1].Kill())
 		f.db.switchOver(primary, standby)
 	})
 	require.Greater(t, r.resumed, time.Minute)
@@ -144,7 +144,7 @@ func TestANodeThatOnlyTheLostCommitsKnewIsAwaitedUntilItIsRemoved(t *testing.T) 
 	f.db.pauseReplication()
 	young := f.startSidecarWith(cluster.SidecarConfig{
 		Node:      "young",
-		Addresses: []string{f.replicas[0].Nodes}, // the replica that survives
+		Addresses: []string{f.Replicas[0].Nodes}, // the replica that survives
 		More:      map[string]any{"session": sessionSettings()},
 	})
 	require.NoError(t, f.runShortJob(young, "environment:new"))
@@ -182,7 +182,7 @@ func (f *fleet) awaitExpiryOfDeadRunner() {
 }
 
 func (f *fleet) killReplicaAndPrimary(primary, standby *member) {
-	f.db.killPrimary(primary, standby, f.replicas[1].Process)
+	f.db.killPrimary(primary, standby, f.Replicas[1].Process)
 }
 
 // runIncident runs an incident, judges the tokens, and prints what users saw.
@@ -215,7 +215,7 @@ func (f *fleet) requireHarmless(fail incident) {
 	require.Empty(f.t, r.blocked)
 	require.Less(f.t, r.resumed, maxResume)
 	require.NoError(f.t, f.runShortJob(f.sidecars[0], "environment:idle-0"))
-	for _, a := range f.replicas {
+	for _, a := range f.Replicas {
 		if !hasEnded(a.Process) {
 			_, metrics := sendRequest(f.t, http.MethodGet, "http://"+a.Ops+"/metrics", "")
 			require.Contains(f.t, metrics, "\nforgeyard_time_pauses_total{cause=\"history-cut\"} 0\n", "the alert ForgeyardHistoryCut fires")

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
@@ -39,10 +39,9 @@ func repeatStep(step string) string {
 
 // fleet is two replicas and three sidecars with a grace, and their jobs.
 type fleet struct {
+	*fixture.Stack
 	t        *testing.T
-	opts     cluster.Options
 	db       *database
-	replicas []*cluster.Authority
 	sidecars []*cluster.Sidecar
 	jobs     []*cluster.Process
 	guard    *provider.Provider
@@ -73,9 +72,7 @@ func startFleet(t *testing.T, mode replication, failover string) *fleet {
 func startIdleFleet(t *testing.T, mode replication, failover string) *fleet {
 	t.Helper()
 	db := startDatabase(t, mode)
-	bin, err := programs()
-	require.NoError(t, err)
-	f := &fleet{t: t, db: db, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}, guard: provider.New()}
+	f := &fleet{Stack: fixture.New(t), t: t, db: db, guard: provider.New()}
 	server := httptest.NewServer(http.HandlerFunc(f.serveWrite))
 	t.Cleanup(server.Close)
 	f.guardURL = server.URL
@@ -118,24 +115,18 @@ func (f *fleet) findWrites(match func(write) bool) []write {
 }
 
 func (f *fleet) startReplica(number int, failover string) {
-	store := map[string]any{"kind": "postgres", "url": f.db.url(), "memory_path": filepath.Join(f.opts.Dir, fmt.Sprintf("marker-%d.json", number))}
+	store := map[string]any{"kind": "postgres", "url": f.db.url(), "memory_path": filepath.Join(f.Dir, fmt.Sprintf("marker-%d.json", number))}
 	if failover != "" {
 		store["failover"] = failover
 	}
-	key := func(name string) string { return filepath.Join(f.opts.Dir, "authority", name) }
+	key := func(name string) string { return filepath.Join(f.Dir, "authority", name) }
 	tls := map[string]any{"certificate": key("server.pem"), "key": key("server-key.pem"), "ca": key("ca.pem"), "node_ca_key": key("ca-key.pem")}
-	serving := cluster.Serving{Replica: number, More: map[string]any{"store": store, "tls": tls}, Policy: map[string]any{"version": 1, "rules": []any{
+	serving := cluster.Serving{More: map[string]any{"store": store, "tls": tls}, Policy: map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/environment:*", "why": "deployments", "on_unclean_end": "reconcile"},
 		map[string]any{"match": "acme/workflow-group:*", "why": "builds", "on_unclean_end": "free"},
 		map[string]any{"match": "acme/device:*", "why": "boards", "on_unclean_end": "clean"},
 	}}}
-	if number > 0 {
-		serving.Of = f.replicas[0]
-	}
-	a, err := cluster.ServeAuthority(f.t.Context(), f.opts, serving)
-	require.NoError(f.t, err)
-	killAtCleanup(f.t, a.Process)
-	f.replicas = append(f.replicas, a)
+	f.StartAuthority(serving)
 }
 
 func (f *fleet) startSidecar(node string) *cluster.Sidecar {
@@ -145,13 +136,10 @@ func (f *fleet) startSidecar(node string) *cluster.Sidecar {
 // startSidecarWith adds the provider plans to c, and both replicas unless c names one.
 func (f *fleet) startSidecarWith(c cluster.SidecarConfig) *cluster.Sidecar {
 	if len(c.Addresses) == 0 {
-		c.Addresses = []string{f.replicas[0].Nodes, f.replicas[1].Nodes}
+		c.Addresses = []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes}
 	}
 	c.Providers = append(c.Providers, f.plansProvider())
-	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], c)
-	require.NoError(f.t, err)
-	killAtCleanup(f.t, s.Process)
-	return s
+	return f.StartSidecar(c)
 }
 
 func (f *fleet) plansProvider() cluster.Provider {
@@ -170,7 +158,7 @@ func sessionSettings() map[string]any {
 // installedSession is what the packages and `forgeyard-sidecar init` write.
 func installedSession() map[string]any { return map[string]any{"grace": "2m"} }
 
-func (f *fleet) stopFile() string { return filepath.Join(f.opts.Dir, "stop") }
+func (f *fleet) stopFile() string { return filepath.Join(f.Dir, "stop") }
 
 func runArgs(s *cluster.Sidecar, scope string, command ...string) []string {
 	return append([]string{"run", "--socket", s.Socket, "--scope", "acme/" + scope, "--wait", "3m", "--", "sh", "-ec"}, command...)
@@ -205,7 +193,7 @@ func (f *fleet) startJobs() {
 
 func (f *fleet) startJob(on *cluster.Sidecar, kind, name string) {
 	f.jobs = append(f.jobs, startProcess(f.t, cluster.Command{
-		Name: name, Path: filepath.Join(f.opts.Bin, "forgeyard"), Dir: f.opts.Dir,
+		Name: name, Path: f.Forgeyard(), Dir: f.Dir,
 		Args: runArgs(on, kind+name, repeatStep(writeOnce), name, f.stopFile()),
 	}))
 }
@@ -217,8 +205,8 @@ func (f *fleet) runShortJob(s *cluster.Sidecar, scope string) error {
 
 // runCommand runs `forgeyard` as the operator of the first replica.
 func (f *fleet) runCommand(args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(f.t.Context(), filepath.Join(f.opts.Bin, "forgeyard"), args...)
-	cmd.Env, cmd.WaitDelay = append(os.Environ(), "FORGEYARD_CONFIG="+f.replicas[0].OperatorConfig), time.Second
+	cmd := f.OperatorCommand(args...)
+	cmd.WaitDelay = time.Second
 	out, err := cmd.Output()
 	if exit, ok := err.(*exec.ExitError); ok {
 		err = fmt.Errorf("%w: %s", err, exit.Stderr)

@@ -85,6 +85,5 @@ func (r *runner) upgradeSidecar() {
 	r.t.Logf("the sidecar stopped %.1f s after SIGTERM", time.Since(began).Seconds())
 
 	require.NoError(r.t, r.sidecar.Restart(r.t.Context()))
-	killAtCleanup(r.t, r.sidecar.Process)
 	r.requireSuccess(append(connected, "slow")...)
 }

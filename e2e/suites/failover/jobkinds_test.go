@@ -57,12 +57,12 @@ forgeyard sidecar status --wait 3m
 exec forgeyard run --scope "acme/environment:$0" --wait 3m -- sh -ec "$2"'; until [ -e "$1" ]; do sleep 0.1; done' "$0" "$1"`
 
 func (f *fleet) jobEnv(socket string) []string {
-	return []string{"PATH=" + f.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + socket}
+	return []string{"PATH=" + f.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + socket}
 }
 
 func (f *fleet) acquireCommand(on *cluster.Sidecar, name, stopFile string) cluster.Command {
 	return cluster.Command{
-		Name: name, Path: "sh", Dir: f.opts.Dir, Env: f.jobEnv(on.Socket),
+		Name: name, Path: "sh", Dir: f.Dir, Env: f.jobEnv(on.Socket),
 		Args: []string{"-ec", acquireScript, name, stopFile, writeOnce},
 	}
 }
@@ -71,7 +71,7 @@ func (f *fleet) pythonCommand(on *cluster.Sidecar, name, stopFile string, grace 
 	module, err := filepath.Abs("../../../sidecar/client/python")
 	require.NoError(f.t, err)
 	return cluster.Command{
-		Name: name, Path: findProgram(f.t, "python3"), Dir: f.opts.Dir, Env: append(f.jobEnv(on.Socket), "PYTHONPATH="+module),
+		Name: name, Path: findProgram(f.t, "python3"), Dir: f.Dir, Env: append(f.jobEnv(on.Socket), "PYTHONPATH="+module),
 		Args: []string{"-B", "-c", pythonScript, name, stopFile, fmt.Sprint(grace)},
 	}
 }
@@ -142,31 +142,31 @@ type pod struct {
 func (f *fleet) createJoinToken() (file string) {
 	token, err := f.runCommand("token", "create", "--tenant", "acme", "--uses", "100")
 	require.NoError(f.t, err)
-	file = filepath.Join(f.opts.Dir, "join.token")
+	file = filepath.Join(f.Dir, "join.token")
 	require.NoError(f.t, os.WriteFile(file, token, 0o600))
 	return file
 }
 
 func (f *fleet) startPod(name, joinToken string) *pod {
-	file := func(suffix string) string { return filepath.Join(f.opts.Dir, name+suffix) }
+	file := func(suffix string) string { return filepath.Join(f.Dir, name+suffix) }
 	config, err := yaml.Marshal(map[string]any{
 		"node": name, "data_dir": file(".d"), "local": map[string]any{"socket": file(".sock")}, "ops": map[string]any{"listen": "127.0.0.1:0"},
 		"session": sessionSettings(), "job": map[string]any{"enabled": true, "pid_file": file(".pid")},
 		"providers": []cluster.Provider{f.plansProvider()},
 		"authority": map[string]any{
-			"addresses": []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, "people_address": f.replicas[0].People,
-			"ca_file": f.replicas[0].CA, "join_token_file": joinToken,
+			"addresses": []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes}, "people_address": f.Replicas[0].People,
+			"ca_file": f.Replicas[0].CA, "join_token_file": joinToken,
 		},
 	})
 	require.NoError(f.t, err)
 	require.NoError(f.t, os.WriteFile(file(".yaml"), config, 0o600))
 	p := &pod{name: name, endFile: file(".end")}
 	p.job = startProcess(f.t, cluster.Command{
-		Name: name, Path: "sh", Dir: f.opts.Dir, Env: f.jobEnv(file(".sock")), Args: []string{"-ec", podScript, name, p.endFile, writeOnce},
+		Name: name, Path: "sh", Dir: f.Dir, Env: f.jobEnv(file(".sock")), Args: []string{"-ec", podScript, name, p.endFile, writeOnce},
 	})
 	require.NoError(f.t, os.WriteFile(file(".pid"), fmt.Appendln(nil, p.job.PID()), 0o600))
 	p.sidecar = startProcess(f.t, cluster.Command{
-		Name: name + "-sidecar", Path: filepath.Join(f.opts.Bin, "forgeyard-sidecar"), Dir: f.opts.Dir, Args: []string{"run", "--config", file(".yaml")},
+		Name: name + "-sidecar", Path: filepath.Join(f.Bin, "forgeyard-sidecar"), Dir: f.Dir, Args: []string{"run", "--config", file(".yaml")},
 	})
 	return p
 }

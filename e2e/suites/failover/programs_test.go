@@ -9,7 +9,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,19 +19,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 )
-
-// programs are built once for the test process.
-var programs = sync.OnceValues(func() (string, error) {
-	dir := ""
-	if os.Getenv(cluster.EnvBin) == "" {
-		var err error
-		dir, err = os.MkdirTemp("", "forgeyard-bin-")
-		if err != nil {
-			return "", err
-		}
-	}
-	return cluster.Programs(dir)
-})
 
 // findProgram skips the test if a program of another project is missing, but not in CI.
 func findProgram(t *testing.T, name string) string {

@@ -79,8 +79,8 @@ func startRunner(t *testing.T) *runner {
 		findProgram(t, program)
 	}
 	r := &runner{fleet: startIdleFleet(t, strict, "lossless"), targets: startTargets(t), running: map[string]*countingJob{}}
-	startIdleProcesses(t, r.opts.Dir, idleProcesses)
-	demo := filepath.Join(r.opts.Bin, "demo")
+	startIdleProcesses(t, r.Dir, idleProcesses)
+	demo := filepath.Join(r.Bin, "demo")
 	r.sidecar = r.startSidecarWith(cluster.SidecarConfig{
 		Node: "installed", Providers: r.targets.listProviders(),
 		Cleaning: []cluster.Cleaning{{Match: "acme/device:*", Timeout: time.Minute, Command: []string{demo, "-board", r.targets.board, "device", "reset:"}}},
@@ -119,7 +119,7 @@ func (r *runner) startCountingJobs() {
 
 func (r *runner) scriptCommand(name, scope, script string) cluster.Command {
 	return cluster.Command{
-		Name: name, Path: filepath.Join(r.opts.Bin, "forgeyard"), Dir: r.opts.Dir,
+		Name: name, Path: r.Forgeyard(), Dir: r.Dir,
 		Args: runArgs(r.sidecar, scope, script, name, r.stopFileOf(name)),
 		Env:  append(r.jobEnv(r.sidecar.Socket), r.targets.jobEnv()...),
 	}
