@@ -48,7 +48,7 @@ func TestTheActionLoadsTheAppArmorProfileOnAHostedRunner(t *testing.T) {
 	require.NoError(t, err)
 	shipped, err := os.ReadFile(root + "deploy/apparmor/forgeyard")
 	require.NoError(t, err)
-	program, err := filepath.EvalSymlinks(s.bin + "/forgeyard")
+	program, err := filepath.EvalSymlinks(s.Forgeyard())
 	require.NoError(t, err)
 	profile := strings.Replace(string(shipped[strings.Index(string(shipped), "abi <"):]), "/usr/{,local/}bin/forgeyard", program, 1)
 	require.Equal(t, "-n apparmor_parser --replace\n"+profile, string(loaded))

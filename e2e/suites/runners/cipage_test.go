@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -41,10 +39,9 @@ func (s *site) requireDeployed(j *job, fenced string) {
 	j.t.Helper()
 	require.True(j.t, j.awaitExit())
 	require.Contains(j.t, j.readLog(), "v41 is echoed")
-	leases := exec.Command(filepath.Join(s.bin, "forgeyard"), "leases", "--ended", "-o", "json", "--config", s.authority.OperatorConfig)
-	out, err := leases.CombinedOutput()
-	require.NoError(j.t, err, "%s", out)
-	require.Regexp(j.t, `"sent-writes":\s*"`+fenced+`"`, string(out))
+	code, out := s.RunAsOperator("leases", "--ended", "-o", "json")
+	require.Zero(j.t, code, out)
+	require.Regexp(j.t, `"sent-writes":\s*"`+fenced+`"`, out)
 	line := strings.TrimSpace(readRecipe(j.t, ciPage, "no fence"))
 	require.Equal(j.t, fenced == "0", strings.Contains(j.readLog(), line), "the line of a job without a fence")
 }
@@ -124,7 +121,7 @@ func TestCIPage_HostedRunnerCompilesOnceAndFencesAnUneditedScript(t *testing.T) 
 	t.Parallel()
 	exectest.NeedNamespaces(t)
 	s := newSite(t)
-	token, err := os.ReadFile(s.authority.JoinTokenFile)
+	token, err := os.ReadFile(s.Authority.JoinTokenFile)
 	require.NoError(t, err)
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		assert.NoError(t, json.NewEncoder(w).Encode(map[string]string{"value": strings.TrimSpace(string(token))}))
@@ -133,16 +130,16 @@ func TestCIPage_HostedRunnerCompilesOnceAndFencesAnUneditedScript(t *testing.T) 
 	workflow := strings.ReplaceAll("\n"+readRecipe(t, ciPage, "actions/setup-go"), "\n   ", "\n")
 	workflow = strings.Replace(workflow, "ubuntu-latest", "self-hosted", 1)
 	addresses := strings.NewReplacer(
-		"authority.example.com:7400", s.authority.Nodes,
-		"authority.example.com:7401", s.authority.People,
-		"ca.pem", s.authority.CA,
+		"authority.example.com:7400", s.Authority.Nodes,
+		"authority.example.com:7401", s.Authority.People,
+		"ca.pem", s.Authority.CA,
 	)
 	cache := t.TempDir()
 	compiles := func(commit string) bool {
 		j := s.newJob(t)
-		j.env[0] = strings.Replace(j.env[0], s.bin+":", "", 1)
+		j.env[0] = strings.Replace(j.env[0], s.Bin+":", "", 1)
 		j.env = append(j.env, "FORGEYARD_SOCKET="+j.path("none.sock"), "ACTIONS_ID_TOKEN_REQUEST_URL="+issuer.URL, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job")
-		j.env = append(j.env, "SOURCE="+j.path("forgeyard"), "COMMIT="+commit, "CACHE="+cache, "PROGRAMS="+s.bin)
+		j.env = append(j.env, "SOURCE="+j.path("forgeyard"), "COMMIT="+commit, "CACHE="+cache, "PROGRAMS="+s.Bin)
 		j.writeFile("repo/sidecar.yaml", addresses.Replace(readRecipe(t, ciPage, "# sidecar.yaml")))
 		j.writeDeployScript()
 		s.requireDeployed(j.startPrintedWorkflow(workflow), "1")

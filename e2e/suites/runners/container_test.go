@@ -39,11 +39,7 @@ func newSiteWithProviders(t *testing.T, more ...cluster.Provider) *site {
 	t.Cleanup(plans.Close)
 	s := newSite(t)
 	providers := append(more, cluster.Provider{Name: "plans", URL: plans.URL}, cluster.Provider{Name: "echo", URL: "tcp://" + startEchoServer(t)})
-	config := cluster.SidecarConfig{Node: "with-providers", Session: longSession, Providers: providers}
-	var err error
-	s.runner, err = cluster.StartSidecar(t.Context(), cluster.Options{Bin: s.bin, Dir: shortdir.New(t)}, s.authority, config)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = s.runner.Stop() })
+	s.runner = s.startNode(t, cluster.SidecarConfig{Node: "with-providers", Providers: providers})
 	return s
 }
 
@@ -114,7 +110,7 @@ func TestI5_AContainerIsFencedLikeTheMachine(t *testing.T) {
 		put stale || true
 		(talk stale) || true`).awaitLog("first is echoed\nepoch ")
 	epoch := regexp.MustCompile(`(?m)^epoch (\d+)`).FindStringSubmatch(j.readLog())[1]
-	s.runForgeyard(t, s.runner, 0, "concurrency", "force-release", "acme/environment:prod", "--epoch", epoch, "--reason", "test", "--config", s.authority.OperatorConfig)
+	s.runForgeyard(t, s.runner, 0, "concurrency", "force-release", "acme/environment:prod", "--epoch", epoch, "--reason", "test", "--config", s.Authority.OperatorConfig)
 	require.True(t, j.awaitExit())
 	require.NotRegexp(t, "(intruder|stale) (has a token|is echoed)", j.readLog())
 }
@@ -179,15 +175,15 @@ func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			scope := "acme/environment:" + name
-			j, with := s.newHostedJob(t, scope, s.authority.JoinTokenFile)
+			j, with := s.newHostedJob(t, scope, s.Authority.JoinTokenFile)
 			require.NoError(t, os.Rename(with["sidecar-config"], j.path("repo/sidecar.yaml")))
 			j.env = append(j.env, "S="+scope, "CI_JOB_ID="+name, "FORGEYARD_SIDECAR_JOB_ENABLED=true")
 			j.startContainer(recipe + c.script).awaitExit()
 			require.Equal(t, c.code, j.cmd.ProcessState.ExitCode())
 			s.requireFree(t, scope)
-			nodes, err := exec.Command(filepath.Join(s.bin, "forgeyard"), "nodes", "--config", s.authority.OperatorConfig).CombinedOutput()
-			require.NoError(t, err, "%s", nodes)
-			require.NotContains(t, string(nodes), "job-"+name)
+			code, nodes := s.RunAsOperator("nodes")
+			require.Zero(t, code, nodes)
+			require.NotContains(t, nodes, "job-"+name)
 		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -30,15 +30,14 @@ func newConvertedSite(t *testing.T, system, text string) (*site, conversion) {
 	t.Helper()
 	exectest.NeedNamespaces(t)
 	var c conversion
-	s := newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
-		file := filepath.Join(opts.Dir, "ci.yml")
-		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
-		out, err := exec.CommandContext(t.Context(), filepath.Join(opts.Bin, "forgeyard"), "convert", system, "--tenant", "acme", "-o", "json", file).Output()
-		require.NoError(t, err)
-		require.NoError(t, json.Unmarshal(out, &c))
-		return cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: c.Policy})
-	})
-	return s, c
+	stack := fixture.New(t)
+	file := filepath.Join(stack.Dir, "ci.yml")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	out, err := stack.Command("convert", system, "--tenant", "acme", "-o", "json", file).Output()
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(out, &c))
+	stack.StartAuthority(cluster.Serving{Policy: c.Policy})
+	return newSiteOn(t, stack), c
 }
 
 // findStep returns the printed step whose title begins with the text, with a command in its place.

@@ -1,8 +1,6 @@
 package runners_test
 
 import (
-	"os/exec"
-	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -43,8 +41,7 @@ func (s *site) awaitEndedLease(t *testing.T, scope string) *pb.Lease {
 	t.Helper()
 	var list pb.ListLeasesResponse
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		cmd := exec.Command(filepath.Join(s.bin, "forgeyard"), "leases", "--ended", "--scope", scope, "-o", "json", "--config", s.authority.OperatorConfig)
-		out, err := cmd.Output()
+		out, err := s.OperatorCommand("leases", "--ended", "--scope", scope, "-o", "json").Output()
 		require.NoError(t, err)
 		require.NoError(t, protojson.Unmarshal(out, &list))
 		require.Len(t, list.GetLeases(), 1)

@@ -95,7 +95,7 @@ func TestI5_FencedStepLandsNoWriteAfterAForcedRelease(t *testing.T) {
 			require.Equal(t, []string{"v 41"}, takeWrites())
 			epoch := regexp.MustCompile(`holds with epoch (\d+)`).FindStringSubmatch(j.readLog())[1]
 
-			s.runForgeyard(t, s.runner, 0, "force-release", prod, "--epoch", epoch, "--reason", "test", "--config", s.authority.OperatorConfig)
+			s.runForgeyard(t, s.runner, 0, "force-release", prod, "--epoch", epoch, "--reason", "test", "--config", s.Authority.OperatorConfig)
 			j.awaitLog("has got SIGTERM").finishWork(0)
 
 			require.False(t, j.awaitExit())

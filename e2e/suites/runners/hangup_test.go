@@ -29,7 +29,7 @@ func TestSIGHUPDuringTheStartEndsNoServer(t *testing.T) {
 	for program, verb := range map[string]string{"forgeyard-authority": "serve", "forgeyard-sidecar": "run"} {
 		j := s.newJob(t)
 		require.NoError(t, syscall.Mkfifo(j.path("config.yaml"), 0o600))
-		j.start(filepath.Join(s.bin, program), verb, "--config", j.path("config.yaml"))
+		j.start(filepath.Join(s.Bin, program), verb, "--config", j.path("config.yaml"))
 		var pipe *os.File
 		require.Eventually(t, func() bool {
 			var err error

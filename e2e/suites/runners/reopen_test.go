@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 // newTeamSite has the policy of `init --reopen-after`.
@@ -18,9 +19,7 @@ func newTeamSite(t *testing.T) *site {
 		"reopen_covers": "interruptions",
 	}
 	config := map[string]any{"policy": map[string]any{"rules": []any{rule}}}
-	return newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
-		return cluster.ServeAuthority(t.Context(), opts, cluster.Serving{More: config})
-	})
+	return newSiteOn(t, fixture.Start(t, cluster.Serving{More: config}))
 }
 
 // No job has a connection open, as between two polls of a rollout.

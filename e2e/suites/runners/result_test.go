@@ -1,8 +1,6 @@
 package runners_test
 
 import (
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,11 +9,9 @@ import (
 // requireResult checks the result of the only ended lease of a scope.
 func (s *site) requireResult(t *testing.T, scope, want string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), filepath.Join(s.bin, "forgeyard"), "leases", "--ended", "--scope", scope)
-	cmd.Env = []string{"FORGEYARD_CONFIG=" + s.authority.OperatorConfig}
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	require.Regexp(t, " "+want+` +\S+ +0 +0\n`, string(out), "result, wait, sent and rejected writes")
+	code, out := s.RunAsOperator("leases", "--ended", "--scope", scope)
+	require.Zero(t, code, out)
+	require.Regexp(t, " "+want+` +\S+ +0 +0\n`, out, "result, wait, sent and rejected writes")
 }
 
 func TestJob_RecordsItsStatusAsTheResult(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -34,16 +35,15 @@ const (
 
 // site is an authority, the sidecar of the runner, and that of another machine.
 type site struct {
-	bin           string
-	authority     *cluster.Authority
+	*fixture.Stack
 	runner, other *cluster.Sidecar
 }
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	return newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
-		return cluster.StartAuthority(t.Context(), opts, "")
-	})
+	stack := fixture.New(t)
+	stack.StartDevAuthority("")
+	return newSiteOn(t, stack)
 }
 
 // newLab has the devices rack-1 and rack-2. Their model has a space.
@@ -54,38 +54,35 @@ func newLab(t *testing.T) *site {
 		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]string{"model": "Pixel 8"}})
 	}
 	free := map[string]any{"rules": []any{map[string]string{"match": "acme/device:*", "on_unclean_end": "free"}}}
-	return newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
-		return cluster.ServeAuthority(t.Context(), opts, cluster.Serving{More: map[string]any{"devices": devices, "policy": free}})
-	})
+	return newSiteOn(t, fixture.Start(t, cluster.Serving{More: map[string]any{"devices": devices, "policy": free}}))
 }
 
-func newSiteWith(t *testing.T, startAuthority func(cluster.Options) (*cluster.Authority, error)) *site {
+// newSiteOn adds the sidecars to a stack whose authority runs.
+func newSiteOn(t *testing.T, stack *fixture.Stack) *site {
 	t.Helper()
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
-	s, opts := &site{bin: bin}, cluster.Options{Bin: bin, Dir: shortdir.New(t)}
-	s.authority, err = startAuthority(opts)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = s.authority.Stop() })
-	start := func(node string) *cluster.Sidecar {
-		sidecar, err := cluster.StartSidecar(t.Context(), opts, s.authority, cluster.SidecarConfig{Node: node, Session: longSession})
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = sidecar.Stop() })
-		return sidecar
-	}
-	s.runner, s.other = start("runner"), start("other")
+	s := &site{Stack: stack}
+	s.Env = []string{"PATH=" + os.Getenv("PATH")}
+	s.runner = s.startNode(t, cluster.SidecarConfig{Node: "runner"})
+	s.other = s.startNode(t, cluster.SidecarConfig{Node: "other"})
 	return s
+}
+
+// startNode starts a sidecar that is stopped cleanly at the end of the test.
+func (s *site) startNode(t *testing.T, c cluster.SidecarConfig) *cluster.Sidecar {
+	t.Helper()
+	c.Session = longSession
+	sidecar := s.StartSidecar(c)
+	t.Cleanup(func() { _ = sidecar.Stop() })
+	return sidecar
 }
 
 var longSession = cluster.Session{TTL: time.Minute, Interval: 10 * time.Second, UncertainAfter: 30 * time.Second, KillGrace: 10 * time.Second, Margin: 13 * time.Second}
 
 // runForgeyard runs the command at a sidecar, and demands an exit code.
-func (s *site) runForgeyard(t *testing.T, at *cluster.Sidecar, code int, args ...string) {
+func (s *site) runForgeyard(t *testing.T, at *cluster.Sidecar, want int, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), filepath.Join(s.bin, "forgeyard"), args...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + at.Socket}
-	out, _ := cmd.CombinedOutput() // the code counts
-	require.Equal(t, code, cmd.ProcessState.ExitCode(), "%v: %s", args, out)
+	code, out := s.RunAsJob(at, args...)
+	require.Equal(t, want, code, "%v: %s", args, out)
 }
 
 func (s *site) requireHeld(t *testing.T, scope string) {
@@ -116,7 +113,7 @@ func (s *site) newJob(t *testing.T) *job {
 		require.NoError(t, os.Mkdir(j.path(folder), 0o700))
 	}
 	j.env = []string{
-		"PATH=" + strings.Join([]string{s.bin, absolutePath(t, "bin/runners/bin"), os.Getenv("PATH")}, ":"), "HOME=" + j.dir, "TMPDIR=" + j.path("tmp"),
+		"PATH=" + strings.Join([]string{s.Bin, absolutePath(t, "bin/runners/bin"), os.Getenv("PATH")}, ":"), "HOME=" + j.dir, "TMPDIR=" + j.path("tmp"),
 		"FORGEYARD_SOCKET=" + s.runner.Socket, "CODE=" + j.path("code"), "NO_COLOR=1", "ACT_DISABLE_VERSION_CHECK=1",
 	}
 	return j

@@ -24,7 +24,7 @@ func (s *site) newHostedJob(t *testing.T, scope, tokenFile string) (*job, inputs
 	j := s.newJob(t)
 	j.env = append(j.env, "FORGEYARD_SOCKET="+j.path("none.sock"))
 	j.writeYAML("sidecar.yaml", map[string]any{"session": longSession, "authority": map[string]any{
-		"addresses": []string{s.authority.Nodes}, "people_address": s.authority.People, "ca_file": s.authority.CA, "join_token_file": tokenFile,
+		"addresses": []string{s.Authority.Nodes}, "people_address": s.Authority.People, "ca_file": s.Authority.CA, "join_token_file": tokenFile,
 	}})
 	return j, inputs{"scope": scope, "sidecar-config": j.path("sidecar.yaml")}
 }
@@ -40,7 +40,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 	s := newSite(t)
 	t.Run("act", func(t *testing.T) {
 		t.Parallel()
-		j, with := s.newHostedJob(t, "acme/environment:act", s.authority.JoinTokenFile)
+		j, with := s.newHostedJob(t, "acme/environment:act", s.Authority.JoinTokenFile)
 		j.startAct(with).awaitLog(holding)
 		s.requireHeld(t, with["scope"])
 		require.Len(t, j.sidecarFiles("sidecar.sock"), 1)
@@ -51,7 +51,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 	})
 	t.Run("kill", func(t *testing.T) {
 		t.Parallel()
-		j, with := s.newHostedJob(t, "acme/environment:kill", s.authority.JoinTokenFile)
+		j, with := s.newHostedJob(t, "acme/environment:kill", s.Authority.JoinTokenFile)
 		j.startWorker([]inputs{with}, work).awaitLog(holding)
 		j.signal(syscall.SIGKILL)
 		j.awaitExit()
@@ -66,7 +66,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 	})
 	t.Run("shutdown", func(t *testing.T) {
 		t.Parallel()
-		j, with := s.newHostedJob(t, "acme/environment:shutdown", s.authority.JoinTokenFile)
+		j, with := s.newHostedJob(t, "acme/environment:shutdown", s.Authority.JoinTokenFile)
 		j.startWorker([]inputs{with}, interruptibleWork).awaitLog(holding)
 		j.signal(syscall.SIGTERM)
 		j.awaitNoProcesses()
@@ -74,7 +74,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 	})
 	t.Run("without a scope", func(t *testing.T) {
 		t.Parallel()
-		j, with := s.newHostedJob(t, "", s.authority.JoinTokenFile)
+		j, with := s.newHostedJob(t, "", s.Authority.JoinTokenFile)
 		require.True(t, j.startWorker([]inputs{with, with}, "forgeyard run --scope acme/environment:later -- true").awaitExit())
 		require.Equal(t, 1, strings.Count(j.readLog(), "a sidecar runs already"))
 		require.Empty(t, j.sidecarFiles("data"))
@@ -93,7 +93,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 func TestTheActionJoinsWithTheIdentityTokenOfTheJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	text, err := os.ReadFile(s.authority.JoinTokenFile)
+	text, err := os.ReadFile(s.Authority.JoinTokenFile)
 	require.NoError(t, err)
 	token := strings.TrimSpace(string(text))
 	var requests atomic.Int32
