@@ -96,7 +96,7 @@ func TestS4_TwoFrozenReplicasDoNotVouchForEachOther(t *testing.T) {
 	before := w.east.namesStandby(acme)
 	w.cutLink()
 
-	w.restartAuthority(w.east.replicas[1]) // after kill -9
+	w.restartAuthority(w.east.Replicas[1]) // after kill -9
 	confirmed := w.startJob(second, prod, plain, 30*time.Second)
 	w.requireUnlessPaused(confirmed.waitForGrant() && confirmed.generation() == before.Generation, "a replica that runs has not vouched for one that starts: %s", confirmed)
 

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
@@ -30,12 +31,12 @@ type machine struct {
 func (w *world) newMachine() machine {
 	m := machine{w: w, east: w.east.nodes[0].Socket, west: w.west.nodes[0].Socket}
 	for _, s := range []*site{w.east, w.west} {
-		text, err := os.ReadFile(s.replicas[0].OperatorConfig)
+		text, err := os.ReadFile(s.Replicas[0].OperatorConfig)
 		require.NoError(w, err)
 		text = fmt.Appendf(text, "socket: %s\nsites: {east: east.yaml, west: west.yaml}\n", s.nodes[0].Socket)
 		require.NoError(w, os.WriteFile(filepath.Join(w.dir, s.name+".yaml"), text, 0o600))
 	}
-	m.env = []string{"PATH=" + w.bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + filepath.Join(w.dir, "east.yaml"), "FORGEYARD_SOCKET=" + m.east}
+	m.env = []string{"PATH=" + w.east.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + filepath.Join(w.dir, "east.yaml"), "FORGEYARD_SOCKET=" + m.east}
 	return m
 }
 
@@ -139,9 +140,7 @@ func TestCommandsFollowToTheSiteThatOwnsTheScope(t *testing.T) {
 
 func TestASidecarLeavesNothingAtAnotherSite(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
-		astray, err := cluster.StartSidecar(w.Context(), w.west.opts, w.west.replicas[0], cluster.SidecarConfig{Node: "astray", Site: "east", Session: w.west.session})
-		require.NoError(w, err)
-		w.Cleanup(func() { killIfRunning(astray.Process) })
+		astray := w.west.StartSidecar(cluster.SidecarConfig{Node: "astray", Site: "east", Session: w.west.session})
 		const both = `authority.site is "east", and the authority is site "west"`
 		w.newMachine().startScript("forgeyard run --scope "+prod+" --socket "+astray.Socket+" -- true").requireExit(116, both)
 		require.Regexp(w, `(?s)site +east\n.*`+both, w.west.retryCommand("sidecar", "status", "--socket", astray.Socket))
@@ -159,14 +158,8 @@ func TestASidecarLeavesNothingAtAnotherSite(t *testing.T) {
 
 func TestANodeOfASiteDoesNotEnrolAtAnAuthorityWithoutOne(t *testing.T) {
 	t.Parallel()
-	bin, err := programs()
-	require.NoError(t, err)
-	dir, err := os.MkdirTemp(scratch, "")
-	require.NoError(t, err)
-	opts := cluster.Options{Bin: bin, Dir: dir}
-	a, err := cluster.StartAuthority(t.Context(), opts, "")
-	require.NoError(t, err)
-	t.Cleanup(func() { killIfRunning(a.Process) })
-	_, err = cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "astray", Site: "east", Session: newSession(10*time.Second, 7*time.Second)})
+	s := fixture.New(t)
+	a := s.StartDevAuthority("")
+	_, err := cluster.StartSidecar(t.Context(), s.Options, a, cluster.SidecarConfig{Node: "astray", Site: "east", Session: newSession(10*time.Second, 7*time.Second)})
 	require.ErrorContains(t, err, `: authority.site is "east", and the authority has no site.name`)
 }

@@ -7,8 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -80,8 +78,7 @@ func (w *world) tryStartJob(node *cluster.Sidecar, scope, to string, wait time.D
 		return nil, err
 	}
 	j := &job{w: w, granted: make(chan struct{}), gone: make(chan struct{}), grant: history.Grant{Scope: scope, Node: node.Node, Called: w.now()}}
-	cmd := exec.CommandContext(w.Context(), filepath.Join(w.bin, "forgeyard"),
-		"run", "--socket", node.Socket, "--scope", scope, "--wait", wait.String(), "--", self, asJob, to)
+	cmd := w.east.Command("run", "--socket", node.Socket, "--scope", scope, "--wait", wait.String(), "--", self, asJob, to)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Second
 	out, theirs := io.Pipe()
 	cmd.Stdout, cmd.Stderr = theirs, theirs

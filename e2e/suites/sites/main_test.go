@@ -3,13 +3,11 @@ package sites_test
 import (
 	"context"
 	"flag"
-	"fmt"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
@@ -19,30 +17,16 @@ const (
 	atOnce      = "10"            // pairs of sites that run beside each other; they mostly wait
 )
 
-// The programs are built once for the test process, into the folder that TestMain removes.
-var (
-	scratch  string
-	programs = sync.OnceValues(func() (string, error) { return cluster.Programs(scratch) })
-)
-
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == asJob {
 		runJobCommand(os.Args[2])
 		return
 	}
-	short.ExitIfSet()
-	dir, err := os.MkdirTemp("", "forgeyard-sites-")
-	scratch = dir
-	if err == nil {
-		err = flag.Set("test.parallel", atOnce)
+	short.ExitIfSet() // It parses the flags, so atOnce overrides -parallel.
+	if err := flag.Set("test.parallel", atOnce); err != nil {
+		panic(err) // The flag is the testing package's own.
 	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	code := m.Run()
-	os.RemoveAll(scratch)
-	os.Exit(code)
+	fixture.Main(m)
 }
 
 // longFreeze is a pause of the machine after which a site may have come back.

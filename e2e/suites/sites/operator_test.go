@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -21,8 +20,8 @@ import (
 func (s *site) tryCommand(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.w.Context(), waitTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(s.w.bin, "forgeyard"), args...)
-	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+s.replicas[0].OperatorConfig)
+	cmd := exec.CommandContext(ctx, s.Forgeyard(), args...)
+	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+s.Replicas[0].OperatorConfig)
 	var said strings.Builder
 	cmd.Stderr = &said
 	out, err := cmd.Output()

@@ -1,6 +1,7 @@
 package sites_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -13,21 +14,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
 // site is one authority with its database and its nodes.
 type site struct {
+	*fixture.Stack
 	w       *world
 	name    string
 	other   *site
-	opts    cluster.Options
 	session cluster.Session // of the nodes that are added
 
-	replicas []*cluster.Authority
-	nodes    []*cluster.Sidecar
-	holders  atomic.Int64 // among the jobs of a run with all faults
+	nodes   []*cluster.Sidecar
+	holders atomic.Int64 // among the jobs of a run with all faults
 
 	// The other site comes through outerRelay and then through innerRelay, so that two faults can overlap.
 	outerRelay, innerRelay *relay.Relay
@@ -38,20 +39,17 @@ type site struct {
 }
 
 func (w *world) newSite(name string, postgres bool, l layout, nodes cluster.Session) *site {
-	s := &site{w: w, name: name, session: nodes, opts: cluster.Options{Bin: w.bin, Dir: filepath.Join(w.dir, name)}}
-	require.NoError(w, os.Mkdir(s.opts.Dir, 0o755))
+	s := &site{Stack: fixture.NewIn(w.T, filepath.Join(w.dir, name)), w: w, name: name, session: nodes}
+	s.Bin = cmp.Or(l.bin, s.Bin)
+	require.NoError(w, os.Mkdir(s.Dir, 0o755))
 	serving := cluster.Serving{Site: name, Policy: testPolicy(), Timing: timingConfig(nodes)}
 	if postgres {
 		serving.PostgresURL = s.startPostgres(l)
 	}
-	for len(s.replicas) == 0 || postgres && len(s.replicas) < l.replicas {
-		a, err := cluster.ServeAuthority(w.Context(), s.opts, serving)
-		require.NoError(w, err)
-		w.Cleanup(func() { killIfRunning(a.Process) })
-		s.replicas = append(s.replicas, a)
-		serving.Replica, serving.Of = len(s.replicas), s.replicas[0]
+	for len(s.Replicas) == 0 || postgres && len(s.Replicas) < l.replicas {
+		s.StartAuthority(serving)
 	}
-	s.innerRelay = w.startRelay(s.replicas[0].People)
+	s.innerRelay = w.startRelay(s.Replicas[0].People)
 	s.outerRelay = w.startRelay(s.innerRelay.Addr)
 	return s
 }
@@ -106,7 +104,7 @@ func (s *site) startServer(ahead time.Duration) string {
 	return s.server.URL("postgres")
 }
 
-func (s *site) clockFile() string { return filepath.Join(s.opts.Dir, "clock") }
+func (s *site) clockFile() string { return filepath.Join(s.Dir, "clock") }
 
 // setClock makes the clock of its own Postgres wrong by so much.
 func (s *site) setClock(ahead time.Duration) error {
@@ -121,12 +119,12 @@ func (s *site) address() string { return "https://" + s.outerRelay.Addr }
 // addNode starts a sidecar that knows one replica only. Nodes take the replicas in turns.
 func (s *site) addNode() *cluster.Sidecar {
 	s.w.Helper()
-	n, err := cluster.StartSidecar(s.w.Context(), s.opts, s.replicas[len(s.nodes)%len(s.replicas)], cluster.SidecarConfig{
+	replica := s.Replicas[len(s.nodes)%len(s.Replicas)]
+	n := s.StartSidecar(cluster.SidecarConfig{
 		Node: fmt.Sprint(s.name, "-", len(s.nodes)+1), Site: s.name, Tenants: []string{"acme", "globex"},
 		Session: s.session, Providers: s.w.urls, Settle: time.Second,
+		Via: replica.Nodes,
 	})
-	require.NoError(s.w, err)
-	s.w.Cleanup(func() { killIfRunning(n.Process) })
 	s.nodes = append(s.nodes, n)
 	return n
 }
@@ -134,7 +132,7 @@ func (s *site) addNode() *cluster.Sidecar {
 // forEachReplica does the same to all replicas.
 func (s *site) forEachReplica(do func(*cluster.Authority) error) {
 	s.w.Helper()
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		require.NoError(s.w, do(a))
 	}
 }
@@ -146,7 +144,7 @@ func (s *site) kill() time.Time {
 }
 
 func (s *site) start() {
-	for _, a := range s.replicas {
+	for _, a := range s.Replicas {
 		s.w.restartAuthority(a)
 	}
 }
@@ -184,11 +182,11 @@ func (s *site) backUp() (b backup) {
 		require.NoError(s.w, err)
 		return b
 	}
-	b.sqlite, err = os.MkdirTemp(s.opts.Dir, "backup-")
+	b.sqlite, err = os.MkdirTemp(s.Dir, "backup-")
 	require.NoError(s.w, err)
 	s.freeze()
 	defer s.thaw()
-	require.NoError(s.w, os.CopyFS(b.sqlite, os.DirFS(s.replicas[0].StoreDir())))
+	require.NoError(s.w, os.CopyFS(b.sqlite, os.DirFS(s.Replicas[0].StoreDir())))
 	return b
 }
 
@@ -218,7 +216,7 @@ func (s *site) rebuild(b backup) {
 	s.forEachReplica(func(a *cluster.Authority) error {
 		return errors.Join(os.RemoveAll(a.MemoryDir()), os.Mkdir(a.MemoryDir(), 0o700))
 	})
-	require.NoError(s.w, s.replicas[0].Recover("restored on a new machine"))
+	require.NoError(s.w, s.Replicas[0].Recover("restored on a new machine"))
 	s.start()
 }
 
@@ -228,6 +226,6 @@ func (s *site) putBack(b backup) {
 		require.NoError(s.w, s.server.PutBack(s.w.Context(), b.postgres, false))
 		return
 	}
-	dir := s.replicas[0].StoreDir()
+	dir := s.Replicas[0].StoreDir()
 	require.NoError(s.w, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.CopyFS(dir, os.DirFS(b.sqlite))))
 }

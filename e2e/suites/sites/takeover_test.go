@@ -17,7 +17,7 @@ func TestS8_AHolderOfTheOldSiteWithALongerTTL(t *testing.T) {
 	onBothStores(t, layout{east: short, west: short}, func(w *world) {
 		w.east.namesStandby(acme)
 		w.east.session = newSession(26*time.Second, 24*time.Second)
-		require.NoError(w, w.east.replicas[0].Reconfigure("timing", timingConfig(w.east.session)))
+		require.NoError(w, w.east.Replicas[0].Reconfigure("timing", timingConfig(w.east.session)))
 		w.east.restart()
 		holder := w.startHolder(w.east.addNode(), prod, plain)
 

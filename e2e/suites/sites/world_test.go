@@ -57,7 +57,7 @@ type layout struct {
 // world is two sites that know each other. East owns everything.
 type world struct {
 	*testing.T
-	dir, bin   string
+	dir        string
 	east, west *site
 	freezes    *freeze.Watcher
 	broken     bool // a broken promise was reported
@@ -87,13 +87,9 @@ func onBothStores(t *testing.T, l layout, test func(*world)) {
 func newWorld(t *testing.T, l layout) *world {
 	dir, err := os.MkdirTemp("/tmp", "fy-") // short, since sockets lie in it
 	require.NoError(t, err)
-	w := &world{T: t, dir: dir, bin: l.bin, freezes: freeze.StartWatcher(t.Context()), history: history.New(time.Now()), guarded: provider.New()}
+	w := &world{T: t, dir: dir, freezes: freeze.StartWatcher(t.Context()), history: history.New(time.Now()), guarded: provider.New()}
 	t.Cleanup(w.removeDir)
 	require.NoError(t, os.Chmod(dir, 0o755)) // Postgres reads its clock there
-	if w.bin == "" {
-		w.bin, err = programs()
-		require.NoError(t, err)
-	}
 	w.startProvider("plain", http.HandlerFunc(w.takeAll))
 	w.startProvider("guarded", w.guarded)
 	usual := newSession(10*time.Second, 7*time.Second)
