@@ -58,7 +58,7 @@ type fleet struct {
 func (f *fleet) connectNodes(ctx context.Context, nodes int) {
 	ownBefore, liveBefore := f.readMemory("alone-heap")
 	var err error
-	f.Crowd, err = crowd.Gather(ctx, f.authority, crowd.Config{Nodes: nodes, TTL: ttl, Interval: interval})
+	f.Crowd, err = crowd.Gather(ctx, f.Authority, crowd.Config{Nodes: nodes, TTL: ttl, Interval: interval})
 	require.NoError(f.b, err)
 	<-time.After(interval) // each has renewed
 	own, live := f.readMemory("fleet-heap")

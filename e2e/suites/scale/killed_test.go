@@ -3,7 +3,6 @@ package scale_test
 import (
 	"bufio"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -22,9 +21,7 @@ func BenchmarkKilled(b *testing.B) {
 	s := startSite(b)
 	sockets := map[string]string{}
 	for _, node := range []string{"holder", "waiter"} {
-		sidecar, err := cluster.StartSidecar(b.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: node, Session: defaultSession()})
-		require.NoError(b, err)
-		b.Cleanup(func() { sidecar.Kill() })
+		sidecar := s.StartSidecar(cluster.SidecarConfig{Node: node, Session: defaultSession()})
 		sockets[node] = sidecar.Socket
 	}
 	waiter, err := client.Dial(sockets["waiter"])
@@ -40,8 +37,7 @@ func BenchmarkKilled(b *testing.B) {
 
 // startRun blocks until the command of a run has started.
 func (s *site) startRun(socket string) *exec.Cmd {
-	run := exec.CommandContext(s.b.Context(), filepath.Join(s.opts.Bin, "forgeyard"),
-		"run", "--socket", socket, "--scope", target, "--wait", "1m", "--", "sh", "-c", "echo started; exec sleep 600")
+	run := s.Command("run", "--socket", socket, "--scope", target, "--wait", "1m", "--", "sh", "-c", "echo started; exec sleep 600")
 	out, err := run.StdoutPipe()
 	require.NoError(s.b, err)
 	require.NoError(s.b, run.Start())

@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/crowd"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	"github.com/forgeyard/concurrency/e2e/mutants"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -84,18 +85,19 @@ type pruningLoad struct {
 // startPruningLoad uses the embedded store if postgresURL is empty.
 func startPruningLoad(b *testing.B, bin, postgresURL string) *pruningLoad {
 	keep := shortRetention.String()
-	a, err := cluster.ServeAuthority(b.Context(), cluster.Options{Dir: b.TempDir(), Bin: bin}, cluster.Serving{
+	stack := fixture.NewIn(b, b.TempDir())
+	stack.Bin = bin
+	a := stack.StartAuthority(cluster.Serving{
 		PostgresURL: postgresURL, Policy: map[string]any{"version": 1},
 		Timing: map[string]any{"max_ttl": ttl.String()}, // nothing is deleted during the expiry pause after the start
 		More:   map[string]any{"retention": map[string]any{"commands": keep, "ended": keep, "audit": keep}},
 	})
-	require.NoError(b, err)
-	b.Cleanup(func() { a.Kill() })
 	driver, source := "pgx", postgresURL
 	if postgresURL == "" {
 		driver, source = "sqlite", "file:"+filepath.Join(a.StoreDir(), "authority.db")+"?mode=ro&_pragma=busy_timeout(60000)"
 	}
 	l := &pruningLoad{b: b}
+	var err error
 	l.db, err = sql.Open(driver, source)
 	require.NoError(b, err)
 	b.Cleanup(func() { l.db.Close() })

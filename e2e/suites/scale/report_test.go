@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/forgeyard/concurrency/e2e/internal/short"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
@@ -13,13 +13,11 @@ import (
 var table [][]string
 
 func TestMain(m *testing.M) {
-	short.ExitIfSet()
-	code := m.Run()
+	fixture.Main(m)
 	if len(table) > 0 {
 		fmt.Println()
 		measure.Table(os.Stdout, []string{"figure", "measured", "target", "met"}, table)
 	}
-	os.Exit(code)
 }
 
 // reportFigure adds a row to the table.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/crowd"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -41,41 +42,40 @@ func BenchmarkRestore(b *testing.B) {
 func measureRestore(b *testing.B, store string, scopes int) time.Duration {
 	r := startRestorable(b, store)
 	defer r.stop()
-	require.NoError(b, r.authority.Stop())
+	require.NoError(b, r.Authority.Stop())
 	r.addIdleScopes(scopes)
 	r.markAsRestored()
 
 	before := r.readPostgresTime()
-	require.NoError(b, r.authority.Resurrect(b.Context()))
+	require.NoError(b, r.Authority.Resurrect(b.Context()))
 	r.grantFirstLease(knownScope(0))
-	authority, err := measure.TreeTime(r.authority.PID())
+	authority, err := measure.TreeTime(r.Authority.PID())
 	require.NoError(b, err)
 	return authority + r.readPostgresTime() - before
 }
 
 // restorable is an authority with the default policies, and its database.
 type restorable struct {
-	b         *testing.B
-	authority *cluster.Authority
-	postgres  *pgtest.Server // nil: the embedded store
+	*fixture.Stack
+	b        *testing.B
+	postgres *pgtest.Server // nil: the embedded store
 }
 
 func startRestorable(b *testing.B, store string) *restorable {
 	r := &restorable{b: b}
 	serving := cluster.Serving{Policy: map[string]any{"version": 1}, Timing: map[string]any{"max_ttl": ttl.String()}}
-	var err error
 	if store == "Postgres" {
+		var err error
 		r.postgres, err = pgtest.New(b.Context(), pgtest.Options{Settings: map[string]string{"shared_buffers": "128MB"}})
 		require.NoError(b, err)
 		serving.PostgresURL = r.postgres.URL("postgres")
 	}
-	r.authority, err = cluster.ServeAuthority(b.Context(), newClusterOptions(b), serving)
-	require.NoError(b, err)
+	r.Stack = fixture.Start(b, serving)
 	return r
 }
 
 func (r *restorable) stop() {
-	_ = r.authority.Kill() // it may have ended
+	_ = r.Authority.Kill() // it may have ended
 	if r.postgres != nil {
 		r.postgres.Stop()
 	}
@@ -83,7 +83,7 @@ func (r *restorable) stop() {
 
 // openDatabase opens the store of the stopped authority.
 func (r *restorable) openDatabase() *sql.DB {
-	driver, source := "sqlite", filepath.Join(r.authority.StoreDir(), "authority.db")
+	driver, source := "sqlite", filepath.Join(r.Authority.StoreDir(), "authority.db")
 	if r.postgres != nil {
 		driver, source = "pgx", r.postgres.URL("postgres")
 	}
@@ -114,7 +114,7 @@ func (r *restorable) addIdleScopes(scopes int) {
 // markAsRestored leaves the store as a restore does: in another Postgres cluster, or without its marker.
 func (r *restorable) markAsRestored() {
 	if r.postgres == nil {
-		require.NoError(r.b, os.Remove(filepath.Join(r.authority.MemoryDir(), "outside.db")))
+		require.NoError(r.b, os.Remove(filepath.Join(r.Authority.MemoryDir(), "outside.db")))
 		return
 	}
 	db := r.openDatabase()
@@ -157,7 +157,7 @@ func (r *restorable) grantFirstLease(name string) {
 	require.True(b, ended.GetRecoveryEnd().GetWasNeeded(), "the authority has noticed the restore")
 	waitForStatus(func(s *pb.GetStatusResponse) bool { return !s.GetIdleScopesClosed() })
 
-	nodes, err := crowd.Gather(b.Context(), r.authority, crowd.Config{Nodes: 1, TTL: ttl, Interval: interval})
+	nodes, err := crowd.Gather(b.Context(), r.Authority, crowd.Config{Nodes: 1, TTL: ttl, Interval: interval})
 	require.NoError(b, err)
 	_, err = nodes.Nodes[0].Hold(name, "first")
 	require.NoError(b, err)
@@ -165,11 +165,11 @@ func (r *restorable) grantFirstLease(name string) {
 
 // dialAsAdmin connects to the operator API. The context has the token.
 func (r *restorable) dialAsAdmin() (*grpc.ClientConn, context.Context) {
-	trust, err := credentials.NewClientTLSFromFile(r.authority.CA, "")
+	trust, err := credentials.NewClientTLSFromFile(r.Authority.CA, "")
 	require.NoError(r.b, err)
-	conn, err := grpc.NewClient(r.authority.People, grpc.WithTransportCredentials(trust))
+	conn, err := grpc.NewClient(r.Authority.People, grpc.WithTransportCredentials(trust))
 	require.NoError(r.b, err)
-	token, err := os.ReadFile(r.authority.AdminTokenFile)
+	token, err := os.ReadFile(r.Authority.AdminTokenFile)
 	require.NoError(r.b, err)
 	return conn, metadata.AppendToOutgoingContext(r.b.Context(), "authorization", "Bearer "+string(token))
 }

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -73,22 +74,17 @@ type world struct {
 
 func startWorld(b *testing.B) *world {
 	b.Helper()
-	opts := newClusterOptions(b)
-	a, err := cluster.ServeAuthority(b.Context(), opts, cluster.Serving{Policy: map[string]any{"version": 1}})
-	require.NoError(b, err)
-	b.Cleanup(func() { a.Stop() })
+	stack := fixture.Start(b, cluster.Serving{Policy: map[string]any{"version": 1}})
 	w := &world{arrived: make(chan struct{}, open), answer: make(chan struct{})}
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		w.arrived <- struct{}{}
 		<-w.answer
 	}))
 	b.Cleanup(srv.Close)
-	w.sidecar, err = cluster.StartSidecar(b.Context(), opts, a, cluster.SidecarConfig{
+	w.sidecar = stack.StartSidecar(cluster.SidecarConfig{
 		Node: "node", Providers: []cluster.Provider{{Name: "slow", URL: srv.URL}},
 		Session: defaultSession(),
 	})
-	require.NoError(b, err)
-	b.Cleanup(func() { w.sidecar.Kill() })
 	return w
 }
 

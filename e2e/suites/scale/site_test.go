@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/crowd"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	"github.com/forgeyard/concurrency/e2e/relay"
@@ -33,24 +34,13 @@ func defaultSession() cluster.Session {
 	return cluster.Session{TTL: ttl, Interval: interval, UncertainAfter: 9 * time.Second, KillGrace: 3 * time.Second, Margin: time.Second}
 }
 
-// newClusterOptions returns the programs, and a folder that is removed with the benchmark.
-func newClusterOptions(b *testing.B) cluster.Options {
-	dir, err := os.MkdirTemp("", "fy-scale-") // a socket's path must be short
-	require.NoError(b, err)
-	b.Cleanup(func() { os.RemoveAll(dir) })
-	bin, err := cluster.Programs(dir)
-	require.NoError(b, err)
-	return cluster.Options{Dir: dir, Bin: bin}
-}
-
 // site is an authority with TLS on a Postgres of its own, with fsync. All scopes have the policy free.
 type site struct {
-	b         *testing.B
-	opts      cluster.Options
-	authority *cluster.Authority
-	postgres  *pgtest.Server
-	db        *pgx.Conn
-	way       *relay.Relay // from the authority to Postgres; nil: there is none
+	*fixture.Stack
+	b        *testing.B
+	postgres *pgtest.Server
+	db       *pgx.Conn
+	way      *relay.Relay // from the authority to Postgres; nil: there is none
 }
 
 func startSite(b *testing.B) *site {
@@ -69,19 +59,17 @@ func startSiteBehindRelay(b *testing.B) *site {
 }
 
 func startSiteAt(b *testing.B, urlOf func(*site) string) *site {
-	s := &site{b: b, opts: newClusterOptions(b)}
+	s := &site{Stack: fixture.New(b), b: b}
 	var err error
 	s.postgres, err = pgtest.New(b.Context(), pgtest.Options{Settings: map[string]string{"shared_buffers": "128MB"}}) // as Debian installs it
 	require.NoError(b, err)
 	b.Cleanup(s.postgres.Stop)
-	s.authority, err = cluster.ServeAuthority(b.Context(), s.opts, cluster.Serving{
+	s.StartAuthority(cluster.Serving{
 		PostgresURL: urlOf(s), More: map[string]any{"profiling": true, "log": map[string]any{"format": "json"}},
 		Policy: map[string]any{"version": 1, "rules": []any{
 			map[string]any{"match": "acme/*", "why": "benchmark", "on_unclean_end": "free", "queue_limit": manyWaiters},
 		}},
 	})
-	require.NoError(b, err)
-	b.Cleanup(func() { s.authority.Kill() })
 	s.db, err = pgx.Connect(b.Context(), s.postgres.URL("postgres"))
 	require.NoError(b, err)
 	b.Cleanup(func() { s.db.Close(b.Context()) })
@@ -90,7 +78,7 @@ func startSiteAt(b *testing.B, urlOf func(*site) string) *site {
 
 // connectCrowd connects nodes that live as long as the benchmark.
 func (s *site) connectCrowd(prefix string, nodes int) *crowd.Crowd {
-	c, err := crowd.Gather(s.b.Context(), s.authority, crowd.Config{Prefix: prefix, Nodes: nodes, TTL: ttl, Interval: interval})
+	c, err := crowd.Gather(s.b.Context(), s.Authority, crowd.Config{Prefix: prefix, Nodes: nodes, TTL: ttl, Interval: interval})
 	require.NoError(s.b, err)
 	return c
 }
@@ -103,7 +91,7 @@ func (s *site) queryNumber(query string, args ...any) (n float64) {
 
 // cpuTimes returns the processor time of the authority and of Postgres so far.
 func (s *site) cpuTimes() (authority, postgres time.Duration) {
-	authority, err := measure.TreeTime(s.authority.Process.PID())
+	authority, err := measure.TreeTime(s.Authority.Process.PID())
 	require.NoError(s.b, err)
 	postgres, err = measure.TreeTime(s.postgres.PID())
 	require.NoError(s.b, err)
@@ -127,15 +115,15 @@ func (s *site) startProfile(name string, length time.Duration) (wait func()) {
 		return func() {}
 	}
 	written := make(chan error, 1)
-	go func() { written <- measure.Profile(s.b.Context(), s.authority.Ops, length, path) }()
+	go func() { written <- measure.Profile(s.b.Context(), s.Authority.Ops, length, path) }()
 	return func() { require.NoError(s.b, <-written) }
 }
 
 // readMemory returns the bytes that the authority has allocated, and those of them that are not garbage.
 func (s *site) readMemory(name string) (own, live float64) {
-	m, err := measure.MemoryOf(s.authority.Process.PID())
+	m, err := measure.MemoryOf(s.Authority.Process.PID())
 	require.NoError(s.b, err)
-	live, profile, err := measure.LiveMemory(s.b.Context(), s.authority.Ops)
+	live, profile, err := measure.LiveMemory(s.b.Context(), s.Authority.Ops)
 	require.NoError(s.b, err)
 	if path := s.profilePath(name); path != "" {
 		require.NoError(s.b, os.WriteFile(path, profile, 0o644))
