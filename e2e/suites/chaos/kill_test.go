@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -32,16 +33,15 @@ type grant struct {
 
 // killRun is everything that can be killed, and what was seen.
 type killRun struct {
-	t         *testing.T
-	rng       *rand.Rand
-	opts      cluster.Options
-	authority *cluster.Authority
-	sidecars  []*cluster.Sidecar
-	postgres  *pgtest.Server // nil on the embedded store
-	provider  *provider.Provider
-	grants    []grant
-	kills     map[string]int
-	writes    int
+	*fixture.Stack
+	t        *testing.T
+	rng      *rand.Rand
+	sidecars []*cluster.Sidecar
+	postgres *pgtest.Server // nil on the embedded store
+	provider *provider.Provider
+	grants   []grant
+	kills    map[string]int
+	writes   int
 }
 
 // I11, I2, I3: kill -9 of authority, sidecar, controller and Postgres at
@@ -75,42 +75,26 @@ func newKilling(t *testing.T, store string) *killRun {
 		require.NoError(t, err)
 	}
 	t.Logf("seed %d", seed)
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
-	w := &killRun{t: t, rng: rand.New(rand.NewPCG(seed, 0)), opts: cluster.Options{Bin: bin, Dir: dir}, provider: provider.New(), kills: map[string]int{}}
+	w := &killRun{Stack: fixture.New(t), t: t, rng: rand.New(rand.NewPCG(seed, 0)), provider: provider.New(), kills: map[string]int{}}
 	serving := cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/*", "on_unclean_end": "free"}}}}
 	if store == "postgres" {
+		var err error
 		w.postgres, err = pgtest.New(t.Context(), pgtest.Options{})
 		require.NoError(t, err)
 		t.Cleanup(w.postgres.Stop)
 		serving.PostgresURL = w.postgres.Database(t)
 	}
-	w.authority, err = cluster.ServeAuthority(t.Context(), w.opts, serving)
-	require.NoError(t, err)
+	w.StartAuthority(serving)
 	srv := httptest.NewServer(w.provider)
 	t.Cleanup(srv.Close)
 	session := cluster.Session{TTL: 2 * time.Second, Interval: 300 * time.Millisecond, UncertainAfter: 800 * time.Millisecond, KillGrace: 300 * time.Millisecond, Margin: 600 * time.Millisecond}
 	for _, node := range []string{"node-a", "node-b"} {
-		s, err := cluster.StartSidecar(t.Context(), w.opts, w.authority, cluster.SidecarConfig{
+		s := w.StartSidecar(cluster.SidecarConfig{
 			Node: node, Session: session, Settle: time.Second, Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
 		})
-		require.NoError(t, err)
 		w.sidecars = append(w.sidecars, s)
 	}
-	t.Cleanup(w.close)
 	return w
-}
-
-func (w *killRun) close() {
-	for _, s := range w.sidecars {
-		s.Kill()
-	}
-	w.authority.Kill()
-	if !w.t.Failed() {
-		os.RemoveAll(w.opts.Dir)
-	}
 }
 
 // maybeKill kills something after a random while, in one of five operations;
@@ -139,8 +123,8 @@ func (w *killRun) killAndRestart(victim string) error {
 	ctx := context.Background()
 	switch victim {
 	case "authority":
-		w.authority.Kill()
-		return w.authority.Restart(ctx)
+		w.Authority.Kill()
+		return w.Authority.Restart(ctx)
 	case "postgres":
 		w.postgres.Kill()
 		return w.postgres.Start(ctx)
@@ -198,8 +182,7 @@ func (w *killRun) checkHistory() {
 		}
 		highest[g.scope], leases[g.lease] = g.epoch, true
 	}
-	cmd := exec.CommandContext(t.Context(), w.opts.Bin+"/forgeyard", "concurrency", "leases", "--ended", "-o", "json", "-c", w.authority.OperatorConfig)
-	out, err := cmd.Output()
+	out, err := w.OperatorCommand("concurrency", "leases", "--ended", "-o", "json").Output()
 	require.NoError(t, err)
 	list := &pb.ListLeasesResponse{}
 	require.NoError(t, protojson.Unmarshal(out, list))

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
@@ -64,8 +65,7 @@ type runner struct {
 }
 
 func startTeam(t *testing.T, settings scriptSettings) *team {
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	tm := &team{t: t, settings: settings, logs: shortdir.NewForLogs(t)}
 	events, err := os.Create(filepath.Join(tm.logs, "events.log"))
 	require.NoError(t, err)

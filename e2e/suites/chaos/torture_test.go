@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/history"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
@@ -31,8 +31,7 @@ func TestTorture(t *testing.T) {
 		return
 	}
 	seed, length := readSettings(t)
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	faults := planFaults(seed, length, os.Getenv("ONLY"))
 	require.NotEmpty(t, faults, "ONLY=%s names no fault, or FOR is too short for it", os.Getenv("ONLY"))
 	if testing.Verbose() || t.Failed() {
