@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -21,8 +22,7 @@ import (
 // authority refuses a sidecar whose budget does not fit its own.
 func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	t.Parallel()
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	dir, err := os.MkdirTemp("/tmp", "fy-") // short: a socket lies in it
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

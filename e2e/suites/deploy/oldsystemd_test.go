@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 // In systemd 239, @system-service has none of the system calls that Linux has added since 5.1. Without an error
@@ -24,8 +25,7 @@ func TestUnits_WorkUnderTheFilterOfSystemd239(t *testing.T) {
 	}
 	require.NotRegexp(t, errorNumber, readUnit(t, "devices.conf"), "the drop-in would replace the number")
 
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	const examples = "TestTheExampleConfigurationsWorkTogether"
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+examples+"$")
 	cmd.Env = append(os.Environ(), cluster.EnvBin+"="+bin)

@@ -5,35 +5,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
-
-// programs are built once for the test process.
-var programs = sync.OnceValues(func() (string, error) {
-	dir := ""
-	if os.Getenv(cluster.EnvBin) == "" {
-		var err error
-		dir, err = os.MkdirTemp("", "forgeyard-bin-")
-		if err != nil {
-			return "", err
-		}
-	}
-	return cluster.Programs(dir)
-})
 
 // runProgram runs one of the programs to its end and returns what it printed.
 func runProgram(t *testing.T, env []string, program string, args ...string) (string, error) {
 	t.Helper()
-	bin, err := programs()
-	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, program), args...)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(fixture.Programs(t), program), args...)
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 // image is the file system of the guest.
@@ -35,8 +35,7 @@ func buildImage(t *testing.T) (kernel, initramfs string) {
 	for _, name := range []string{"bash", "busybox", "curl", "dnsmasq", "ip", "setpriv", "ssh", "timeout"} {
 		im.addProgram(findProgram(t, name))
 	}
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	for _, name := range []string{"forgeyard", "forgeyard-authority", "forgeyard-sidecar", "forgeyard-supervisor"} {
 		im.addProgram(filepath.Join(bin, name))
 	}
