@@ -13,12 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // Enter runs the test again in a process with its own namespaces, and reports whether this is that
-// process. programs returns the folder of the built programs. It needs root, which CI must have.
-func Enter(t *testing.T, programs func() (string, error)) bool {
+// process. It needs root, which CI must have.
+func Enter(t *testing.T) bool {
 	t.Helper()
 	const mark = "FORGEYARD_OWN_NETWORK"
 	if os.Getenv(mark) != "" {
@@ -27,8 +28,7 @@ func Enter(t *testing.T, programs func() (string, error)) bool {
 		return true
 	}
 	exectest.NeedRoot(t, "for network namespaces")
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=30m")
 	cmd.Env = append(os.Environ(), mark+"=1", cluster.EnvBin+"="+bin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -48,7 +49,8 @@ type confinedStack struct {
 
 func newConfinedStack(t *testing.T) *confinedStack {
 	s := newSite(t)
-	c := &confinedStack{site: s, forgeyard: exectest.CopyForAll(t, filepath.Join(os.Getenv(cluster.EnvBin), "forgeyard"), 0o755)}
+	stack := fixture.NewIn(t, s.dir)
+	c := &confinedStack{site: s, forgeyard: exectest.CopyForAll(t, stack.Forgeyard(), 0o755)}
 	serve := func(name string, server http.Handler, secure bool) *recorder {
 		rec := s.recordOn(net.IPv4(127, 0, 0, 1), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			c.logged.Add(1)
@@ -60,14 +62,12 @@ func newConfinedStack(t *testing.T) *confinedStack {
 	plans := serve("PLANS", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "deployed\n") }), false)
 	git, api := serve("GIT", startGitBackend(s), false), serve("CLUSTER", startAPIServer(s), true)
 
-	opts, public := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: s.dir}, t.TempDir()
-	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: map[string]any{
+	public := t.TempDir()
+	stack.StartAuthority(cluster.Serving{Policy: map[string]any{
 		"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "no way around the sidecar", "confine": "required"}},
 	}, Timing: map[string]any{"lock_delay": "3s"}})
-	require.NoError(t, err)
-	t.Cleanup(func() { authority.Kill() })
 	ca, socket := filepath.Join(public, "ca.pem"), filepath.Join(public, "s")
-	sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{Node: "runner-1", Session: patient, More: map[string]any{
+	stack.StartSidecar(cluster.SidecarConfig{Node: "runner-1", Session: patient, More: map[string]any{
 		"local": map[string]any{"socket": socket}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca},
 		"providers": []any{
 			map[string]any{"name": "plans", "url": plans.url},
@@ -75,8 +75,6 @@ func newConfinedStack(t *testing.T) *confinedStack {
 			map[string]any{"name": "cluster", "url": api.url, "profile": "kubernetes", "ca_file": api.caFile, "intercept": true},
 		},
 	}})
-	require.NoError(t, err)
-	t.Cleanup(func() { sidecar.Kill() })
 	exectest.Open(t, public, 0o755)
 	require.NoError(t, os.Chmod(socket, 0o666))
 	kubectl, err := exec.LookPath("kubectl")

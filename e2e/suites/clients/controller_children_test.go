@@ -142,7 +142,7 @@ func TestController_RecoversOnlyIfItsWorkIsNotOutdated(t *testing.T) {
 	requirePrograms(t, false, "kubectl", "kube-apiserver", "etcd")
 	k := newControlPlane(t)
 	_, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: patient}, k.tokenFile)
-	k.site.setenv("FORGEYARD_CONFIG=" + k.authority.OperatorConfig)
+	k.site.setenv("FORGEYARD_CONFIG=" + k.stack.Authority.OperatorConfig)
 	controller := k.startLibraryController("deploy-and-recover", "one", "KUBECONFIG="+filepath.Join(dir, "kubeconfig"), "DEPLOY=kubectl create configmap plan-$$")
 	tokens := map[string]bool{}
 	countTokens := func() int {

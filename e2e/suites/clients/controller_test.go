@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/promise"
 )
@@ -97,7 +98,7 @@ func TestAControllerWithInClusterSettingsLeadsUntilTheAuthorityStops(t *testing.
 	k.waitUntil(controller, "the pods are not created", func() bool { return k.created.Load() == 3 })
 	k.requireLeaderShown("node-1")
 
-	require.NoError(t, k.authority.Kill())
+	require.NoError(t, k.stack.Authority.Kill())
 	stopped := time.Now()
 	k.awaitLeadershipLost(controller)
 	t.Logf("the leader exited %s after the authority", time.Since(stopped).Round(time.Second))
@@ -114,7 +115,7 @@ func TestController_OutlastsAnOutageAndARestartOfItsSidecar(t *testing.T) {
 	k.waitUntil(controller, "the pod is not created", func() bool { return k.created.Load() == 1 })
 
 	// client-go renews every 2 s. Ten renewals outlast the hard deadline, and its own renew deadline.
-	require.NoError(t, k.authority.Kill())
+	require.NoError(t, k.stack.Authority.Kill())
 	k.awaitRenewals(controller, 10)
 	k.kubectl("scale replicaset web --replicas 3")
 	k.awaitRenewals(controller, 2)
@@ -125,7 +126,7 @@ func TestController_OutlastsAnOutageAndARestartOfItsSidecar(t *testing.T) {
 		promise.Kept(t, errors.New("a pod was created under a hold that is not confirmed"))
 	}
 
-	require.NoError(t, k.authority.Restart(t.Context()))
+	require.NoError(t, k.stack.Authority.Restart(t.Context()))
 	k.waitUntil(controller, "the same process creates no pods", func() bool { return k.created.Load() >= 3 })
 	k.requireLeaderShown("node-1")
 }
@@ -185,10 +186,10 @@ type controlPlane struct {
 	front                 *recorder
 	kubeconfig, tokenFile string // without a sidecar
 	created               atomic.Int64
-	authority             *cluster.Authority // nil without a sidecar
-	providers             []any              // of each sidecar, beside the API server
-	listen, proxyListen   string             // of the last sidecar
-	lease                 string             // its name in kube-system; empty: shop
+	stack                 *fixture.Stack // nil without a sidecar
+	providers             []any          // of each sidecar, beside the API server
+	listen, proxyListen   string         // of the last sidecar
+	lease                 string         // its name in kube-system; empty: shop
 }
 
 func newControlPlane(t *testing.T, apiServerFlags ...string) *controlPlane {
@@ -217,12 +218,9 @@ func (k *controlPlane) kubectl(args string) string {
 
 // startSidecar returns the directory with the files for a controller.
 func (k *controlPlane) startSidecar(c cluster.SidecarConfig, tokenFile string) (*cluster.Sidecar, string) {
-	t, opts := k.site.t, cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: k.site.dir}
-	if k.authority == nil {
-		var err error
-		k.authority, err = cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
-		require.NoError(t, err)
-		t.Cleanup(func() { k.authority.Kill() })
+	if k.stack == nil {
+		k.stack = fixture.NewIn(k.site.t, k.site.dir)
+		k.stack.StartAuthority(cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
 	}
 	dir := filepath.Join(k.site.dir, c.Node+"-files")
 	k.listen, k.proxyListen = randomLoopbackAddress(), randomLoopbackAddress()
@@ -233,10 +231,7 @@ func (k *controlPlane) startSidecar(c cluster.SidecarConfig, tokenFile string) (
 		leader["proxy_listen"] = k.proxyListen
 		c.More["proxy"] = map[string]any{"listen": "127.0.0.1:0", "ca_file": k.interceptionCAFile(c.Node)}
 	}
-	sidecar, err := cluster.StartSidecar(t.Context(), opts, k.authority, c)
-	require.NoError(t, err)
-	t.Cleanup(func() { sidecar.Kill() })
-	return sidecar, dir
+	return k.stack.StartSidecar(c), dir
 }
 
 func (k *controlPlane) interceptionCAFile(node string) string {
@@ -283,7 +278,7 @@ func (k *controlPlane) runTakeover(round int, kubeconfigs []string, sidecar *clu
 	second := k.startController(fmt.Sprintf("second-%d", round), kubeconfigs[1])
 	k.waitUntil(second, "no takeover", func() bool { return strings.Contains(k.readLog(second), "successfully acquired lease") })
 	k.waitUntil(second, "the successor deletes no pods", func() bool { return k.kubectl("get pods -o name") == "" })
-	if k.authority != nil {
+	if k.stack != nil {
 		k.requireLeaderShown(strings.TrimSuffix(filepath.Base(filepath.Dir(kubeconfigs[1])), "-files"))
 	}
 
@@ -308,7 +303,7 @@ var refusedSync = regexp.MustCompile(`default/web.* failed with forgeyard: `)
 // requireLeaderShown compares the holder of the scope with that of the Lease.
 func (k *controlPlane) requireLeaderShown(node string) {
 	identity := k.kubectl("get --namespace kube-system lease/shop -o 'jsonpath={.spec.holderIdentity}'")
-	shown := k.site.runShell("forgeyard concurrency explain " + leaderScope + " -c " + k.authority.OperatorConfig)
+	shown := k.site.runShell("forgeyard concurrency explain " + leaderScope + " -c " + k.stack.Authority.OperatorConfig)
 	require.Regexp(k.site.t, "controller[: ]"+regexp.QuoteMeta(identity), shown)
 	require.Contains(k.site.t, shown, node)
 }

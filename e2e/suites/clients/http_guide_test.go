@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/archtest"
 )
@@ -59,16 +60,12 @@ func beginHTTPOutage(t *testing.T) *httpOutage {
 	requirePrograms(t, false, "curl", "jq")
 	o := &httpOutage{site: newSite(t)}
 	o.plans = o.startRecorder(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), false)
-	opts, session := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: o.dir}, defaultSession
+	session := defaultSession
 	session.Grace = 10 * time.Minute
-	var err error
-	o.authority, err = cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
-	require.NoError(t, err)
-	t.Cleanup(func() { o.authority.Kill() })
+	stack := fixture.NewIn(t, o.dir)
+	o.authority = stack.StartAuthority(cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
 	config := cluster.SidecarConfig{Node: "node-1", Session: session, Providers: []cluster.Provider{{Name: "plans", URL: o.plans.url}}}
-	o.sidecar, err = cluster.StartSidecar(t.Context(), opts, o.authority, config)
-	require.NoError(t, err)
-	t.Cleanup(func() { o.sidecar.Kill() })
+	o.sidecar = stack.StartSidecar(config)
 
 	blocks := readHTTPExamples()
 	apiFunction, _, _ := strings.Cut(blocks[0], "\n")
@@ -143,13 +140,9 @@ func TestHTTPGuide_AHoldOutlastsRestartsOfTheSidecar(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, false, "curl", "jq")
 	s := newSite(t)
-	opts := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: s.dir}
-	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
-	require.NoError(t, err)
-	t.Cleanup(func() { authority.Kill() })
-	sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{Node: "node-1", Session: cluster.LongSession()})
-	require.NoError(t, err)
-	t.Cleanup(func() { sidecar.Kill() })
+	stack := fixture.NewIn(t, s.dir)
+	stack.StartAuthority(cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
+	sidecar := stack.StartSidecar(cluster.SidecarConfig{Node: "node-1", Session: cluster.LongSession()})
 	s.setenv("FORGEYARD_SOCKET=" + sidecar.Socket)
 	script := s.startServer("sh", "-c", joinLines("cd work", readHTTPExamples()[2]))
 

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -25,31 +26,26 @@ var patient = cluster.Session{TTL: time.Minute, Interval: 2 * time.Second, Uncer
 
 // stack is an authority and a sidecar with one provider, named service.
 type stack struct {
-	site      *site
-	forgeyard string
-	authority *cluster.Authority
-	sidecar   *cluster.Sidecar
+	*fixture.Stack
+	site    *site
+	sidecar *cluster.Sidecar
 }
 
 // newStack has the policy reconcile: one unknown outcome closes the scope, and the next job fails.
 func newStack(s *site, provider map[string]any) *stack {
 	t := s.t
 	t.Helper()
-	opts := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: s.dir}
-	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: map[string]any{
+	base := fixture.NewIn(t, s.dir)
+	base.StartAuthority(cluster.Serving{Policy: map[string]any{
 		"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "clients", "on_unclean_end": "reconcile"}},
 	}, Timing: map[string]any{"lock_delay": "3s"}})
-	require.NoError(t, err)
-	t.Cleanup(func() { authority.Kill() })
 	ca := filepath.Join(s.dir, "sidecar-ca.pem")
-	sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{
+	sidecar := base.StartSidecar(cluster.SidecarConfig{
 		Node: "runner-1", Session: patient,
 		More: map[string]any{"providers": []any{provider}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { sidecar.Kill() })
 	s.setenv("SIDECAR_CA=" + ca)
-	return &stack{site: s, forgeyard: filepath.Join(opts.Bin, "forgeyard"), authority: authority, sidecar: sidecar}
+	return &stack{Stack: base, site: s, sidecar: sidecar}
 }
 
 // job is a `forgeyard run` that holds the scope, and runs its script when it is told to.
@@ -80,7 +76,7 @@ func (s *stack) startJob(t *testing.T, script string) *job {
 	require.NoError(t, out.SetReadDeadline(time.Now().Add(waitTimeout)))
 	logs := t.TempDir()
 	run, err := cluster.Start(cluster.Command{
-		Name: "run", Path: s.forgeyard, Dir: logs,
+		Name: "run", Path: s.Forgeyard(), Dir: logs,
 		Args: []string{"run", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", waitTimeout.String(), "--", "sh", "-c", twoPauses, "sh", script},
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout = s.site.work, s.site.env, theirIn, theirOut
@@ -100,9 +96,8 @@ func (s *stack) startJob(t *testing.T, script string) *job {
 func (j *job) revokeLease() {
 	j.t.Helper()
 	require.NoError(j.t, j.run.Pause())
-	out, err := exec.CommandContext(j.t.Context(), j.stack.forgeyard, "concurrency", "force-release", scope, "--epoch", j.epoch,
-		"--reason", "test", "--accept-unreconciled", "-c", j.stack.authority.OperatorConfig).CombinedOutput()
-	require.NoError(j.t, err, "%s", out)
+	code, out := j.stack.RunAsOperator("concurrency", "force-release", scope, "--epoch", j.epoch, "--reason", "test", "--accept-unreconciled")
+	require.Zero(j.t, code, out)
 	local := j.stack.sidecar.Local()
 	defer local.Close()
 	require.Eventually(j.t, func() bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
@@ -47,13 +48,10 @@ func newJoinBench(t *testing.T) *joinBench {
 		"nodes": []string{"deploy-*"}, "node_from_claims": "{kubernetes.io/pod/name}",
 	}
 	keys := filepath.Join(b.dir, "authority")
-	var err error
-	b.authority, err = cluster.ServeAuthority(t.Context(), cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: b.dir}, cluster.Serving{More: map[string]any{
+	b.authority = fixture.NewIn(t, b.dir).StartAuthority(cluster.Serving{More: map[string]any{
 		"join": []any{b.rule},
 		"tls":  map[string]any{"certificate": keys + "/server.pem", "key": keys + "/server-key.pem", "ca": keys + "/ca.pem", "node_ca_key": keys + "/ca-key.pem"},
 	}})
-	require.NoError(t, err)
-	t.Cleanup(func() { b.authority.Kill() })
 	b.setenv("FORGEYARD_CONFIG=" + b.authority.OperatorConfig)
 	return b
 }

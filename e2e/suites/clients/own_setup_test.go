@@ -14,16 +14,16 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 // project is an authority and two runners, configured by the files in deploy/jobs.
 type project struct {
 	*site
-	jobs      string // the folder deploy/jobs
-	authority *cluster.Authority
-	runners   [2]*cluster.Sidecar
-	fronts    map[string]*frontProxy // by the name of the provider
-	board     string                 // address
+	jobs    string // the folder deploy/jobs
+	runners [2]*cluster.Sidecar
+	fronts  map[string]*frontProxy // by the name of the provider
+	board   string                 // address
 }
 
 // newProject returns a project without servers. The test adds those that it needs, and calls startStack.
@@ -40,18 +40,13 @@ func newProject(t *testing.T, programs ...string) *project {
 func (p *project) startStack() {
 	t := p.t
 	t.Helper()
-	opts := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: p.dir}
-	var err error
-	p.authority, err = cluster.ServeAuthority(t.Context(), opts, cluster.Serving{More: p.readConfig("authority.yaml", nil)})
-	require.NoError(t, err)
-	t.Cleanup(func() { p.authority.Kill() })
-	p.setenv("FORGEYARD_CONFIG=" + p.authority.OperatorConfig)
+	stack := fixture.NewIn(t, p.dir)
+	stack.StartAuthority(cluster.Serving{More: p.readConfig("authority.yaml", nil)})
+	p.setenv("FORGEYARD_CONFIG=" + stack.Authority.OperatorConfig)
 	for i, name := range []string{"runner-1", "runner-2"} {
-		p.runners[i], err = cluster.StartSidecar(t.Context(), opts, p.authority, cluster.SidecarConfig{
+		p.runners[i] = stack.StartSidecar(cluster.SidecarConfig{
 			Node: name, Tenants: []string{"forgeyard"}, Session: patient, More: p.sidecarConfig(name),
 		})
-		require.NoError(t, err)
-		t.Cleanup(func() { p.runners[i].Kill() })
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/exectest"
@@ -52,7 +51,7 @@ func enterMachine(t *testing.T) *machine {
 	t.Helper()
 	requirePrograms(t, false, "ip", "nsenter", "setpriv", "useradd", "ssh", "scp", "/usr/sbin/sshd", "rsync", "git", "ansible-playbook", "psql",
 		"kubectl", "helm", "kube-apiserver", "etcd", "rclone", "minio", "tofu", "curl", "node")
-	if !ownnet.Enter(t, func() (string, error) { return os.Getenv(cluster.EnvBin), nil }) {
+	if !ownnet.Enter(t) {
 		return nil
 	}
 	m := &machine{site: newSite(t)}

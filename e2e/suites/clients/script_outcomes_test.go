@@ -3,7 +3,6 @@ package clients_test
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,23 +11,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // fleet is an authority with the guide's policy, under which every scope here is `reconcile`.
 type fleet struct {
-	options   cluster.Options
-	authority *cluster.Authority
+	*fixture.Stack
 }
 
 func (m *machine) startFleet() *fleet {
-	f := &fleet{options: cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: m.dir}}
+	f := &fleet{Stack: fixture.NewIn(m.t, m.dir)}
 	policy := guideConfiguration(m.t, "authority.yaml")["policy"].(map[string]any)
-	var err error
-	f.authority, err = cluster.ServeAuthority(m.t.Context(), f.options, cluster.Serving{Policy: policy, Timing: map[string]any{"lock_delay": "3s"}})
-	require.NoError(m.t, err)
-	m.t.Cleanup(func() { f.authority.Kill() })
-	m.setenv("FORGEYARD_CONFIG=" + f.authority.OperatorConfig)
+	f.StartAuthority(cluster.Serving{Policy: policy, Timing: map[string]any{"lock_delay": "3s"}})
+	m.setenv("FORGEYARD_CONFIG=" + f.Authority.OperatorConfig)
 	m.runShell(joinLines(
 		"install -D "+companyCA+" /etc/forgeyard/cluster-ca.pem",
 		"cp "+companyCA+" .kube/ca.pem",
@@ -42,11 +38,9 @@ func (f *fleet) startNode(m *machine, name string, session cluster.Session) *clu
 	keys := guideConfiguration(m.t, "sidecar.yaml")
 	ca := filepath.Join(m.dir, name+"-ca.pem")
 	keys["proxy"] = map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}
-	sidecar, err := cluster.StartSidecar(m.t.Context(), f.options, f.authority, cluster.SidecarConfig{
+	sidecar := f.Clone(m.t).StartSidecar(cluster.SidecarConfig{
 		Node: name, Session: session, Settle: time.Minute, More: keys,
 	})
-	require.NoError(m.t, err)
-	m.t.Cleanup(func() { sidecar.Kill() })
 	m.openSocket(sidecar.Socket)
 	m.runShell("cat " + ca + " >>.kube/ca.pem")
 	return sidecar

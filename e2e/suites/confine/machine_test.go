@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
@@ -76,13 +77,13 @@ func enterBareMachine(t *testing.T, programs []string) *machine {
 	for _, program := range append(programs, "ip", "setpriv", "useradd", "sudo", "dnsmasq", "sshd", "ssh", "psql", "curl", "python3") {
 		requireProgram(t, program)
 	}
-	if !ownnet.Enter(t, func() (string, error) { return cluster.Programs(t.TempDir()) }) {
+	if !ownnet.Enter(t) {
 		return nil
 	}
 	m := &machine{t: t, logs: t.TempDir()}
 	t.Cleanup(m.printLogsAfterFailure)
 	ownnet.CoverFolders(t, "etc", "home", "root", "srv", "usr", "var")
-	m.run("sh", "testdata/machine.sh", os.Getenv(cluster.EnvBin))
+	m.run("sh", "testdata/machine.sh", fixture.Programs(t))
 	m.startOnServers("dnsmasq", "started", "dnsmasq", "--keep-in-foreground", "--conf-file=/run/dnsmasq.conf")
 	m.startOnServers("sshd", "Server listening", "/usr/sbin/sshd", "-D", "-e", "-f", "/run/sshd.conf")
 	m.startOnServers("postgres", "ready to accept", "setpriv", "--reuid=postgres", "--pdeathsig=QUIT", "/run/postgres-server", "-D", "/run/postgres/data")

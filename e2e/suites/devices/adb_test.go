@@ -45,7 +45,7 @@ func requireProgram(t *testing.T, name string) string {
 func (l *lab) startServer(port int, path string, args ...string) {
 	l.t.Helper()
 	cmd := exec.Command(path, args...)
-	cmd.Env = []string{"HOME=" + l.opts.Dir, "TMPDIR=" + l.opts.Dir}
+	cmd.Env = []string{"HOME=" + l.Dir, "TMPDIR=" + l.Dir}
 	require.NoError(l.t, cmd.Start())
 	l.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	l.waitUntil(path+" listens", func() bool {
@@ -66,9 +66,9 @@ func startPhoneLab(t *testing.T, ser2net string) (*lab, []*cluster.Sidecar) {
 		fmt.Fprintf(&consoles, "connection: &board%d\n  accepter: tcp,127.0.0.1,%d\n  connector: serialdev,%s,115200n81,local\n  options: {kickolduser: true}\n", n, 4000+n, serveConsole(t, serial))
 	}
 	l := startLab(t, cluster.Serving{}, devices...)
-	config := filepath.Join(l.opts.Dir, "ser2net.yaml")
+	config := filepath.Join(l.Dir, "ser2net.yaml")
 	require.NoError(t, os.WriteFile(config, []byte(consoles.String()), 0o600))
-	l.startServer(4003, ser2net, "-n", "-u", "-c", config, "-P", filepath.Join(l.opts.Dir, "ser2net.pid"))
+	l.startServer(4003, ser2net, "-n", "-u", "-c", config, "-P", filepath.Join(l.Dir, "ser2net.pid"))
 	l.saveGuideScript("ui-tests.sh")
 	providers := []cluster.Provider{
 		{Name: "adb", URL: "tcp://127.0.0.1:{labels.adb_port}", Scopes: []string{"acme/device:*"}},
@@ -83,7 +83,7 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	t.Parallel()
 	requireProgram(t, "adb")
 	ser2net := requireProgram(t, "ser2net")
-	if !ownnet.Enter(t, programs) { // the consoles have fixed ports
+	if !ownnet.Enter(t) { // the consoles have fixed ports
 		return
 	}
 	l, nodes := startPhoneLab(t, ser2net)
@@ -115,7 +115,7 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	for _, node := range nodes {
 		pairs.Go(func() error {
 			for range 10 {
-				cmd := l.newCommand(node, "run", "--wait", "2m", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `test "$FORGEYARD_LABEL_SERIAL" != "${FORGEYARD_2_LABEL_SERIAL:?}"`)
+				cmd := l.JobCommand(node, "run", "--wait", "2m", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `test "$FORGEYARD_LABEL_SERIAL" != "${FORGEYARD_2_LABEL_SERIAL:?}"`)
 				if out, err := cmd.CombinedOutput(); err != nil {
 					return fmt.Errorf("%w: %s", err, out)
 				}
@@ -127,7 +127,7 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	l.awaitStates("free free free")
 	t.Log("2 nodes ran 10 jobs each that need 2 of the 3 phones, without a deadlock")
 
-	require.NoError(t, os.WriteFile(filepath.Join(l.opts.Dir, "broken-P8-2"), nil, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(l.Dir, "broken-P8-2"), nil, 0o600))
 	l.runForgeyard(nodes[0], 0, "run", "--any", "serial=P8-2", "--", "true")
 	l.awaitStates("free quarantined free")
 	served := map[string]int{}
@@ -138,7 +138,7 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	}
 	require.Equal(t, []string{"P8-1 P8-1 P8-1", "P8-3 P8-3 P8-3"}, slices.Sorted(maps.Keys(served)))
 	l.awaitStates("free quarantined free")
-	t.Logf("after a failed reset the other two served on: %v\n%s", served, l.runForgeyard(nil, 0, "devices"))
+	t.Logf("after a failed reset the other two served on: %v\n%s", served, l.MustRun("devices"))
 	require.Contains(t, l.runForgeyard(nodes[0], 118, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true"), "acme/device:rack-2 is quarantined")
 }
 
@@ -163,7 +163,7 @@ func readBlockOf(t *testing.T, guide, title string) string {
 
 func (l *lab) saveGuideScript(name string) {
 	l.t.Helper()
-	require.NoError(l.t, os.WriteFile(filepath.Join(l.opts.Dir, name), []byte(readGuideBlock(l.t, name)), 0o600))
+	require.NoError(l.t, os.WriteFile(filepath.Join(l.Dir, name), []byte(readGuideBlock(l.t, name)), 0o600))
 }
 
 // startGuideLab has two phones at the port of the guide. adb would take the first for an emulator.
@@ -181,18 +181,17 @@ func startGuideLab(t *testing.T) *lab {
 	return l
 }
 
-// startGuideNode starts a sidecar with the hook of the guide. The phone that the hook reaches is noted as reset.
-func (l *lab) startGuideNode(opts cluster.Options) *cluster.Sidecar {
+// startGuideNode starts the sidecar in bin with the hook of the guide. The phone that the hook reaches is noted as reset.
+func (l *lab) startGuideNode(bin string) *cluster.Sidecar {
 	l.t.Helper()
 	const hook = `cd "$0" && HOME=$0 TMPDIR=$0 sh reset-device.sh >"$FORGEYARD_LABEL_SERIAL" && tail -n 1 "$FORGEYARD_LABEL_SERIAL" >>resets`
-	node, err := cluster.StartSidecar(l.t.Context(), opts, l.authority, cluster.SidecarConfig{
+	host := l.Clone(l.t)
+	host.Bin = bin
+	return host.StartSidecar(cluster.SidecarConfig{
 		Node: "lab-1", Session: cluster.LongSession(),
 		Providers: []cluster.Provider{{Name: "adb", URL: "tcp://{labels.host}:5555", Scopes: []string{"acme/device:*"}}},
-		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{"/bin/sh", "-c", hook, l.opts.Dir}}},
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{"/bin/sh", "-c", hook, l.Dir}}},
 	})
-	require.NoError(l.t, err)
-	l.t.Cleanup(func() { _ = node.Kill() })
-	return node
 }
 
 // countADBServers counts the private servers in the network namespace of the test.
@@ -233,11 +232,11 @@ func (j *job) listPhones() string {
 func TestTheADBRecipeShowsEachJobOnlyItsOwnPhone(t *testing.T) {
 	t.Parallel()
 	requireProgram(t, "adb")
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	l := startGuideLab(t)
-	node := l.startGuideNode(l.opts)
+	node := l.startGuideNode(l.Bin)
 	first, second := l.startJob(node, adbJob, "--any", "serial=P8-1"), l.startJob(node, adbJob, "--any", "serial=P8-2")
 	require.Equal(t, "P8-1", first.nextLine())
 	require.Equal(t, "P8-2", second.nextLine())

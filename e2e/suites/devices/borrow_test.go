@@ -45,20 +45,20 @@ func writeFile(t *testing.T, path, text string) string {
 
 // startLabHost starts a sidecar of the user ci, and sshd. Its mounts end with the namespace of the test.
 func (l *lab) startLabHost(sshd string) *cluster.Sidecar {
-	t, dir := l.t, l.opts.Dir
+	t, dir := l.t, l.Dir
 	t.Helper()
 	require.NoError(t, unix.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755"))
 	require.NoError(t, os.Mkdir("/run/sshd", 0o755))
 	require.NoError(t, unix.Mount(writeFile(t, "/run/passwd", fmt.Sprintf(hostUsers, dir)), "/etc/passwd", "", unix.MS_BIND, ""))
 	require.NoError(t, os.Mkdir(dir+"/bin", 0o755))
 	for _, name := range []string{"forgeyard", "forgeyard-sidecar"} { // ci may not reach the folder of the build
-		out, err := exec.Command("install", filepath.Join(l.opts.Bin, name), dir+"/bin").CombinedOutput()
+		out, err := exec.Command("install", filepath.Join(l.Bin, name), dir+"/bin").CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
 	createSSHKeys(t)
 	l.startServer(22, sshd, "-D", "-f", writeFile(t, "/run/sshd_config", fmt.Sprintf(hostSSHD, dir)))
 	writeFile(t, "/run/forgeyard-sidecar", fmt.Sprintf(sidecarAsCI, dir))
-	return l.startGuideNode(cluster.Options{Bin: "/run", Dir: dir})
+	return l.startGuideNode("/run")
 }
 
 func createSSHKeys(t *testing.T) {
@@ -121,7 +121,7 @@ func TestAnEngineerBorrowsABoardOverSSHBesideAJob(t *testing.T) {
 	t.Parallel()
 	requireProgram(t, "adb")
 	sshd := requireProgram(t, "sshd")
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	l := startGuideLab(t)
@@ -132,7 +132,7 @@ func TestAnEngineerBorrowsABoardOverSSHBesideAJob(t *testing.T) {
 
 	address := desk.runScript(readGuideBlock(t, "Wait for a board") + `echo "$FORGEYARD_ADDR_ADB"`)
 	desk.env = append(desk.env, "FORGEYARD_ADDR_ADB="+address)
-	require.Contains(t, l.runForgeyard(nil, 0, "devices"), "desk-kim")
+	require.Contains(t, l.MustRun("devices"), "desk-kim")
 	require.Equal(t, address, desk.runScript(readGuideBlock(t, "Wait for a board")+`echo "$FORGEYARD_ADDR_ADB"`), "a repeat extends the loan")
 	waiting := l.startJob(node, printSerial, "--any", "model=pixel8")
 	waiting.awaitQueued()

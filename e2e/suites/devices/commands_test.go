@@ -40,7 +40,7 @@ func TestAReloadServesAWaitingJobWithANewDevice(t *testing.T) {
 	require.Contains(t, l.runForgeyard(node, 113, "run", "--any", "model=pixel8", "--", "true"), "no device with model=pixel8 is free")
 	second := l.startJob(node, `echo "$FORGEYARD_SCOPE"`, "--any", "model=pixel8")
 	second.awaitQueued()
-	require.NoError(t, l.authority.Reconfigure("devices", []any{phoneEntry(1), phoneEntry(2)}))
+	require.NoError(t, l.Authority.Reconfigure("devices", []any{phoneEntry(1), phoneEntry(2)}))
 	require.Equal(t, "acme/device:rack-2", second.nextLine())
 	first.finish()
 	second.finish()
@@ -52,10 +52,10 @@ func TestAJobTakesItsDeviceOffline(t *testing.T) {
 	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
 	l.runForgeyard(node, 0, "run", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `forgeyard offline --scope "$FORGEYARD_2_SCOPE" --reason "no screen"`)
 	l.awaitStates("free drained")
-	require.Regexp(t, `rack-2 +model=pixel8,serial=P8-2 +drained .*no screen`, l.runForgeyard(nil, 0, "devices"))
+	require.Regexp(t, `rack-2 +model=pixel8,serial=P8-2 +drained .*no screen`, l.MustRun("devices"))
 	require.Contains(t, l.runForgeyard(node, 117, "run", "--any", "serial=P8-2", "--", "true"), "no screen")
 	require.Contains(t, l.runForgeyard(node, 117, "run", "--scope", "acme/environment:prod", "--", "forgeyard", "offline", "--reason", "no"), "must be a device")
-	l.runForgeyard(nil, 0, "concurrency", "undrain", "acme/device:rack-2", "--reason", "new screen")
+	l.MustRun("concurrency", "undrain", "acme/device:rack-2", "--reason", "new screen")
 	l.runForgeyard(node, 0, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true")
 }
 
@@ -77,7 +77,7 @@ func (l *lab) useAndEndKeptDevice(t *testing.T, node *cluster.Sidecar, out strin
 		found := regexp.MustCompile(`to ` + what + ` it: (.*)`).FindStringSubmatch(out)
 		require.NotNil(t, found, out)
 		cmd := exec.Command("sh", "-c", regexp.MustCompile("COMMAND$").ReplaceAllString(found[1], "printenv FORGEYARD_LABEL_SERIAL"))
-		cmd.Env = l.newCommand(node).Env
+		cmd.Env = l.JobCommand(node).Env
 		text, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", text)
 		return string(text)
@@ -116,7 +116,7 @@ func TestAnAcquiredDeviceKeepsItsLabelsThroughARestart(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, cluster.Serving{}, phoneEntry(1, "note", "it's new"), phoneEntry(2))
 	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
-	variables, err := l.newCommand(node, "acquire", "--any", "model=pixel8", "--for", "1h").Output()
+	variables, err := l.JobCommand(node, "acquire", "--any", "model=pixel8", "--for", "1h").Output()
 	require.NoError(t, err)
 	require.NoError(t, node.Stop())
 	require.NoError(t, node.Restart(t.Context()))
@@ -126,7 +126,7 @@ forgeyard run --scope "$FORGEYARD_SCOPE" -- printenv FORGEYARD_LABEL_SERIAL
 forgeyard run --any model=pixel8 -- sh -c 'echo "$FORGEYARD_LABEL_SERIAL ${FORGEYARD_LABEL_NOTE-none}"'
 forgeyard offline --reason "no screen"
 forgeyard release`)
-	steps.Env = l.newCommand(node).Env
+	steps.Env = l.JobCommand(node).Env
 	out, err := steps.Output()
 	require.NoError(t, err)
 	require.Equal(t, "it's new\nP8-1\nP8-2 none\n", string(out))

@@ -28,9 +28,7 @@ func TestAnyOf500DevicesCostsAtMostThreeTimesANamedOne(t *testing.T) {
 				devices = append(devices, phoneEntry(n))
 			}
 			l := startLab(t, serving, devices...)
-			node, err := cluster.StartSidecar(t.Context(), l.opts, l.authority, cluster.SidecarConfig{Node: "lab-1", Session: cluster.LongSession()})
-			require.NoError(t, err)
-			t.Cleanup(func() { _ = node.Kill() })
+			node := l.StartSidecar(cluster.SidecarConfig{Node: "lab-1", Session: cluster.LongSession()})
 			c, err := client.Dial(node.Socket)
 			require.NoError(t, err)
 			defer c.Close()

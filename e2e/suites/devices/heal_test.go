@@ -16,22 +16,19 @@ import (
 func (l *lab) startHealingNode(name string) *cluster.Sidecar {
 	l.t.Helper()
 	const script = `cd "$0"; if test -e unplugged; then echo failed >>resets; exit 1; fi; rm -f dirty; echo "$FORGEYARD_LABEL_SERIAL" >>resets`
-	node, err := cluster.StartSidecar(l.t.Context(), l.opts, l.authority, cluster.SidecarConfig{
+	return l.StartSidecar(cluster.SidecarConfig{
 		Node: name, Session: cluster.LongSession(),
 		Cleaning: []cluster.Cleaning{{
-			Match: "acme/device:*", Command: []string{"/bin/sh", "-c", script, l.opts.Dir}, Timeout: waitTimeout, Every: 10 * time.Second,
+			Match: "acme/device:*", Command: []string{"/bin/sh", "-c", script, l.Dir}, Timeout: waitTimeout, Every: 10 * time.Second,
 		}},
 	})
-	require.NoError(l.t, err)
-	l.t.Cleanup(func() { _ = node.Kill() })
-	return node
 }
 
 func (l *lab) unplug() {
-	require.NoError(l.t, os.WriteFile(filepath.Join(l.opts.Dir, "unplugged"), nil, 0o600))
+	require.NoError(l.t, os.WriteFile(filepath.Join(l.Dir, "unplugged"), nil, 0o600))
 }
 
-func (l *lab) replug() { require.NoError(l.t, os.Remove(filepath.Join(l.opts.Dir, "unplugged"))) }
+func (l *lab) replug() { require.NoError(l.t, os.Remove(filepath.Join(l.Dir, "unplugged"))) }
 
 func (l *lab) awaitLastReset(result string) {
 	l.t.Helper()
@@ -86,14 +83,14 @@ func TestHealing_ARefusedJobIsToldOfTheResetAndThenOfTheDrain(t *testing.T) {
 	l.unplug()
 	node := l.startHealingNode("lab")
 	l.waitUntil("a reset has failed", func() bool {
-		out, _ := l.newCommand(nil, "devices").Output()
+		out, _ := l.OperatorCommand("devices").Output()
 		return strings.Contains(string(out), "its reset has failed")
 	})
 	byName, byLabel := []string{"run", "--scope", "acme/device:rack-1", "--", "true"}, []string{"run", "--any", "model=pixel8", "--", "true"}
 	require.Contains(t, l.runForgeyard(node, 113, byName...), "it is reset first: the reset hook on node lab failed")
 	require.Contains(t, l.runForgeyard(node, 113, byLabel...), "acme/device:rack-1 is reset first: the reset hook on node lab failed")
 
-	l.runForgeyard(nil, 0, "concurrency", "drain", "acme/device:rack-1", "--cause", "maintenance", "--reason", "new cable")
+	l.MustRun("concurrency", "drain", "acme/device:rack-1", "--cause", "maintenance", "--reason", "new cable")
 	for _, args := range [][]string{byName, byLabel} {
 		refusal := l.runForgeyard(node, 117, args...)
 		require.Contains(t, refusal, "new cable")
@@ -107,9 +104,7 @@ func TestPool_TellsAJobOfTheResetThatItWaitsFor(t *testing.T) {
 	rule := map[string]any{"match": pool, "why": "three emulators", "requirement": "capacity", "capacity": 3}
 	l := startLab(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{rule}}}, phoneEntry(1))
 	l.runForgeyard(l.startNode(cluster.SidecarConfig{Node: "lab"}), 0, "run", "--any", "model=pixel8", "--wait", "1m", "--", "true")
-	node, err := cluster.StartSidecar(t.Context(), l.opts, l.authority, cluster.SidecarConfig{Node: "no-hook", Session: cluster.LongSession()})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = node.Kill() })
+	node := l.StartSidecar(cluster.SidecarConfig{Node: "no-hook", Session: cluster.LongSession()})
 	holder := l.startJob(node, "echo started", "--scope", pool)
 	require.Equal(t, "started", holder.nextLine())
 	l.runForgeyard(node, 0, "run", "--scope", pool, "--", "true")
@@ -117,7 +112,7 @@ func TestPool_TellsAJobOfTheResetThatItWaitsFor(t *testing.T) {
 	require.Regexp(t, "it is reset first: .*no reset begins while run:", l.runForgeyard(node, 113, "run", "--scope", pool, "--", "true"))
 	waiting := l.startJob(node, "echo started", "--scope", pool)
 	require.Contains(t, waiting.awaitQueued(), "it waits for its reset")
-	require.NotContains(t, l.runForgeyard(nil, 0, "concurrency", "evidence", pool), "unclean")
+	require.NotContains(t, l.MustRun("concurrency", "evidence", pool), "unclean")
 	holder.finish()
 	require.Equal(t, "started", waiting.nextLine())
 	waiting.finish()

@@ -29,7 +29,7 @@ func startBorrower(t *testing.T) borrower {
 }
 
 func (b borrower) newAcquire(flags string) *exec.Cmd {
-	cmd := b.newCommand(b.node, slices.Concat([]string{"acquire", "--format", "json"}, strings.Fields(flags))...)
+	cmd := b.JobCommand(b.node, slices.Concat([]string{"acquire", "--format", "json"}, strings.Fields(flags))...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: b.isRemote}
 	cmd.Env = append(cmd.Env, b.env...)
 	return cmd
@@ -52,7 +52,7 @@ var plannedEnd = regexp.MustCompile(`"planned_end":\s*"([^"]+)"`)
 
 func (b borrower) awaitPlannedEnd(in time.Duration) {
 	b.waitUntil("the planned end is in "+in.String(), func() bool {
-		found := plannedEnd.FindStringSubmatch(b.runForgeyard(nil, 0, "leases", "-o", "json"))
+		found := plannedEnd.FindStringSubmatch(b.MustRun("leases", "-o", "json"))
 		if found == nil {
 			return false
 		}
@@ -77,9 +77,9 @@ func TestLoan_IsShownAndExtendedByTheSameCommand(t *testing.T) {
 			first := b.acquire(asks + asAnn + " --for 1h")
 			require.NotEmpty(t, first)
 			b.awaitPlannedEnd(time.Hour)
-			require.Contains(t, b.runForgeyard(nil, 0, "devices"), "run:desk-ann until ")
-			require.Contains(t, b.runForgeyard(nil, 0, "leases"), "UNTIL")
-			require.Contains(t, b.runForgeyard(nil, 0, "explain", first["FORGEYARD_SCOPE"]), "unless its holder extends it")
+			require.Contains(t, b.MustRun("devices"), "run:desk-ann until ")
+			require.Contains(t, b.MustRun("leases"), "UNTIL")
+			require.Contains(t, b.MustRun("explain", first["FORGEYARD_SCOPE"]), "unless its holder extends it")
 
 			require.Equal(t, first, b.acquire(asks+asAnn+" --for 3h"))
 			b.awaitPlannedEnd(3 * time.Hour)
@@ -119,7 +119,7 @@ func TestLoan_IsTheWholeCommandOfItsShell(t *testing.T) {
 	b := startBorrower(t)
 	runRemotely := func(line string) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
-		cmd.Env, cmd.SysProcAttr = b.newCommand(b.node).Env, &syscall.SysProcAttr{Setsid: true}
+		cmd.Env, cmd.SysProcAttr = b.JobCommand(b.node).Env, &syscall.SysProcAttr{Setsid: true}
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
@@ -139,7 +139,7 @@ func TestLoan_IsNotRepeatedAfterItHasLostADevice(t *testing.T) {
 			b := startBorrower(t)
 			const both = "--any model=pixel8 --any model=pixel8 --for 1h" + asAnn
 			loan := b.acquire(both)
-			b.runForgeyard(nil, 0, "force-release", loan[prefix+"SCOPE"], "--epoch", loan[prefix+"EPOCH"], "--reason", "needed")
+			b.MustRun("force-release", loan[prefix+"SCOPE"], "--epoch", loan[prefix+"EPOCH"], "--reason", "needed")
 			b.waitUntil("one device is free", func() bool { return strings.Contains(b.deviceStates(), "free") })
 
 			out, err := b.newAcquire(both).CombinedOutput()
@@ -159,7 +159,7 @@ func TestLoan_IsNotRepeatedWhileItWaits(t *testing.T) {
 	const borrow = "--any model=pixel8 --for 1h" + asAnn
 	first := b.newAcquire(borrow)
 	require.NoError(t, first.Start())
-	b.waitUntil("the loan waits", func() bool { return strings.Contains(b.runForgeyard(nil, 0, "waiters"), "desk-ann") })
+	b.waitUntil("the loan waits", func() bool { return strings.Contains(b.MustRun("waiters"), "desk-ann") })
 
 	out, err := b.newAcquire(borrow).CombinedOutput()
 	require.Error(t, err)
@@ -181,6 +181,6 @@ func TestLoan_HistorySaysThatItsTimeWasOver(t *testing.T) {
 	b := startBorrower(t)
 	require.NotEmpty(t, b.acquire("--any model=pixel8 --for 1ms"+asAnn))
 	b.waitUntil("the loan has ended", func() bool {
-		return strings.Contains(b.runForgeyard(nil, 0, "leases", "--ended"), "time-over")
+		return strings.Contains(b.MustRun("leases", "--ended"), "time-over")
 	})
 }

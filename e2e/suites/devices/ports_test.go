@@ -113,9 +113,10 @@ func (l *portLab) dropRoot() {
 [ "$(id -u)" = 0 ] || exec %[1]s "$@"
 chown -R 65534:65534 %[2]s 2>/dev/null
 exec setpriv --reuid=65534 --regid=65534 --clear-groups --pdeathsig=keep %[1]s "$@"
-`, exectest.CopyForAll(l.t, filepath.Join(l.opts.Bin, name), 0o755), l.opts.Dir))
+`, exectest.CopyForAll(l.t, filepath.Join(l.Bin, name), 0o755), l.Dir))
 	}
-	l.opts.Bin = wrappers
+	l.Bin = wrappers
+	l.Env = append(l.Env, "PATH="+wrappers+":"+os.Getenv("PATH"))
 }
 
 // formatPrelude defines `send FILE TEXT`, which prints whether it could open the file.
@@ -126,7 +127,7 @@ func (l *portLab) formatPrelude() string {
 // runSteps runs a script outside any run, as the user of the sidecar, and returns its output.
 func (l *portLab) runSteps(on *cluster.Sidecar, script string) string {
 	l.t.Helper()
-	cmd := l.newCommand(on)
+	cmd := l.JobCommand(on)
 	cmd.Path, cmd.Args = "/bin/bash", []string{"bash", "-ec", l.formatPrelude() + script}
 	socket, err := os.Stat(on.Socket)
 	require.NoError(l.t, err)
@@ -233,7 +234,7 @@ func TestPorts_RunningJobFollowsTheInventory(t *testing.T) {
 	j := l.startJob(node, l.formatPrelude()+"send tty5 unlisted; read; send tty5 foreign", "--confine", "--scope", "acme/device:rack-1")
 	j.requireLines("sent")
 
-	require.NoError(t, l.authority.Reconfigure("devices", append(l.devices, phoneEntry(5, "tty", added.link))))
+	require.NoError(t, l.Authority.Reconfigure("devices", append(l.devices, phoneEntry(5, "tty", added.link))))
 	l.awaitStates("held free free free free")
 	next := l.startJob(node, l.formatPrelude()+"send tty5 holder-5", "--scope", "acme/device:rack-5")
 	next.requireLines("sent")
@@ -282,7 +283,7 @@ func TestPorts_FormerHolderSendsNothingToTheNextJob(t *testing.T) {
 
 				epoch := strings.Fields(l.runSteps(node, leaveTool("")+"echo $FORGEYARD_EPOCH"))[1]
 				l.boards[1].readUntil("stale")
-				l.runForgeyard(nil, 0, "force-release", "acme/device:rack-1", "--epoch", epoch, "--reason", "forgotten")
+				l.MustRun("force-release", "acme/device:rack-1", "--epoch", epoch, "--reason", "forgotten")
 				l.requireNextJobAlone(l.startNextJob(otherNode))
 			})
 		})
@@ -296,11 +297,11 @@ func TestPorts_UnprovenProcessIsNamedAndAwaited(t *testing.T) {
 		pid, err := strconv.Atoi(l.runSteps(node, leaveTool("env -i")+"forgeyard release"))
 		require.NoError(t, err)
 		named := fmt.Sprintf("sh (%d) on %s", pid, l.boards[1].link)
-		l.awaitOutput(nil, "Its job has finished, but it waits for the end of "+named, "explain", "acme/device:rack-1")
-		l.awaitOutput(nil, "it waits for the end of "+named, "devices")
+		l.awaitOutput("Its job has finished, but it waits for the end of "+named, "explain", "acme/device:rack-1")
+		l.awaitOutput("it waits for the end of "+named, "devices")
 		require.NoError(t, node.Kill())
 		require.NoError(t, node.Restart(t.Context()))
-		l.awaitOutput(node, "waits for the end of "+named, "sidecar", "status", "-o", "json")
+		l.awaitOutput("waits for the end of "+named, "sidecar", "status", "--socket", node.Socket, "-o", "json")
 		next := l.startNextJob(node)
 		next.awaitQueued()
 		require.Empty(t, l.readResets())
@@ -311,20 +312,18 @@ func TestPorts_UnprovenProcessIsNamedAndAwaited(t *testing.T) {
 }
 
 // awaitOutput repeats a command until it prints a text.
-func (l *portLab) awaitOutput(on *cluster.Sidecar, text string, args ...string) {
+func (l *portLab) awaitOutput(text string, args ...string) {
 	l.t.Helper()
 	l.waitUntil(fmt.Sprint(args, " prints ", text), func() bool {
-		out, _ := l.newCommand(on, args...).CombinedOutput() // it fails while the sidecar starts
-		return strings.Contains(string(out), text)
+		_, out := l.RunAsOperator(args...) // it fails while the sidecar starts
+		return strings.Contains(out, text)
 	})
 }
 
 func TestPorts_ClientThatKeepsThePortIsAwaited(t *testing.T) {
 	t.Parallel()
 	l := startPortLab(t, nil)
-	node, err := cluster.StartSidecar(t.Context(), l.opts, l.authority, cluster.SidecarConfig{Node: "lab", Session: cluster.LongSession()})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = node.Kill() })
+	node := l.StartSidecar(cluster.SidecarConfig{Node: "lab", Session: cluster.LongSession()})
 	c, err := client.Dial(node.Socket)
 	require.NoError(t, err)
 	defer c.Close()
@@ -336,7 +335,7 @@ func TestPorts_ClientThatKeepsThePortIsAwaited(t *testing.T) {
 	_, err = hold.Release(t.Context())
 	require.NoError(t, err, "the caller does not wait for itself")
 	named := fmt.Sprintf("(%d) on %s", os.Getpid(), l.boards[1].link)
-	l.awaitOutput(nil, named, "explain", device.String())
+	l.awaitOutput(named, "explain", device.String())
 	require.Contains(t, poll.ReadText(node.Log), named)
 	require.NoError(t, l.boards[1].line.Close())
 	l.awaitStates("free free free free")
@@ -348,7 +347,7 @@ func TestDevices_ShowAMissingPortAndFailedJobs(t *testing.T) {
 	board.plugIn()
 	l := startLab(t, cluster.Serving{}, phoneEntry(1, "tty", board.link))
 	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
-	isShown := func(text string) bool { return strings.Contains(l.runForgeyard(nil, 0, "devices"), text) }
+	isShown := func(text string) bool { return strings.Contains(l.MustRun("devices"), text) }
 	note := "its port " + board.link + " is missing"
 	require.False(t, isShown(note))
 

@@ -188,15 +188,15 @@ func TestRemoteLab_GrantsNoBoardOfADeadHostUntilItIsBack(t *testing.T) {
 
 func (l *remoteLab) awaitReason(text string) {
 	l.t.Helper()
-	l.waitUntil(text, func() bool { return strings.Contains(l.runForgeyard(nil, 0, "devices"), text) })
+	l.waitUntil(text, func() bool { return strings.Contains(l.MustRun("devices"), text) })
 }
 
 // openLaptopTo starts sshd on a runner, where the user ci is the user of the sidecar.
 func (l *remoteLab) openLaptopTo(runner string) *laptop {
 	createSSHKeys(l.t)
-	dir := l.opts.Dir
+	dir := l.Dir
 	writeFile(l.t, "/etc/passwd", strings.ReplaceAll(fmt.Sprintf(hostUsers, dir), ":4322", ":0"))
-	toRunner := strings.NewReplacer("127.0.0.1", runner, "lab-1", runner, dir+"/bin", l.opts.Bin)
+	toRunner := strings.NewReplacer("127.0.0.1", runner, "lab-1", runner, dir+"/bin", l.Bin)
 	config := writeFile(l.t, "/run/sshd_config", toRunner.Replace(fmt.Sprintf(hostSSHD, dir)))
 	l.startService(runner, "22", "exec "+requireProgram(l.t, "sshd")+" -D -f "+config)
 	writeFile(l.t, "/run/bin/ssh", toRunner.Replace(laptopSSH))

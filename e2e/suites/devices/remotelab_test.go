@@ -63,7 +63,7 @@ func startRemoteLab(t *testing.T) *remoteLab {
 	for _, program := range []string{"ser2net", "nft", "python3", "sshd"} {
 		requireProgram(t, program)
 	}
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return nil
 	}
 	ownnet.CoverFolders(t, "etc")
@@ -104,10 +104,10 @@ func (l *remoteLab) prepareShellOn(machine, script string, args ...string) *exec
 	cmd := exec.CommandContext(l.t.Context(), "nsenter", "--net=/run/netns/"+machine, "bash", "-ec", script, "bash")
 	cmd.Args = append(cmd.Args, args...)
 	cmd.Env = []string{
-		"PATH=/run/bin:" + l.opts.Bin + ":/usr/sbin:/usr/bin:/sbin:/bin",
-		"HOME=" + l.opts.Dir,
+		"PATH=/run/bin:" + l.Bin + ":/usr/sbin:/usr/bin:/sbin:/bin",
+		"HOME=" + l.Dir,
 		"MACHINE=" + machine,
-		"FORGEYARD_SOCKET=" + l.opts.Dir + "/" + machine + "/local.sock",
+		"FORGEYARD_SOCKET=" + l.Dir + "/" + machine + "/local.sock",
 	}
 	return cmd
 }
@@ -115,14 +115,12 @@ func (l *remoteLab) prepareShellOn(machine, script string, args ...string) *exec
 func (l *remoteLab) startSidecar(machine, file string) {
 	config := readLabFile[map[string]any](l.t, file)
 	config["session"] = map[string]any{} // the default times, for which the guide states its own
-	node, err := cluster.StartSidecar(l.t.Context(), l.opts, l.authority, cluster.SidecarConfig{
+	node := l.StartSidecar(cluster.SidecarConfig{
 		Node:    machine,
 		Network: "/run/netns/" + machine,
-		Via:     strings.Replace(l.authority.Nodes, "127.0.0.1", "192.0.2.1", 1),
+		Via:     strings.Replace(l.Authority.Nodes, "127.0.0.1", "192.0.2.1", 1),
 		More:    config,
 	})
-	require.NoError(l.t, err)
-	l.t.Cleanup(func() { _ = node.Kill() })
 	l.sidecars[machine] = node
 }
 

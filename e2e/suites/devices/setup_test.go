@@ -9,54 +9,29 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/short"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 const waitTimeout = 2 * time.Minute
 
-var (
-	scratch  string
-	programs = sync.OnceValues(func() (string, error) { return cluster.Programs(scratch) })
-)
-
-func TestMain(m *testing.M) {
-	short.ExitIfSet()
-	var err error
-	scratch, err = os.MkdirTemp("", "forgeyard-devices-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	code := m.Run()
-	os.RemoveAll(scratch)
-	os.Exit(code)
-}
-
 // lab is an authority with an inventory.
 type lab struct {
-	t         *testing.T
-	opts      cluster.Options
-	authority *cluster.Authority
+	*fixture.Stack
+	t *testing.T
 }
 
 func startLab(t *testing.T, c cluster.Serving, devices ...map[string]any) *lab {
 	t.Helper()
-	bin, err := programs()
-	require.NoError(t, err)
-	l := &lab{t: t, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}}
 	c.More, c.Timing = map[string]any{"devices": devices}, map[string]any{"lock_delay": "3s"}
-	l.authority, err = cluster.ServeAuthority(t.Context(), l.opts, c)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.authority.Stop() })
+	l := &lab{Stack: fixture.Start(t, c), t: t}
+	l.Env = []string{"PATH=" + l.Bin + ":" + os.Getenv("PATH"), "HOME=" + l.Dir, "FORGEYARD_CONFIG=" + l.Authority.OperatorConfig}
 	return l
 }
 
@@ -74,16 +49,13 @@ func (l *lab) startNode(c cluster.SidecarConfig) *cluster.Sidecar {
 	l.t.Helper()
 	c.Session = cluster.LongSession()
 	c.Cleaning = []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{
-		"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_LABEL_SERIAL" >>resets && ! test -e "broken-$FORGEYARD_LABEL_SERIAL"`, l.opts.Dir,
+		"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_LABEL_SERIAL" >>resets && ! test -e "broken-$FORGEYARD_LABEL_SERIAL"`, l.Dir,
 	}}}
-	node, err := cluster.StartSidecar(l.t.Context(), l.opts, l.authority, c)
-	require.NoError(l.t, err)
-	l.t.Cleanup(func() { _ = node.Kill() })
-	return node
+	return l.StartSidecar(c)
 }
 
 func (l *lab) readResets() []string {
-	text, _ := os.ReadFile(filepath.Join(l.opts.Dir, "resets")) // it is missing before the first one
+	text, _ := os.ReadFile(filepath.Join(l.Dir, "resets")) // it is missing before the first one
 	return strings.Fields(string(text))
 }
 
@@ -92,29 +64,18 @@ func (l *lab) waitUntil(what string, holds func() bool) {
 	require.True(l.t, poll.Until(waitTimeout, 20*time.Millisecond, holds), what)
 }
 
-// newCommand prepares forgeyard, on a node or as an operator.
-func (l *lab) newCommand(on *cluster.Sidecar, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(l.t.Context(), filepath.Join(l.opts.Bin, "forgeyard"), args...)
-	cmd.Env = []string{"PATH=" + l.opts.Bin + ":" + os.Getenv("PATH"), "HOME=" + l.opts.Dir, "FORGEYARD_CONFIG=" + l.authority.OperatorConfig}
-	if on != nil {
-		cmd.Env = append(cmd.Env, "FORGEYARD_SOCKET="+on.Socket)
-	}
-	return cmd
-}
-
-// runForgeyard returns the output of forgeyard, which must end with that code.
-func (l *lab) runForgeyard(on *cluster.Sidecar, code int, args ...string) string {
+// runForgeyard returns the output of forgeyard on a node, which must end with that code.
+func (l *lab) runForgeyard(on *cluster.Sidecar, want int, args ...string) string {
 	l.t.Helper()
-	cmd := l.newCommand(on, args...)
-	out, _ := cmd.CombinedOutput()
-	require.Equal(l.t, code, cmd.ProcessState.ExitCode(), "%v: %s", args, out)
-	return string(out)
+	code, out := l.RunAsJob(on, args...)
+	require.Equal(l.t, want, code, "%v: %s", args, out)
+	return out
 }
 
 // deviceStates returns those of the devices, in the order of their names.
 func (l *lab) deviceStates() string {
 	var list struct{ Devices []struct{ State string } }
-	out, err := l.newCommand(nil, "devices", "-o", "json").Output()
+	out, err := l.OperatorCommand("devices", "-o", "json").Output()
 	require.NoError(l.t, err)
 	require.NoError(l.t, json.Unmarshal(out, &list))
 	var states []string
@@ -140,7 +101,7 @@ type job struct {
 
 func (l *lab) startJob(on *cluster.Sidecar, script string, flags ...string) *job {
 	l.t.Helper()
-	j := &job{t: l.t, cmd: l.newCommand(on, append(append([]string{"run", "--wait", "2m"}, flags...), "--", "bash", "-ec", script+"\ncat")...)}
+	j := &job{t: l.t, cmd: l.JobCommand(on, append(append([]string{"run", "--wait", "2m"}, flags...), "--", "bash", "-ec", script+"\ncat")...)}
 	var err error
 	j.in, err = j.cmd.StdinPipe()
 	require.NoError(l.t, err)

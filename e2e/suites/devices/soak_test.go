@@ -43,7 +43,7 @@ func TestALabServes200JobsWithoutAnOperatorWhilePhonesAndHostsFail(t *testing.T)
 		t.Skip("takes minutes: set LONG=1")
 	}
 	requireProgram(t, "adb")
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
@@ -210,7 +210,7 @@ func (s *soakLab) checkAllPhonesServe() {
 // checkNobodyWasTold blocks a scope that has no hook. Messages are in order, so any other would arrive first.
 func (s *soakLab) checkNobodyWasTold(crashes []fault) {
 	const marker = "acme/environment:marker"
-	require.Error(s.t, s.newCommand(s.hosts[0], "run", "--scope", marker, "--", "sh", "-c", "kill -KILL $$").Run())
+	require.Error(s.t, s.JobCommand(s.hosts[0], "run", "--scope", marker, "--", "sh", "-c", "kill -KILL $$").Run())
 	for {
 		select {
 		case message := <-s.messages:
@@ -241,11 +241,11 @@ func (s *soakLab) isOverdueOnDeadHost(message string, crashes []fault) bool {
 }
 
 func (s *soakLab) checkAuditLog() {
-	entries := s.runForgeyard(nil, 0, "audit", "acme/device:*", "--limit", "0")
+	entries := s.MustRun("audit", "acme/device:*", "--limit", "0")
 	for _, action := range []string{"reset-due", "reset-failed", "reset-awaited", "scope-cleaned"} {
 		n := strings.Count(entries, " "+action+" ")
 		s.t.Logf("%s: %d", action, n)
 		assert.Positive(s.t, n, "the faults have led to %s", action)
 	}
-	assert.NotContains(s.t, s.runForgeyard(nil, 0, "audit", "--people"), "acme/device:", "no operator has acted")
+	assert.NotContains(s.t, s.MustRun("audit", "--people"), "acme/device:", "no operator has acted")
 }

@@ -60,7 +60,7 @@ func startSoakLab(t *testing.T) *soakLab {
 	s.saveGuideScript("reset-device.sh")
 	hook := cluster.Cleaning{
 		Match: "acme/device:*", Timeout: 2 * time.Minute, Every: 10 * time.Second,
-		Command: []string{"/usr/bin/env", "HOME=" + s.opts.Dir, "TMPDIR=" + s.opts.Dir, "/bin/sh", filepath.Join(s.opts.Dir, "reset-device.sh")},
+		Command: []string{"/usr/bin/env", "HOME=" + s.Dir, "TMPDIR=" + s.Dir, "/bin/sh", filepath.Join(s.Dir, "reset-device.sh")},
 	}
 	s.hosts = []*cluster.Sidecar{s.startHost("lab-1", hook), s.startHost("lab-2", hook), s.startHost("no-hook")}
 	return s
@@ -73,24 +73,21 @@ func (s *soakLab) addWebhook() {
 		s.messages <- string(body)
 	}))
 	s.t.Cleanup(receiver.Close)
-	urlFile, secretFile := filepath.Join(s.opts.Dir, "webhook.url"), filepath.Join(s.opts.Dir, "webhook.key")
+	urlFile, secretFile := filepath.Join(s.Dir, "webhook.url"), filepath.Join(s.Dir, "webhook.key")
 	require.NoError(s.t, os.WriteFile(urlFile, []byte(receiver.URL), 0o600))
 	require.NoError(s.t, os.WriteFile(secretFile, []byte(base64.StdEncoding.EncodeToString([]byte(rand.Text()))), 0o600))
 	webhook := map[string]any{"name": "on-call", "scopes": []string{"*"}, "url_file": urlFile, "secret_file": secretFile}
-	require.NoError(s.t, s.authority.Reconfigure("webhooks", []any{webhook}))
-	require.NoError(s.t, s.authority.Stop())
-	require.NoError(s.t, s.authority.Resurrect(s.t.Context()))
+	require.NoError(s.t, s.Authority.Reconfigure("webhooks", []any{webhook}))
+	require.NoError(s.t, s.Authority.Stop())
+	require.NoError(s.t, s.Authority.Resurrect(s.t.Context()))
 }
 
 // startHost starts a sidecar with the session of an installed one.
 func (s *soakLab) startHost(name string, hooks ...cluster.Cleaning) *cluster.Sidecar {
-	node, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, cluster.SidecarConfig{
+	return s.StartSidecar(cluster.SidecarConfig{
 		Node: name, Cleaning: hooks, More: map[string]any{"session": map[string]any{"grace": "2m"}},
 		Providers: []cluster.Provider{{Name: "adb", URL: "tcp://{labels.host}:5555", Scopes: []string{"acme/device:*"}}},
 	})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { _ = node.Kill() })
-	return node
 }
 
 // startSoakJob gives the job to the next host if that one is down, as a CI system does.
@@ -101,7 +98,7 @@ func (s *soakLab) startSoakJob(name string, host int, labels string) *soakJob {
 		host = (host + 1) % len(s.hosts)
 	}
 	j := &soakJob{name: name, host: host, queuedAt: time.Now()}
-	j.cmd = s.newCommand(s.hosts[host], "run", "--any", labels, "--wait", "10m", "--", "bash", "-c", soakScript, name)
+	j.cmd = s.JobCommand(s.hosts[host], "run", "--any", labels, "--wait", "10m", "--", "bash", "-c", soakScript, name)
 	j.cmd.Stdout, j.cmd.Stderr = &j.out, &j.log
 	j.err = j.cmd.Start()
 	if j.err == nil {

@@ -15,7 +15,7 @@ func TestAMisspeltDeviceGetsAWarningAndNoHook(t *testing.T) {
 	const typo, hint = "acme/device:rack1", "did you mean acme/device:rack-1?"
 	l := startLab(t, cluster.Serving{}, phoneEntry(1))
 	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
-	require.NoError(t, os.WriteFile(filepath.Join(l.opts.Dir, "broken-"), nil, 0o600), "a hook without labels would quarantine the name")
+	require.NoError(t, os.WriteFile(filepath.Join(l.Dir, "broken-"), nil, 0o600), "a hook without labels would quarantine the name")
 	require.Contains(t, l.runForgeyard(node, 0, "run", "--scope", typo, "--", "true"), hint)
 	require.Contains(t, l.runForgeyard(node, 0, "run", "--scope", typo, "--wait", "2m", "--lineage", "p", "--keep-for", "5m", "--", "true"), hint)
 	require.Contains(t, l.runForgeyard(node, 0, "run", "--scope", typo, "--wait", "2m", "--lineage", "p", "--", "true"), hint)

@@ -21,7 +21,7 @@ func newMachineOwner(t *testing.T) *newcomer {
 
 func TestDev_DoesNotStandInForATeam(t *testing.T) {
 	t.Parallel()
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	n, s := newMachineOwner(t), startService(t)
@@ -48,7 +48,7 @@ func TestDev_DoesNotStandInForATeam(t *testing.T) {
 
 func TestDev_SaysHowToNameItBesideAUnit(t *testing.T) {
 	t.Parallel()
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	n, s := newMachineOwner(t), startService(t)
@@ -61,7 +61,7 @@ func TestDev_SaysHowToNameItBesideAUnit(t *testing.T) {
 
 func TestDaemons_FindTheInstalledConfiguration(t *testing.T) {
 	t.Parallel()
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	n := newMachineOwner(t)

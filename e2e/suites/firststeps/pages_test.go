@@ -43,7 +43,7 @@ func TestTheReadmeRunsAsPrinted(t *testing.T) {
 // The pages on a team and on CI run in the suites packages and runners.
 func TestTheTutorialRunsAsPrinted(t *testing.T) {
 	t.Parallel()
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	startWebServer(t)

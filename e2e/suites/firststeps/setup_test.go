@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -17,25 +16,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
 // waitTimeout bounds every wait of these tests.
 const waitTimeout = time.Minute
-
-// programs are built once for the test process.
-var programs = sync.OnceValues(func() (string, error) {
-	dir := ""
-	if os.Getenv(cluster.EnvBin) == "" {
-		var err error
-		dir, err = os.MkdirTemp("", "forgeyard-bin-")
-		if err != nil {
-			return "", err
-		}
-	}
-	return cluster.Programs(dir)
-})
 
 // newcomer is a person with a home of his own, in an empty directory.
 type newcomer struct {
@@ -51,8 +38,7 @@ func newNewcomer(t *testing.T) *newcomer {
 	if machine := places.Of(nil); machine.Socket("") != "" || machine.OperatorConfig() != "" {
 		t.Skip("this machine has a sidecar or an authority of its own, which the programs find first")
 	}
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	home := shortdir.New(t)
 	runtime := t.TempDir()
 	return &newcomer{t: t, dir: t.TempDir(), home: home, bin: bin, environ: []string{

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/exectest"
@@ -39,8 +40,7 @@ type shell struct {
 func (n *newcomer) openShell() *shell {
 	t := n.t
 	t.Helper()
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	makefile, err := filepath.Abs("../../../Makefile")
 	require.NoError(t, err)
 	s := &shell{t: t, checkout: shortdir.New(t)} // sockets are made below it

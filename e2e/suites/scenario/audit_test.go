@@ -36,12 +36,12 @@ func TestVerifyFindsARowThatWasChangedWithSQL(t *testing.T) {
 			}
 			q := &queue{t: t, b: serveOn(t, source)}
 			if driver == "sqlite" {
-				source = "file:" + filepath.Join(q.b.opts.Dir, "authority", "store", "authority.db") + "?_pragma=busy_timeout(60000)"
+				source = "file:" + filepath.Join(q.b.Dir, "authority", "store", "authority.db") + "?_pragma=busy_timeout(60000)"
 			}
 			db, err := sql.Open(driver, source)
 			require.NoError(t, err)
 			defer db.Close()
-			q.nodes[0] = q.b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+			q.nodes[0] = q.b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 			checkTampering(q, db)
 		})
 	}

@@ -34,7 +34,7 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 	plans := httptest.NewServer(http.HandlerFunc(respondAsAsked))
 	t.Cleanup(plans.Close)
 	providers := []cluster.Provider{{Name: "plans", URL: plans.URL}, {Name: "db", URL: "tcp://" + plans.Listener.Addr().String()}}
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
 	post := func(status string) string {
 		return `curl -s -o /dev/null -H "Respond: ` + status + `" -d v1 "$FORGEYARD_URL_PLANS/rollouts?token=secret"`
 	}
@@ -52,7 +52,7 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 		},
 	} {
 		scope := "acme/environment:" + name
-		printed := b.runAsJob(node, 0, "S="+scope+"; "+tc.script)
+		printed := b.runScriptAsJob(node, 0, "S="+scope+"; "+tc.script)
 		requireAdviceForJob(t, printed, scope, tc.cause)
 		b.requireAdviceWorks(node, scope, tc.cause)
 	}
@@ -64,9 +64,9 @@ func TestBlockedScope_AJobWhoseScopeIsNotKeptGetsTheSentence(t *testing.T) {
 	b := startReconcilingBench(t)
 	plans := httptest.NewServer(http.HandlerFunc(respondAsAsked))
 	t.Cleanup(plans.Close)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
 	const post = `curl -s -H "Respond: 202" -d v1 "$FORGEYARD_URL_PLANS/rollouts"`
-	printed := b.runAsJob(node, 117, "forgeyard run --scope "+scope+" --wait 1m --lineage build-41 --keep-for 1m -- sh -c '"+post+"'")
+	printed := b.runScriptAsJob(node, 117, "forgeyard run --scope "+scope+" --wait 1m --lineage build-41 --keep-for 1m -- sh -c '"+post+"'")
 	require.Contains(t, printed, "is not kept")
 	requireAdviceForJob(t, printed, scope, cause)
 }
@@ -75,7 +75,7 @@ func TestBlockedScope_AfterASilentNodeTheAdvisedStepWorks(t *testing.T) {
 	t.Parallel()
 	const scope = "acme/environment:silent"
 	b := startReconcilingBench(t)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	held := b.holdAndKillNode(scope)
 	b.waitUntilExplained(scope, scope+" is blocked: ")
 	b.requireAdviceWorks(node, scope, "node node-b went silent, and lease "+held.GetLease()+" of deployment:web-41 expired before it was released")
@@ -85,11 +85,11 @@ func TestBlockedScope_AfterADataLossTheAdvisedStepWorks(t *testing.T) {
 	t.Parallel()
 	const scope = "acme/environment:restored"
 	b := startReconcilingBench(t)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	b.holdAndKillNode(scope)
-	require.NoError(t, b.authority.Stop())
-	require.NoError(t, b.authority.Recover("a restore"))
-	require.NoError(t, b.authority.Resurrect(t.Context()))
+	require.NoError(t, b.Authority.Stop())
+	require.NoError(t, b.Authority.Recover("a restore"))
+	require.NoError(t, b.Authority.Resurrect(t.Context()))
 	b.waitUntilExplained(scope, " --without node-b --seen")
 	b.requireAdviceWorks(node, scope, "recovery was requested: a restore, so work that the database has forgotten may still be running")
 }
@@ -97,7 +97,7 @@ func TestBlockedScope_AfterADataLossTheAdvisedStepWorks(t *testing.T) {
 // holdAndKillNode acquires the scope on node-b, which then vanishes.
 func (b *bench) holdAndKillNode(scope string) *pb.HoldEvent {
 	b.t.Helper()
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 	request := &pb.HoldRequest{Scope: scope, Holder: &pb.Holder{Kind: "deployment", Id: "web-41"}, Pid: int32(os.Getpid()), Wait: durationpb.New(time.Minute)}
 	held, err := node.Local().Acquire(timeoutContext(b.t, waitTimeout), request)
 	require.NoError(b.t, err)
@@ -109,7 +109,7 @@ func (b *bench) waitUntilExplained(scope, text string) {
 	b.t.Helper()
 	var printed string
 	isExplained := poll.Until(3*time.Minute, 500*time.Millisecond, func() bool {
-		printed = b.runAsOperator("explain", scope)
+		printed = b.MustRun("explain", scope)
 		return strings.Contains(printed, text)
 	})
 	require.True(b.t, isExplained, printed)
@@ -127,25 +127,25 @@ func requireAdviceForJob(t *testing.T, printed, scope, cause string) {
 func (b *bench) requireAdviceWorks(node *cluster.Sidecar, scope, cause string) {
 	b.t.Helper()
 	next := "forgeyard run --scope " + scope + " true"
-	requireAdviceForJob(b.t, b.runAsJob(node, 118, next), scope, cause)
+	requireAdviceForJob(b.t, b.runScriptAsJob(node, 118, next), scope, cause)
 	_, err := node.Local().Acquire(b.t.Context(), &pb.HoldRequest{Scope: scope, Pid: int32(os.Getpid())})
 	require.Error(b.t, err)
 	requireAdviceForJob(b.t, err.Error(), scope, cause)
 
-	explained := b.runAsOperator("explain", scope)
+	explained := b.MustRun("explain", scope)
 	b.t.Log(regexp.MustCompile(scope + " is blocked: .*").FindString(explained))
 	advised := regexp.MustCompile(`forgeyard reopen .*`).FindString(explained)
 	require.NotEmpty(b.t, advised, explained)
 	for _, command := range []string{"explain " + scope, "evidence " + scope, "blocked --scope " + scope} {
-		printed := b.runAsOperator(strings.Fields(command)...)
+		printed := b.MustRun(strings.Fields(command)...)
 		require.Contains(b.t, printed, cause, command)
 		require.Contains(b.t, shortenEpochFlags(printed), shortenEpochFlags(advised), command)
 	}
-	asOperator := " -c " + b.authority.OperatorConfig
+	asOperator := " -c " + b.Authority.OperatorConfig
 	if strings.Contains(advised, "OUTCOME") {
 		require.Contains(b.t, advised, " --effect ")
-		require.Contains(b.t, b.runAsJob(node, 2, advised+asOperator), "must be succeeded, failed or unknown")
+		require.Contains(b.t, b.runScriptAsJob(node, 2, advised+asOperator), "must be succeeded, failed or unknown")
 	}
-	b.runAsJob(node, 0, strings.ReplaceAll(advised, "OUTCOME", "failed")+asOperator)
-	b.runAsJob(node, 0, next)
+	b.runScriptAsJob(node, 0, strings.ReplaceAll(advised, "OUTCOME", "failed")+asOperator)
+	b.runScriptAsJob(node, 0, next)
 }

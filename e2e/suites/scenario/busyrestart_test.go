@@ -67,11 +67,11 @@ func startBusyNode(t *testing.T) *busyNode {
 	leader := map[string]any{"lease": "system/shop", "scope": "acme/custom:shop", "listen": n.leaderAt, "dir": n.leaderDir}
 	session := cluster.LongSession()
 	session.Grace = 2 * time.Minute
-	n.sidecar = n.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, More: map[string]any{"providers": []any{
+	n.sidecar = n.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, More: map[string]any{"providers": []any{
 		map[string]any{"name": "plans", "url": service.URL},
 		map[string]any{"name": "cluster", "url": service.URL, "profile": "kubernetes", "leader": leader},
 	}}})
-	n.environ = append(os.Environ(), "PATH="+n.opts.Bin+":"+os.Getenv("PATH"), "FORGEYARD_SOCKET="+n.sidecar.Socket, "no_proxy=*")
+	n.environ = append(os.Environ(), "PATH="+n.Bin+":"+os.Getenv("PATH"), "FORGEYARD_SOCKET="+n.sidecar.Socket, "no_proxy=*")
 	return n
 }
 
@@ -317,8 +317,8 @@ func TestStop_LetsWritesWaitInItsLastTenSeconds(t *testing.T) {
 func TestRestart_KeepsTheTurnOfAWaitingJob(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	restarted := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: cluster.LongSession()})
-	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: cluster.LongSession()})
+	restarted := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: cluster.LongSession()})
+	other := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: cluster.LongSession()})
 	flags := []string{"--scope", "acme/environment:prod", "--wait", "2m"}
 	holder := b.startRun(other, "", "", flags...)
 	holder.waitUntilStarted()

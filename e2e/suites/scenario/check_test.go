@@ -67,7 +67,7 @@ func TestI6_ACheckReopensAScopeOnlyIfItPasses(t *testing.T) {
 	job := w.startRun(w.other, "", "", "--scope", orders, "--check", `echo "schema 42, key $FORGEYARD_HOLD_KEY"; echo succeeded `+id)
 	require.Empty(t, job.waitUntilStarted()[len("started"):], "standard output belongs to the job")
 	job.requireExit(0)
-	log := w.runAsOperator("concurrency", "audit", orders, "--output", "json")
+	log := w.MustRun("concurrency", "audit", orders, "--output", "json")
 	require.Contains(t, log, "the check has passed: schema 42, key ***")
 	require.Contains(t, log, "effect "+id+" succeeded")
 
@@ -79,8 +79,8 @@ func TestI7_ACheckFreesOnlyTheKeyThatItNamesAsFailed(t *testing.T) {
 	w := newTenure(t, checkAllowed())
 	pushes := filepath.Join(t.TempDir(), "pushes")
 	push := func(key, check string) {
-		run := exec.CommandContext(t.Context(), filepath.Join(w.opts.Bin, "forgeyard"), "run", "--socket", w.worker.Socket, "--scope", orders, "--check", check, "--",
-			filepath.Join(w.opts.Bin, "forgeyard"), "effect", "--provider", "git", "--operation", "push", "--key", key, "--", "sh", "-c", "echo "+key+" >> "+pushes+"; exit 9")
+		run := w.Command("run", "--socket", w.worker.Socket, "--scope", orders, "--check", check, "--",
+			w.Forgeyard(), "effect", "--provider", "git", "--operation", "push", "--key", key, "--", "sh", "-c", "echo "+key+" >> "+pushes+"; exit 9")
 		out, _ := run.CombinedOutput() // it always fails
 		t.Log(string(out))
 	}
@@ -97,14 +97,14 @@ func TestCheck_APatientRunChecksWhenAFreezeIsLifted(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, checkAllowed())
 	w.killMigration(w.startFreezableRun(w.worker, orders, "sleep 1000; true"))
-	w.runAsOperator("freeze", orders, "--until", "1h", "--reason", "incident")
+	w.MustRun("freeze", orders, "--until", "1h", "--reason", "incident")
 	ran := filepath.Join(t.TempDir(), "ran")
 	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "touch "+ran).requireExit(118), "frozen by")
 	job := w.startRun(w.other, "", "$(grep SigIgn /proc/$$/status)", "--scope", orders, "--patient", "--wait", "5m", "--check", "touch "+ran)
 	job.waitUntilQueued()
 	require.NoFileExists(t, ran)
 
-	w.runAsOperator("unfreeze", orders, "--reason", "over")
+	w.MustRun("unfreeze", orders, "--reason", "over")
 	ignored, err := strconv.ParseUint(strings.Fields(job.waitUntilStarted())[1], 16, 64)
 	require.NoError(t, err)
 	require.Zero(t, ignored&(1<<(syscall.SIGTTIN-1)|1<<(syscall.SIGTTOU-1)), "the command ignores what the run did for its check")
@@ -118,7 +118,7 @@ func TestCheck_APatientRunChecksWhenThePolicyAllowsIt(t *testing.T) {
 	w.killMigration(w.startFreezableRun(w.worker, orders, "sleep 1000; true"))
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	run := exec.CommandContext(ctx, filepath.Join(w.opts.Bin, "forgeyard"), "run", "--socket", w.other.Socket, "--scope", orders,
+	run := exec.CommandContext(ctx, w.Forgeyard(), "run", "--socket", w.other.Socket, "--scope", orders,
 		"--patient", "--wait", "5m", "--check", "true", "--", "true")
 	errs, err := run.StderrPipe()
 	require.NoError(t, err)
@@ -127,7 +127,7 @@ func TestCheck_APatientRunChecksWhenThePolicyAllowsIt(t *testing.T) {
 	for lines := bufio.NewScanner(errs); lines.Scan(); {
 		if strings.Contains(lines.Text(), "check: allowed") {
 			refusals++
-			require.NoError(t, w.authority.Reconfigure("policy", map[string]any{"version": 2, "rules": []any{checkAllowed()}}))
+			require.NoError(t, w.Authority.Reconfigure("policy", map[string]any{"version": 2, "rules": []any{checkAllowed()}}))
 		}
 	}
 	require.NoError(t, run.Wait())
@@ -169,7 +169,7 @@ func TestI6_ACheckDoesNotRunUnlessThePolicyAllowsItAndTheNodeHasReported(t *test
 	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "touch "+ran).requireExit(118), "check: allowed")
 
 	w = newTenure(t, checkAllowed())
-	node := w.startSidecar(cluster.SidecarConfig{Node: "node-c", Session: shortSession()})
+	node := w.StartSidecar(cluster.SidecarConfig{Node: "node-c", Session: shortSession()})
 	c, err := client.Dial(node.Socket)
 	require.NoError(t, err)
 	defer c.Close()

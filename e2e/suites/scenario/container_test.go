@@ -29,13 +29,13 @@ func TestI5_AFrozenContainerIsSilentBeforeTheNextGrant(t *testing.T) {
 	if os.Getenv("LONG") != "" {
 		rounds = 20
 	}
-	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	other := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 	for n := range rounds {
 		address, begun, ended := startSlowReader(t)
-		box := container{t: t, sidecar: b.startSidecar(cluster.SidecarConfig{
+		box := container{t: t, sidecar: b.StartSidecar(cluster.SidecarConfig{
 			Node: fmt.Sprintf("container-%d", n), Session: shortSession(), Contained: true, Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}},
 		})}
-		url := box.startJob(b.opts.Bin)
+		url := box.startJob(b.Bin)
 		body := make([]byte, 4<<20)
 		go func() {
 			req, err := http.NewRequest(http.MethodPut, url+"/image", bytes.NewReader(body))

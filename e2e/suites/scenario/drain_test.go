@@ -5,7 +5,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,8 +25,8 @@ func TestStop_ServesUntilTheLastConnectionEndsOrASecondSignalComes(t *testing.T)
 			defer provider.Close()
 			b := startBench(t, "sqlite")
 			shell := cluster.Provider{Name: "shell", URL: "tcp://" + provider.Addr().String()}
-			s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{shell}})
-			job := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), "run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "1m",
+			s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{shell}})
+			job := exec.Command(b.Forgeyard(), "run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "1m",
 				"--", "sh", "-c", `echo $FORGEYARD_ADDR_SHELL; cat`)
 			input, err := job.StdinPipe()
 			require.NoError(t, err)
@@ -49,7 +48,7 @@ func TestStop_ServesUntilTheLastConnectionEndsOrASecondSignalComes(t *testing.T)
 
 			require.NoError(t, s.Signal(syscall.SIGTERM))
 			(&pod{bench: b}).waitForLog(s.Process, "serves until nothing is in flight")
-			require.Contains(t, b.runAsJob(s, 0, "forgeyard sidecar status"), "stops as soon as nothing is in flight")
+			require.Contains(t, b.runScriptAsJob(s, 0, "forgeyard sidecar status"), "stops as soon as nothing is in flight")
 			second, secondServed := connect()
 
 			if ending == "close" {

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -30,7 +30,7 @@ func TestACARotationUnderLoadLosesNoHold(t *testing.T) {
 	u := &upgrade{t: t, provider: provider.New()}
 	srv := httptest.NewServer(u.provider)
 	t.Cleanup(srv.Close)
-	u.sidecar = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
+	u.sidecar = b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
 	require.NoError(t, u.sidecar.Stop())
 	b.backdateCertificate(u.sidecar, 2*time.Hour) // one of this minute is not asked to renew
 	require.NoError(t, u.sidecar.Restart(t.Context()))
@@ -52,7 +52,7 @@ func decisionSetups() map[string]func(*testing.T) (b *bench, decides *cluster.Au
 	alone := func(store string) func(*testing.T) (*bench, *cluster.Authority) {
 		return func(t *testing.T) (*bench, *cluster.Authority) {
 			b := startBench(t, store)
-			return b, b.authority
+			return b, b.Authority
 		}
 	}
 	return map[string]func(*testing.T) (*bench, *cluster.Authority){
@@ -60,10 +60,7 @@ func decisionSetups() map[string]func(*testing.T) (b *bench, decides *cluster.Au
 		"postgres, by a replica that it is not connected to": func(t *testing.T) (*bench, *cluster.Authority) {
 			url := pgtest.Database(t)
 			b := serveOn(t, url)
-			another, err := cluster.ServeAuthority(t.Context(), b.opts, cluster.Serving{PostgresURL: url, Policy: noInspectionPolicy(), Replica: 1, Of: b.authority})
-			require.NoError(t, err)
-			t.Cleanup(func() { another.Stop() })
-			return b, another
+			return b, b.StartAuthority(cluster.Serving{PostgresURL: url, Policy: noInspectionPolicy()})
 		},
 	}
 }
@@ -87,12 +84,12 @@ func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 			// A node that would notice by its heartbeats only after much longer.
 			session := longSession()
 			session.Interval = 6 * time.Second
-			first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Settle: time.Second, Providers: []cluster.Provider{{Name: "console", URL: stuck.URL}}})
-			second := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+			first := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Settle: time.Second, Providers: []cluster.Provider{{Name: "console", URL: stuck.URL}}})
+			second := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 			held := acquireMergeTarget(t, first, "merge-controller")
 			go sendHangingRequest(held.GetBaseUrls()["console"] + "/session")
 			<-arrived
-			b.operateOn(decides, "concurrency", "nodes", "revoke", "node-a", "--reason", "stolen in the night")
+			b.MustRun("concurrency", "nodes", "revoke", "node-a", "--reason", "stolen in the night", "-c", decides.OperatorConfig)
 			decided := time.Now()
 			select {
 			case at := <-over:
@@ -104,9 +101,9 @@ func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 			b.partsWith(first)
 			next := acquireMergeTarget(t, second, "merge-controller-2")
 			require.Greater(t, next.GetEpoch(), held.GetEpoch())
-			require.Contains(t, b.runAsOperator("concurrency", "nodes"), "stolen in the night")
+			require.Contains(t, b.MustRun("concurrency", "nodes"), "stolen in the night")
 
-			b.runAsOperator("concurrency", "nodes", "restore", "node-a", "--reason", "found in the morning")
+			b.MustRun("concurrency", "nodes", "restore", "node-a", "--reason", "found in the morning")
 			_, err := first.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
 				Scope: "acme/merge-target:other", Wait: durationpb.New(30 * time.Second), Pid: int32(os.Getpid()),
 			})
@@ -145,12 +142,12 @@ func (b *bench) partsWith(s *cluster.Sidecar) {
 func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 	t.Parallel()
 	b := startDev(t)
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	require.NoError(t, s.Stop())
 	b.backdateCertificate(s, 31*24*time.Hour)
-	token, err := os.ReadFile(b.authority.JoinTokenFile)
+	token, err := os.ReadFile(b.Authority.JoinTokenFile)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(b.authority.JoinTokenFile, []byte("spent"), 0o600))
+	require.NoError(t, os.WriteFile(b.Authority.JoinTokenFile, []byte("spent"), 0o600))
 	err = s.Restart(t.Context())
 	require.ErrorContains(t, err, "the certificate of node node-a expired on")
 	require.ErrorContains(t, err, "enrol again with a fresh join token")
@@ -162,15 +159,15 @@ func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 		"forgeyard-sidecar status",
 		`PYTHONPATH=../../../sidecar/client/python python3 -Bc 'import forgeyard; forgeyard.hold("acme/environment:prod").__enter__()'`,
 	} {
-		said := b.runAsJob(s, 0, "! "+wayIn)
+		said := b.runScriptAsJob(s, 0, "! "+wayIn)
 		require.Contains(t, said, "the certificate of node node-a expired on", wayIn)
 		require.NotContains(t, said, "forgeyard dev", wayIn)
 	}
 
-	require.NoError(t, os.WriteFile(b.authority.JoinTokenFile, token, 0o600))
+	require.NoError(t, os.WriteFile(b.Authority.JoinTokenFile, token, 0o600))
 	require.NoError(t, s.Restart(t.Context()))
 	acquireMergeTarget(t, s, "merge-controller")
-	require.Contains(t, b.runAsOperator("concurrency", "audit"), "node-enrolled")
+	require.Contains(t, b.MustRun("concurrency", "audit"), "node-enrolled")
 }
 
 // A sidecar that stops with nothing in its hands leaves its name free at once:
@@ -179,7 +176,7 @@ func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 func TestANodeThatStoppedIdleComesBackAtOnceFromAnotherDirectory(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	first := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	held := acquireMergeTarget(t, first, "merge-controller")
 	_, err := first.Local().Release(t.Context(), held.GetHoldKey())
 	require.NoError(t, err)
@@ -202,52 +199,33 @@ func startDev(t *testing.T) *bench {
 
 func startDevWith(t *testing.T, rules map[string]any) *bench {
 	t.Helper()
-	bin, err := programs()
-	require.NoError(t, err)
-	dir := shortdir.NewForLogs(t)
-	b := &bench{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}
+	b := &bench{Stack: fixture.New(t), t: t}
 	policy, err := json.Marshal(rules) // JSON is YAML
 	require.NoError(t, err)
-	b.authority, err = cluster.StartAuthority(t.Context(), b.opts, string(policy))
-	require.NoError(t, err)
-	t.Cleanup(func() { b.authority.Stop() })
+	b.StartDevAuthority(string(policy))
 	return b
 }
 
 // whileStopped does something to the files of the authority.
 func (b *bench) whileStopped(do func()) {
 	b.t.Helper()
-	require.NoError(b.t, b.authority.Stop())
+	require.NoError(b.t, b.Authority.Stop())
 	do()
-	require.NoError(b.t, b.authority.Restart(b.t.Context()))
+	require.NoError(b.t, b.Authority.Restart(b.t.Context()))
 }
 
 func (b *bench) runCACommand(verb string) {
 	b.t.Helper()
-	cmd := exec.Command(filepath.Join(b.opts.Bin, "forgeyard-authority"), "ca", verb, "--data-dir", filepath.Join(b.opts.Dir, "authority"))
+	cmd := exec.Command(filepath.Join(b.Bin, "forgeyard-authority"), "ca", verb, "--data-dir", filepath.Join(b.Dir, "authority"))
 	out, err := cmd.CombinedOutput()
 	require.NoError(b.t, err, "%s", out)
-}
-
-// runAsOperator runs a command of an operator.
-func (b *bench) runAsOperator(args ...string) string {
-	b.t.Helper()
-	return b.operateOn(b.authority, args...)
-}
-
-func (b *bench) operateOn(a *cluster.Authority, args ...string) string {
-	b.t.Helper()
-	cmd := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), append(args, "-c", a.OperatorConfig)...)
-	out, err := cmd.CombinedOutput()
-	require.NoError(b.t, err, "%s", out)
-	return string(out)
 }
 
 // issuerOf is the key that signed the certificate with which a node came last.
 func (b *bench) issuerOf(node string) string {
 	b.t.Helper()
 	list := &pb.ListNodesResponse{}
-	require.NoError(b.t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "nodes", "-o", "json")), list))
+	require.NoError(b.t, protojson.Unmarshal([]byte(b.MustRun("concurrency", "nodes", "-o", "json")), list))
 	for _, n := range list.GetNodes() {
 		if n.GetName() == node {
 			return n.GetCertificateIssuer()
@@ -260,7 +238,7 @@ func (b *bench) issuerOf(node string) string {
 // backdateCertificate replaces a stopped node's certificate by one that was issued earlier.
 func (b *bench) backdateCertificate(s *cluster.Sidecar, by time.Duration) {
 	b.t.Helper()
-	ca, err := identity.LoadCA(filepath.Dir(b.authority.CA), identity.DefaultTrustDomain)
+	ca, err := identity.LoadCA(filepath.Dir(b.Authority.CA), identity.DefaultTrustDomain)
 	require.NoError(b.t, err)
 	key, csr, err := identity.NewNodeKey(s.Node)
 	require.NoError(b.t, err)

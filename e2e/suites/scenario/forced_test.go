@@ -3,7 +3,6 @@ package scenario_test
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -19,7 +18,7 @@ func TestFC90_AForcedReleaseWaitsForTheCommandOfAFrozenRun(t *testing.T) {
 	q := startQueue(t, "sqlite")
 	const prod = "acme/environment:prod"
 	frozen := q.b.startFreezableRun(q.nodes[0], prod, "cat")
-	next := exec.CommandContext(t.Context(), filepath.Join(q.b.opts.Bin, "forgeyard"), "run", "--socket", q.nodes[1].Socket, "--scope", prod, "--wait", "5m",
+	next := q.b.Command("run", "--socket", q.nodes[1].Socket, "--scope", prod, "--wait", "5m",
 		"--status-file", filepath.Join(t.TempDir(), "status"), "--", "sh", "-c", "kill -0 $FORMER && echo beside it; echo ended")
 	next.Env = append(os.Environ(), fmt.Sprint("FORMER=", frozen.command))
 	said := make(chan string, 1)
@@ -30,9 +29,7 @@ func TestFC90_AForcedReleaseWaitsForTheCommandOfAFrozenRun(t *testing.T) {
 	status, err := q.nodes[0].Local().Status(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, frozen.run.Process.Signal(syscall.SIGSTOP))
-	out, err := exec.CommandContext(t.Context(), filepath.Join(q.b.opts.Bin, "forgeyard"), "concurrency", "force-release", prod,
-		"--epoch", fmt.Sprint(status.GetHolds()[0].GetEpoch()), "--reason", "frozen", "-c", q.b.authority.OperatorConfig).CombinedOutput()
-	require.NoError(t, err, string(out))
+	q.b.MustRun("concurrency", "force-release", prod, "--epoch", fmt.Sprint(status.GetHolds()[0].GetEpoch()), "--reason", "frozen")
 	for beats, before := 0, status.GetConfirmedAgo().AsDuration(); beats < 4; { // each could say that the loss is applied
 		status, err := q.nodes[0].Local().Status(t.Context())
 		require.NoError(t, err)

@@ -33,7 +33,7 @@ type freezableRun struct {
 // startFreezableRun runs a script of the shell under a scope and returns when it has begun.
 func (b *bench) startFreezableRun(node *cluster.Sidecar, scope, script string, env ...string) *freezableRun {
 	b.t.Helper()
-	run := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"),
+	run := exec.Command(b.Forgeyard(),
 		"run", "--socket", node.Socket, "--scope", scope, "--wait", "1m", "--", "sh", "-c", "echo pid $$; "+script)
 	run.Env = append(os.Environ(), env...)
 	return b.startFreezable(node, run)

@@ -30,8 +30,8 @@ func TestFC23_GitPushOfAPausedMergeControllerIsRefused(t *testing.T) {
 			b := startBench(t, store)
 			g := serveGit(t)
 			providers := []cluster.Provider{{Name: "git", URL: g.url}}
-			a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: providers})
-			c := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
+			a := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: providers})
+			c := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
 
 			stale := acquireMergeTarget(t, a, "merge-controller-1")
 			mine, theirs := g.clone(t, "stale"), g.clone(t, "fresh")

@@ -35,7 +35,7 @@ func TestNodes_GoneMachinesDoNotSlowTheLists(t *testing.T) {
 			young, old := startMachinePool(t, store, 0), startMachinePool(t, store, goneMachines)
 			began := time.Now()
 			hasForgotten := poll.Until(15*time.Minute, 2*time.Second, func() bool { return old.countNodes() == presentMachines })
-			require.True(t, hasForgotten, old.authority.Tail())
+			require.True(t, hasForgotten, old.Authority.Tail())
 			t.Logf("forgotten after %s", time.Since(began).Round(time.Second))
 			require.Equal(t, presentMachines, young.countNodes())
 			requireAtMostTwice(t, "forgeyard nodes", young.listNodes, old.listNodes)
@@ -83,13 +83,13 @@ func startMachinePool(t *testing.T, store string, gone int) *machinePool {
 	timing := map[string]any{"interval": "10m"}
 	p.bench = startBenchWith(t, cluster.Serving{Policy: noInspectionPolicy(), PostgresURL: source, Timing: timing})
 	if !p.isPostgres {
-		driver, source = "sqlite", filepath.Join(p.authority.StoreDir(), "authority.db")+"?_pragma=busy_timeout(30000)"
+		driver, source = "sqlite", filepath.Join(p.Authority.StoreDir(), "authority.db")+"?_pragma=busy_timeout(30000)"
 	}
-	model := p.startSidecar(cluster.SidecarConfig{Node: "model", Session: longSession()})
+	model := p.StartSidecar(cluster.SidecarConfig{Node: "model", Session: longSession()})
 	code, out := p.runForgeyard(model, "run", "--scope", "acme/custom:model", "--wait", "1m", "--", "true")
 	require.Zero(t, code, out)
 	require.NoError(t, model.Stop())
-	require.NoError(t, p.authority.Stop())
+	require.NoError(t, p.Authority.Stop())
 
 	var err error
 	p.db, err = sql.Open(driver, source)
@@ -100,7 +100,7 @@ func startMachinePool(t *testing.T, store string, gone int) *machinePool {
 	if gone > 0 {
 		p.addGoneMachines(gone)
 	}
-	require.NoError(t, p.authority.Resurrect(t.Context()))
+	require.NoError(t, p.Authority.Resurrect(t.Context()))
 	p.signIn()
 	return p
 }
@@ -140,13 +140,13 @@ func (p *machinePool) copyModel(table string, n int, changes string) {
 }
 
 func (p *machinePool) signIn() {
-	ca, err := os.ReadFile(p.authority.CA)
+	ca, err := os.ReadFile(p.Authority.CA)
 	require.NoError(p.t, err)
-	token, err := os.ReadFile(p.authority.AdminTokenFile)
+	token, err := os.ReadFile(p.Authority.AdminTokenFile)
 	require.NoError(p.t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
-	p.browser = web.New(p.authority.People, roots)
+	p.browser = web.New(p.Authority.People, roots)
 	require.NoError(p.t, p.browser.SignIn(p.t.Context(), strings.TrimSpace(string(token))))
 }
 
@@ -155,7 +155,7 @@ func (p *machinePool) countNodes() (n int) {
 	return n
 }
 
-func (p *machinePool) listNodes() { require.Contains(p.t, p.runAsOperator("nodes"), "present-99") }
+func (p *machinePool) listNodes() { require.Contains(p.t, p.MustRun("nodes"), "present-99") }
 
 func (p *machinePool) loadFirstPage() {
 	page, err := p.browser.Get(p.t.Context(), "/")
@@ -168,7 +168,7 @@ func TestNodes_CommandsTakePatterns(t *testing.T) {
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
 	nodes := map[string]*cluster.Sidecar{}
 	for _, name := range []string{"pool-1", "pool-2", "pool-3", "pool-4", "lab-1"} {
-		nodes[name] = b.startSidecar(cluster.SidecarConfig{Node: name, Session: longSession()})
+		nodes[name] = b.StartSidecar(cluster.SidecarConfig{Node: name, Session: longSession()})
 		code, out := b.runForgeyard(nodes[name], "run", "--scope", "acme/environment:prod", "--wait", "1m", "--", "true")
 		require.Zero(t, code, out)
 	}
@@ -191,9 +191,9 @@ func TestNodes_CommandsTakePatterns(t *testing.T) {
 	run(0, "(?s)lab-1 +admitted.*pool-1 +removed.*pool-2 +removed.*pool-3 +admitted.*pool-4 +admitted", "nodes")
 
 	require.NoError(t, nodes["pool-4"].Kill())
-	require.NoError(t, b.authority.Stop())
-	require.NoError(t, b.authority.Recover("a restore"))
-	require.NoError(t, b.authority.Resurrect(t.Context()))
+	require.NoError(t, b.Authority.Stop())
+	require.NoError(t, b.Authority.Recover("a restore"))
+	require.NoError(t, b.Authority.Resurrect(t.Context()))
 	run(1, `"poll-\*" matches no node whose report is missing`, "reopen", "acme/*", "--without", "poll-*", "--seen", "nothing ran")
 	reopens := func() bool {
 		code, _ := b.runForgeyard(nodes["lab-1"], "reopen", "acme/*", "--without", "pool-*", "--seen", "nothing ran")

@@ -19,7 +19,7 @@ func startRuns(t *testing.T, store string, rules ...any) *queue {
 	policy["rules"] = append(policy["rules"].([]any), rules...)
 	q := &queue{t: t, b: startWith(t, store, policy)}
 	for i := range q.nodes {
-		q.nodes[i] = q.b.startSidecar(cluster.SidecarConfig{Node: fmt.Sprintf("node-%c", 'a'+i), Session: longSession()})
+		q.nodes[i] = q.b.StartSidecar(cluster.SidecarConfig{Node: fmt.Sprintf("node-%c", 'a'+i), Session: longSession()})
 	}
 	return q
 }

@@ -20,7 +20,7 @@ func TestACallWaitsWhileTheSidecarIsReplaced(t *testing.T) {
 	b := startBench(t, "sqlite")
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(srv.Close)
-	a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
+	a := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
 		{Name: "plans", URL: srv.URL}, {Name: "console", URL: "tcp://" + startGreetingServer(t)},
 	}})
 	held := acquireMergeTarget(t, a, "deployer")

@@ -32,14 +32,14 @@ type rawSession struct {
 
 func (b *bench) newRawSession(node string) *rawSession {
 	b.t.Helper()
-	certFile, keyFile, err := b.authority.Certify(node, b.t.TempDir())
+	certFile, keyFile, err := b.Authority.Certify(node, b.t.TempDir())
 	require.NoError(b.t, err)
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 	require.NoError(b.t, err)
-	ca, err := identity.LoadPool(b.authority.CA)
+	ca, err := identity.LoadPool(b.Authority.CA)
 	require.NoError(b.t, err)
 	a := &rawSession{t: b.t, nonce: ulid.Make().String()}
-	a.tunnel, err = tunnel.Dial(b.t.Context(), b.authority.Nodes, identity.ClientTLS(&cert, ca, "localhost"), tunnel.Options{})
+	a.tunnel, err = tunnel.Dial(b.t.Context(), b.Authority.Nodes, identity.ClientTLS(&cert, ca, "localhost"), tunnel.Options{})
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { a.tunnel.Close() })
 	cc, err := a.tunnel.ClientConn()
@@ -89,7 +89,7 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 			b := startBench(t, store)
 			list := func(state string) []*pb.IdempotencyRecord {
 				out := &pb.ListIdempotencyResponse{}
-				require.NoError(t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "idempotency", "--state", state, "-o", "json")), out))
+				require.NoError(t, protojson.Unmarshal([]byte(b.MustRun("concurrency", "idempotency", "--state", state, "-o", "json")), out))
 				return out.GetRecords()
 			}
 			lost := b.newRawSession("node-a")
@@ -108,9 +108,9 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 				said = b.newRawSession(fmt.Sprint("node-c", n)).beginRequest().GetCode()
 			}
 			require.Equal(t, "unknown", said)
-			b.runAsOperator("concurrency", "idempotency", "resolve", began.GetRecord().GetAttempt(), "--outcome", "not-executed", "--seen", "nothing was deployed")
+			b.MustRun("concurrency", "idempotency", "resolve", began.GetRecord().GetAttempt(), "--outcome", "not-executed", "--seen", "nothing was deployed")
 			require.Equal(t, "begun", b.newRawSession("node-d").beginRequest().GetCode())
-			require.Contains(t, b.runAsOperator("concurrency", "idempotency"), "in-progress")
+			require.Contains(t, b.MustRun("concurrency", "idempotency"), "in-progress")
 		})
 	}
 }

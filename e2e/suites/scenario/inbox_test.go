@@ -68,7 +68,7 @@ func openInbox(t *testing.T) *manualSession {
 	in := &manualSession{transcript: &transcript{t: t}, b: b, plans: provider.New(), home: t.TempDir()}
 	srv := httptest.NewServer(in.plans)
 	t.Cleanup(srv.Close)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
 		{Name: "plans", URL: srv.URL},
 		{Name: "probed", URL: srv.URL, Routes: []map[string]any{{
 			"name": "put-plan", "methods": []string{"PUT"}, "path": "/plans/{name}", "kind": "mutation", "retry_safety": "inspect-before-retry",
@@ -77,11 +77,11 @@ func openInbox(t *testing.T) *manualSession {
 			}},
 		}}},
 	}})
-	in.env = append(os.Environ(), "PATH="+b.opts.Bin+":"+os.Getenv("PATH"), "FORGEYARD_CONFIG="+b.authority.OperatorConfig, "FORGEYARD_SOCKET="+node.Socket)
-	require.NoError(t, os.Symlink(b.opts.Dir, filepath.Join(in.home, ".run")))
+	in.env = append(os.Environ(), "PATH="+b.Bin+":"+os.Getenv("PATH"), "FORGEYARD_CONFIG="+b.Authority.OperatorConfig, "FORGEYARD_SOCKET="+node.Socket)
+	require.NoError(t, os.Symlink(b.Dir, filepath.Join(in.home, ".run")))
 	text, err := json.Marshal(map[string]string{"plans": srv.Listener.Addr().String()})
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(b.opts.Dir, "providers.json"), text, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(b.Dir, "providers.json"), text, 0o600))
 	return in
 }
 
@@ -126,7 +126,7 @@ func (in *manualSession) requireDocumented() {
 func (in *manualSession) waitForEffectState(state string) {
 	in.t.Helper()
 	require.Eventually(in.t, func() bool {
-		return strings.Contains(in.b.runAsOperator("concurrency", "effects", "--state", state), state)
+		return strings.Contains(in.b.MustRun("concurrency", "effects", "--state", state), state)
 	}, time.Minute, 50*time.Millisecond)
 }
 

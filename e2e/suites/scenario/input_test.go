@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -28,12 +29,11 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 	p := provider.New()
 	srv := httptest.NewServer(p)
 	t.Cleanup(srv.Close)
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
 	hold := acquireMergeTarget(t, s, "controller")
 
 	forgeyard := func(args ...string) string {
-		args = append(args, "--config", b.authority.OperatorConfig)
-		out, err := exec.CommandContext(t.Context(), b.opts.Bin+"/forgeyard", args...).CombinedOutput()
+		out, err := b.OperatorCommand(args...).CombinedOutput()
 		require.Error(t, err, "%v: %s", args, out)
 		require.Equal(t, 1, strings.Count(strings.TrimSpace(string(out)), "\n")+1, "one line: %s", out)
 		return string(out)
@@ -63,7 +63,7 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 func TestBadRequestsToTheSidecarAreNamed(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	for name, tc := range map[string]struct {
 		request *pb.HoldRequest
 		want    []string
@@ -93,8 +93,7 @@ func TestBadRequestsToTheSidecarAreNamed(t *testing.T) {
 // values.
 func TestBadConfigurationIsNamed(t *testing.T) {
 	t.Parallel()
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	good := "node: a\ndata_dir: /tmp/x\nauthority: {addresses: [\"h:1\"], people_address: \"h:2\", ca_file: ca, join_token_file: t}\n"
 	for name, tc := range map[string]struct {
 		program, text string

@@ -35,20 +35,20 @@ func startWithBothKeys(t *testing.T, rules ...any) *bench {
 // runNextJob returns the log of a job that waits, and is not patient.
 func (b *bench) runNextJob(node *cluster.Sidecar) string {
 	b.t.Helper()
-	return b.runAsJob(node, 0, "forgeyard run --wait 5m --scope "+coveredScope+" true")
+	return b.runScriptAsJob(node, 0, "forgeyard run --wait 5m --scope "+coveredScope+" true")
 }
 
 func TestInterruption_OfAnHTTPHolderGetsTheTime(t *testing.T) {
 	t.Parallel()
 	b := startWithBothKeys(t)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	const acquire = `api() { curl -fsS --unix-socket "$FORGEYARD_SOCKET" "http://sidecar/v1/$1" -d "$2"; }
 		HOLD=$(api acquire '{"scope": "` + coveredScope + `", "wait": "60s", "pid": '$$'}'); `
 
-	b.runAsJob(node, 0, acquire+`api release "$(echo "$HOLD" | jq '{hold_key}')"`)
+	b.runScriptAsJob(node, 0, acquire+`api release "$(echo "$HOLD" | jq '{hold_key}')"`)
 	require.NotContains(t, b.runNextJob(node), reopenedByTime)
 
-	b.runAsJob(node, -1, acquire+"kill -9 $$")
+	b.runScriptAsJob(node, -1, acquire+"kill -9 $$")
 	require.Contains(t, b.runNextJob(node), reopenedByTime)
 }
 
@@ -60,13 +60,13 @@ func TestInterruption_OfAGoHolderGetsTheTime(t *testing.T) {
 		return
 	}
 	b := startWithBothKeys(t)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	holder := fmt.Sprintf("exec %s -test.run '^%s$'", os.Args[0], t.Name())
 
-	b.runAsJob(node, 0, endingVariable+"=release "+holder)
+	b.runScriptAsJob(node, 0, endingVariable+"=release "+holder)
 	require.NotContains(t, b.runNextJob(node), reopenedByTime)
 
-	b.runAsJob(node, -1, endingVariable+"=kill "+holder)
+	b.runScriptAsJob(node, -1, endingVariable+"=kill "+holder)
 	require.Contains(t, b.runNextJob(node), reopenedByTime)
 }
 
@@ -99,10 +99,10 @@ func TestInterruption_OfALeaderGetsTheTimeUnlessItStepsDown(t *testing.T) {
 	}
 	b.runNextJob(node) // a candidate does not wait for an authority that has just started
 
-	b.runAsJob(node, 0, "curl --fail-early"+writeLease("a")+" --next"+writeLease(""))
+	b.runScriptAsJob(node, 0, "curl --fail-early"+writeLease("a")+" --next"+writeLease(""))
 	require.NotContains(t, b.runNextJob(node), reopenedByTime)
 
-	b.runAsJob(node, 0, "curl"+writeLease("b"))
+	b.runScriptAsJob(node, 0, "curl"+writeLease("b"))
 	require.Contains(t, b.runNextJob(node), reopenedByTime)
 }
 
@@ -110,7 +110,7 @@ func TestInterruption_OfALeaderGetsTheTimeUnlessItStepsDown(t *testing.T) {
 func (b *bench) startNodeForLeader(listen, files string) *cluster.Sidecar {
 	apiServer := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	b.t.Cleanup(apiServer.Close)
-	caFile := filepath.Join(b.opts.Dir, "cluster-ca.pem")
+	caFile := filepath.Join(b.Dir, "cluster-ca.pem")
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: apiServer.Certificate().Raw})
 	require.NoError(b.t, os.WriteFile(caFile, ca, 0o600))
 	provider := map[string]any{
@@ -120,7 +120,7 @@ func (b *bench) startNodeForLeader(listen, files string) *cluster.Sidecar {
 		"profile": "kubernetes",
 		"leader":  map[string]any{"lease": "system/shop", "scope": coveredScope, "listen": listen, "dir": files},
 	}
-	return b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), More: map[string]any{"providers": []any{provider}}})
+	return b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), More: map[string]any{"providers": []any{provider}}})
 }
 
 // No check can run without the report of the runner, so the job has to wait as it would without its check.
@@ -128,8 +128,8 @@ func TestLostRunner_LetsAJobWithACheckWaitForTheTime(t *testing.T) {
 	t.Parallel()
 	const staging = "acme/environment:staging"
 	b := startWithBothKeys(t, map[string]any{"match": "*/environment:*", "check": "allowed", "reopen_after": "15s"})
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
-	hosted := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), More: map[string]any{"job": map[string]any{"enabled": true}}})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	hosted := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), More: map[string]any{"job": map[string]any{"enabled": true}}})
 	b.startRun(hosted, "", "", "--scope", coveredScope, "--scope", staging, "--wait", "5m").waitUntilStarted()
 	queued := b.startRun(node, "", "", "--scope", coveredScope, "--wait", "5m", "--check", "exit 3")
 	queued.waitUntilQueued()

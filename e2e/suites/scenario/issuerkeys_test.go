@@ -60,11 +60,11 @@ func serveWithIssuer(t *testing.T, issuer *tokenIssuer) (*pod, *identity.CA) {
 	issuerCA := filepath.Join(t.TempDir(), "issuer.pem")
 	require.NoError(t, identity.WriteRoots(issuerCA, [][]byte{issuer.Certificate().Raw}))
 	b := startBenchWith(t, cluster.Serving{Policy: map[string]any{"version": 1}})
-	keys := filepath.Dir(b.authority.CA)
-	require.NoError(t, b.authority.Reconfigure("tls", map[string]any{
+	keys := filepath.Dir(b.Authority.CA)
+	require.NoError(t, b.Authority.Reconfigure("tls", map[string]any{
 		"certificate": keys + "/server.pem", "key": keys + "/server-key.pem", "ca": keys + "/ca.pem", "node_ca_key": keys + "/ca-key.pem",
 	}))
-	require.NoError(t, b.authority.Reconfigure("join", []any{map[string]any{
+	require.NoError(t, b.Authority.Reconfigure("join", []any{map[string]any{
 		"issuer": issuer.URL, "ca": issuerCA, "audience": "forgeyard", "claims": map[string]any{"sub": "deployer"},
 		"tenants": []string{"acme"}, "nodes": []string{"deploy-*"},
 	}}))
@@ -89,7 +89,7 @@ func TestJoin_ANewKeyOfTheIssuerEndsNoJob(t *testing.T) {
 	issuer := serveTokenIssuer(t)
 	p, ca := serveWithIssuer(t, issuer)
 	replaceToken := func(token string) {
-		require.NoError(t, os.WriteFile(filepath.Join(p.opts.Dir, "pods.token"), []byte(token), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(p.Dir, "pods.token"), []byte(token), 0o600))
 	}
 	oldKey, oldToken := issuer.newKeyAndToken(t)
 	issuer.published.Store(oldKey)

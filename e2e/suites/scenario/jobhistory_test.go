@@ -31,9 +31,9 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 		"typo":    {acquire + `FORGEYARD_JOB_RESULT=ok forgeyard release`, 0, `unknown +- +0 +0`},
 	} {
 		s := "acme/environment:" + name
-		q.b.runAsJob(q.nodes[0], c.code, "S="+s+"; "+c.script)
+		q.b.runScriptAsJob(q.nodes[0], c.code, "S="+s+"; "+c.script)
 		q.b.waitForOutput([]string{"leases", "--ended", "--scope", s}, " "+c.cells+`\n`)
-		require.Regexp(t, " "+c.cells+`\n`, q.b.runAsOperator("concurrency", "explain", s), name)
+		require.Regexp(t, " "+c.cells+`\n`, q.b.MustRun("concurrency", "explain", s), name)
 	}
 }
 
@@ -44,19 +44,19 @@ func TestEndedLease_HasItsWaitInTheQueue(t *testing.T) {
 	first := q.acquire(0, q.parseScope(prod))
 	second := q.startRun(1, "", "--scope", prod, "--wait", "1h")
 	second.waitUntilQueued()
-	require.NotContains(t, q.b.runAsOperator("leases", "--ended", "-o", "json"), `"waited"`)
+	require.NotContains(t, q.b.MustRun("leases", "--ended", "-o", "json"), `"waited"`)
 
 	_, err := first.Release(t.Context())
 	require.NoError(t, err)
 	second.waitUntilStarted()
-	require.Contains(t, q.b.runAsOperator("leases", "--state", "live", "-o", "json"), `"waited"`)
+	require.Contains(t, q.b.MustRun("leases", "--state", "live", "-o", "json"), `"waited"`)
 }
 
 func TestRelease_InsideOnceDoesNotWarnOfTheResultVariable(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
 	const steps = `eval "$(forgeyard acquire --scope acme/environment:prod --for 1h)"; forgeyard release`
-	out := q.b.runAsJob(q.nodes[0], 0, `forgeyard once --operation acme/release.publish --subject shop --key v1 -- sh -c '`+steps+`'`)
+	out := q.b.runScriptAsJob(q.nodes[0], 0, `forgeyard once --operation acme/release.publish --subject shop --key v1 -- sh -c '`+steps+`'`)
 	require.Contains(t, out, "is released")
 	require.NotContains(t, out, "RESULT")
 }

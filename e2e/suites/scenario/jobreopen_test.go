@@ -45,38 +45,38 @@ func TestReopen_ByTheUserOfAnotherRunner(t *testing.T) {
 	t.Parallel()
 	const prod, staging = "acme/environment:prod", "acme/environment:staging"
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
-	first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
-	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
-	foreign := b.startSidecar(cluster.SidecarConfig{Node: "node-c", Session: longSession(), Tenants: []string{"globex"}})
-	b.runAsJob(first, 137, runAsAda+prod+" sh -c 'kill -9 $$'")
-	refused := b.runAsJob(other, 118, "forgeyard run --scope "+prod+" true")
+	first := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	other := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	foreign := b.StartSidecar(cluster.SidecarConfig{Node: "node-c", Session: longSession(), Tenants: []string{"globex"}})
+	b.runScriptAsJob(first, 137, runAsAda+prod+" sh -c 'kill -9 $$'")
+	refused := b.runScriptAsJob(other, 118, "forgeyard run --scope "+prod+" true")
 	require.Contains(t, refused, prod+" is blocked: "+adasJob+" crashed")
 	id := regexp.MustCompile(`lease (\w{26})`).FindStringSubmatch(refused)[1]
 
-	advised := findAdvisedReopen(t, b.runAsJob(other, 0, "forgeyard explain "+prod))
+	advised := findAdvisedReopen(t, b.runScriptAsJob(other, 0, "forgeyard explain "+prod))
 	for _, command := range []string{"explain " + id, "evidence " + prod, "blocked", "blocked --scope 'acme/*'", "blocked --scope " + prod} {
-		printed := b.runAsJob(other, 0, "forgeyard "+command)
+		printed := b.runScriptAsJob(other, 0, "forgeyard "+command)
 		require.Contains(t, printed, adasJob, command)
 		require.Equal(t, advised, findAdvisedReopen(t, printed), command)
-		require.NotContains(t, b.runAsJob(foreign, 0, "forgeyard "+command+" || true"), "4711", command)
+		require.NotContains(t, b.runScriptAsJob(foreign, 0, "forgeyard "+command+" || true"), "4711", command)
 	}
-	require.Contains(t, b.runAsJob(first, 0, "forgeyard explain "+id), lease.AdviseAtBlock(prod))
-	b.runAsJob(foreign, 0, "! "+advised)
+	require.Contains(t, b.runScriptAsJob(first, 0, "forgeyard explain "+id), lease.AdviseAtBlock(prod))
+	b.runScriptAsJob(foreign, 0, "! "+advised)
 
 	// A mistake must not outdate the advised command.
-	require.Contains(t, b.runAsJob(other, 118, "forgeyard reopen "+prod+" --effect E1 --outcome failed --seen x"), "--seen x")
-	require.Contains(t, b.runAsJob(other, 118, advised+" --epoch 1"), "check it again")
-	require.Contains(t, b.runAsJob(other, 0, "forgeyard reopen 'acme/*' --seen x"), "left out: 1")
-	b.runAsJob(other, 118, advised+" --without node-a")
-	b.runAsJob(other, 118, "forgeyard reopen acme/environment:prdo --seen x")
+	require.Contains(t, b.runScriptAsJob(other, 118, "forgeyard reopen "+prod+" --effect E1 --outcome failed --seen x"), "--seen x")
+	require.Contains(t, b.runScriptAsJob(other, 118, advised+" --epoch 1"), "check it again")
+	require.Contains(t, b.runScriptAsJob(other, 0, "forgeyard reopen 'acme/*' --seen x"), "left out: 1")
+	b.runScriptAsJob(other, 118, advised+" --without node-a")
+	b.runScriptAsJob(other, 118, "forgeyard reopen acme/environment:prdo --seen x")
 
-	require.Contains(t, b.runAsJob(other, 0, advised), "the scope is open")
-	require.Contains(t, b.runAsJob(other, 0, advised), "open already")
-	b.runAsJob(other, 0, "forgeyard run --scope "+prod+" true")
-	require.Regexp(t, `run:reopen on node node-b as user \S+.* scope-reopened`, b.runAsOperator("audit", prod))
+	require.Contains(t, b.runScriptAsJob(other, 0, advised), "the scope is open")
+	require.Contains(t, b.runScriptAsJob(other, 0, advised), "open already")
+	b.runScriptAsJob(other, 0, "forgeyard run --scope "+prod+" true")
+	require.Regexp(t, `run:reopen on node node-b as user \S+.* scope-reopened`, b.MustRun("audit", prod))
 
-	b.runAsJob(first, 137, runAsAda+staging+" sh -c 'kill -9 $$'")
-	require.Contains(t, b.runAsJob(first, 0, "forgeyard reopen "+staging+" --outcome failed --seen x"), "recorded the outcome failed")
+	b.runScriptAsJob(first, 137, runAsAda+staging+" sh -c 'kill -9 $$'")
+	require.Contains(t, b.runScriptAsJob(first, 0, "forgeyard reopen "+staging+" --outcome failed --seen x"), "recorded the outcome failed")
 }
 
 func TestReopen_ThePolicyKeepsItToOperators(t *testing.T) {
@@ -84,21 +84,21 @@ func TestReopen_ThePolicyKeepsItToOperators(t *testing.T) {
 	const prod = "acme/environment:prod"
 	rules := []any{map[string]any{"match": "acme/*", "check": "allowed"}, map[string]any{"match": prod, "reopen": "operators"}}
 	b := startWith(t, "sqlite", map[string]any{"version": 1, "rules": rules})
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
-	b.runAsJob(node, 137, runAsAda+prod+" sh -c 'kill -9 $$'")
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	b.runScriptAsJob(node, 137, runAsAda+prod+" sh -c 'kill -9 $$'")
 	for _, command := range []string{"explain " + prod, "evidence " + prod, "blocked"} {
-		printed := b.runAsJob(node, 0, "forgeyard "+command)
+		printed := b.runScriptAsJob(node, 0, "forgeyard "+command)
 		require.Contains(t, printed, lease.AskOperator, command)
 		require.NotContains(t, printed, "forgeyard reopen", command)
 	}
-	advised := findAdvisedReopen(t, b.runAsOperator("explain", prod))
-	require.Contains(t, b.runAsJob(node, 118, advised), "only an operator")
-	require.Contains(t, b.runAsJob(node, 118, "forgeyard run --scope "+prod+" --check true true"), "reopen: operators")
+	advised := findAdvisedReopen(t, b.MustRun("explain", prod))
+	require.Contains(t, b.runScriptAsJob(node, 118, advised), "only an operator")
+	require.Contains(t, b.runScriptAsJob(node, 118, "forgeyard run --scope "+prod+" --check true true"), "reopen: operators")
 	_, err := node.Local().Acquire(t.Context(), &pb.HoldRequest{Scope: prod, Purpose: string(lease.Reconcile), Pid: int32(os.Getpid())})
 	require.ErrorContains(t, err, "reopen: operators")
 
-	b.runAsJob(node, 0, advised+" -c "+b.authority.OperatorConfig)
-	b.runAsJob(node, 0, "forgeyard run --scope "+prod+" true")
+	b.runScriptAsJob(node, 0, advised+" -c "+b.Authority.OperatorConfig)
+	b.runScriptAsJob(node, 0, "forgeyard run --scope "+prod+" true")
 }
 
 // greetEach sends an interim response on each connection, and then leaves it open.
@@ -125,23 +125,23 @@ func TestBlockedScope_NamesWhatEndedTheJob(t *testing.T) {
 	go greetEach(t, l)
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
 	providers := []cluster.Provider{{Name: "db", URL: "tcp://" + l.Addr().String()}}
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
 	const talk = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; echo go >&3; read -r <&3; read -r <&3; `
 
-	cancelled := b.runAsJob(node, 0, `cd `+t.TempDir()+`; mkfifo ready; `+runAsAda+`acme/environment:a bash -c '`+talk+
+	cancelled := b.runScriptAsJob(node, 0, `cd `+t.TempDir()+`; mkfifo ready; `+runAsAda+`acme/environment:a bash -c '`+talk+
 		`echo >ready; read -r <&3' & read -r _ <ready; kill $!; wait $! || true`)
 	require.Contains(t, cancelled, "is blocked: "+adasJob+" was cancelled during the connection to db")
 
-	failed := b.runAsJob(node, 3, runAsAda+`acme/environment:b bash -c '`+talk+`cat <&3 & exit 3'`)
+	failed := b.runScriptAsJob(node, 3, runAsAda+`acme/environment:b bash -c '`+talk+`cat <&3 & exit 3'`)
 	require.Contains(t, failed, "is blocked: the connection to db did not end cleanly")
 	require.Contains(t, failed, "started by ada, "+adasLink)
 
 	// The printf of bash writes line by line, so the server could respond before the request is whole.
 	const post = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; env printf "POST /a HTTP/1.1\r\nHost: db\r\n\r\n" >&3; read -r <&3; read -r <&3; exit 3`
-	require.Contains(t, b.runAsJob(node, 3, runAsAda+`acme/environment:c bash -c '`+post+`'`), "an HTTP write on the connection to db got no response")
+	require.Contains(t, b.runScriptAsJob(node, 3, runAsAda+`acme/environment:c bash -c '`+post+`'`), "an HTTP write on the connection to db got no response")
 
 	const release = `forgeyard force-release acme/environment:d --epoch $FORGEYARD_EPOCH --reason test -c `
-	b.runAsJob(node, 0, runAsAda+`acme/environment:d bash -c '`+talk+release+b.authority.OperatorConfig+`; read -r <&3' || true`)
+	b.runScriptAsJob(node, 0, runAsAda+`acme/environment:d bash -c '`+talk+release+b.Authority.OperatorConfig+`; read -r <&3' || true`)
 	b.waitUntilExplained("acme/environment:d", adasJob+" lost its lease")
 }
 
@@ -155,13 +155,13 @@ func TestBlockedScope_NamesTheStopThatHasCutAnHTTPWrite(t *testing.T) {
 	}))
 	t.Cleanup(plans.Close)
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
 	restarted := make(chan error, 1)
 	go func() {
 		<-arrived
 		restarted <- errors.Join(node.Stop(), node.Restart(t.Context()))
 	}()
-	b.runAsJob(node, 0, runAsAda+scope+` sh -c 'curl -s -X POST $FORGEYARD_URL_PLANS/rollouts' || true`)
+	b.runScriptAsJob(node, 0, runAsAda+scope+` sh -c 'curl -s -X POST $FORGEYARD_URL_PLANS/rollouts' || true`)
 	require.NoError(t, <-restarted)
 	b.waitUntilExplained(scope, adasJob+" was cut by a stop of its sidecar on node node-a during POST /rollouts at plans")
 }
@@ -174,10 +174,10 @@ func TestBlockedScope_AJobThatAnOutageHasEndedWasNotCancelled(t *testing.T) {
 	t.Cleanup(func() { l.Close() })
 	go greetEach(t, l)
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "db", URL: "tcp://" + l.Addr().String()}}})
-	authority := strconv.Itoa(b.authority.PID())
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "db", URL: "tcp://" + l.Addr().String()}}})
+	authority := strconv.Itoa(b.Authority.PID())
 	script := `trap "kill -CONT ` + authority + `; exit 1" TERM; exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; echo go >&3; read -r <&3; read -r <&3; ` +
 		`kill -STOP ` + authority + `; read -r <&3`
-	b.runAsJob(node, 115, runAsAda+scope+` --no-grace bash -c '`+script+`'`)
+	b.runScriptAsJob(node, 115, runAsAda+scope+` --no-grace bash -c '`+script+`'`)
 	b.waitUntilExplained(scope, adasJob+" lost its lease")
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
-// runAsJob runs a shell script with the sidecar s and without an operator's file.
-func (b *bench) runAsJob(s *cluster.Sidecar, code int, script string) string {
+// runScriptAsJob runs a shell script with the sidecar s and without an operator's file.
+func (b *bench) runScriptAsJob(s *cluster.Sidecar, code int, script string) string {
 	b.t.Helper()
 	if places.Of(nil).OperatorConfig() != "" {
 		b.t.Skip("this machine has an operator's file, which is found first")
 	}
 	cmd := exec.CommandContext(timeoutContext(b.t, waitTimeout), "sh", "-ec", script)
-	cmd.Env = []string{"PATH=" + b.opts.Bin + string(filepath.ListSeparator) + os.Getenv("PATH"), places.SocketVariable + "=" + s.Socket}
+	cmd.Env = []string{"PATH=" + b.Bin + string(filepath.ListSeparator) + os.Getenv("PATH"), places.SocketVariable + "=" + s.Socket}
 	out, _ := cmd.CombinedOutput() // the exit code is compared
 	require.Equal(b.t, code, cmd.ProcessState.ExitCode(), "%s\n%s", script, out)
 	return string(out)
@@ -40,17 +40,17 @@ func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
 		const prod, explain = "acme/environment:prod", "forgeyard concurrency explain "
 		own, other := q.nodes[0], q.nodes[1]
 		q.startRun(1, "", "--scope", prod, "--holder", "run:web").waitUntilStarted()
-		refused := findRequestID(q.t, q.b.runAsJob(own, 113, "forgeyard run --scope "+prod+" true"))
-		require.Regexp(q.t, `(?s)refused at .*: busy\n.*└─ run:web on node-b, holder of `+prod, q.b.runAsJob(own, 0, explain+refused))
+		refused := findRequestID(q.t, q.b.runScriptAsJob(own, 113, "forgeyard run --scope "+prod+" true"))
+		require.Regexp(q.t, `(?s)refused at .*: busy\n.*└─ run:web on node-b, holder of `+prod, q.b.runScriptAsJob(own, 0, explain+refused))
 		waiting := q.startRun(0, "", "--scope", prod, "--wait", "1h").waitUntilQueued()
-		require.Contains(q.t, q.b.runAsJob(own, 0, explain+waiting), "position 1")
-		require.Contains(q.t, q.b.runAsJob(own, 0, `forgeyard run --scope acme/custom:x sh -c '`+explain+`$FORGEYARD_LEASE'`), "was granted acme/custom:x")
+		require.Contains(q.t, q.b.runScriptAsJob(own, 0, explain+waiting), "position 1")
+		require.Contains(q.t, q.b.runScriptAsJob(own, 0, `forgeyard run --scope acme/custom:x sh -c '`+explain+`$FORGEYARD_LEASE'`), "was granted acme/custom:x")
 
 		for _, id := range []string{refused, waiting, ulid.Make().String()} {
 			require.Equal(q.t, `forgeyard: authority: id "`+id+`": node node-b has no request or lease with this id. `+
-				"Run the command on the machine of the job, or as an operator (--config)\n", q.b.runAsJob(other, 1, explain+id))
+				"Run the command on the machine of the job, or as an operator (--config)\n", q.b.runScriptAsJob(other, 1, explain+id))
 		}
-		require.Regexp(q.t, `(?s)is owned .*held by run:web on node-b`, q.b.runAsJob(own, 0, explain+prod))
+		require.Regexp(q.t, `(?s)is owned .*held by run:web on node-b`, q.b.runScriptAsJob(own, 0, explain+prod))
 	})
 }
 
@@ -59,22 +59,22 @@ func TestAJobLearnsNothingOfScopesThatItsNodeCannotAcquire(t *testing.T) {
 	t.Parallel()
 	const prod, foreign, denied, explain = "acme/environment:prod", "globex/environment:secret", "acme/migration:secret", "forgeyard concurrency explain "
 	b := startBench(t, "sqlite")
-	require.NoError(t, b.authority.Reconfigure("nodes", []any{map[string]any{"match": "runner", "acquire": []string{"acme/environment:*"}}}))
+	require.NoError(t, b.Authority.Reconfigure("nodes", []any{map[string]any{"match": "runner", "acquire": []string{"acme/environment:*"}}}))
 	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
-	runner := b.startSidecar(cluster.SidecarConfig{Node: "runner", Session: longSession()})
-	shared := b.startSidecar(cluster.SidecarConfig{Node: "shared", Session: longSession(), Tenants: []string{"acme", "globex"}})
+	runner := b.StartSidecar(cluster.SidecarConfig{Node: "runner", Session: longSession()})
+	shared := b.StartSidecar(cluster.SidecarConfig{Node: "shared", Session: longSession(), Tenants: []string{"acme", "globex"}})
 	outer := b.startRun(shared, "", "$FORGEYARD_LINEAGE", "--scope", prod, "--holder", "run:web").waitUntilStarted()
 	for _, s := range []string{foreign, denied} {
 		b.startRun(shared, "", "", "--scope", s, "--holder", "run:secret").waitUntilStarted()
 		b.startRun(shared, outer, "", "--scope", s, "--wait", "1h").waitUntilQueued()
 	}
 	id := b.startRun(runner, "", "", "--scope", prod, "--wait", "1h").waitUntilQueued()
-	all := b.runAsOperator("concurrency", "explain", id)
+	all := b.MustRun("concurrency", "explain", id)
 	require.Contains(t, all, foreign)
 	require.Contains(t, all, denied)
 
-	require.Regexp(t, `run:web on shared, holder of .*\n +└─ jobs on a scope that you cannot see`, b.runAsJob(runner, 0, explain+id))
-	require.NotRegexp(t, "secret|globex", b.runAsJob(runner, 0, explain+id+" -o json"))
+	require.Regexp(t, `run:web on shared, holder of .*\n +└─ jobs on a scope that you cannot see`, b.runScriptAsJob(runner, 0, explain+id))
+	require.NotRegexp(t, "secret|globex", b.runScriptAsJob(runner, 0, explain+id+" -o json"))
 }
 
 func TestTheAuthorityRecordsThatNoRequestOfARunWasFenced(t *testing.T) {
@@ -91,8 +91,8 @@ func TestTheAuthorityRecordsThatNoRequestOfARunWasFenced(t *testing.T) {
 		"steps": {`eval "$(forgeyard acquire --scope $S --for 1h)"; forgeyard sidecar status; forgeyard release`, "providers +plans\n", true},
 	} {
 		s := "acme/environment:" + name
-		require.Regexp(t, c.prints, q.b.runAsJob(q.nodes[0], 0, "S="+s+"; "+c.script))
-		explained := q.b.runAsOperator("concurrency", "explain", s)
+		require.Regexp(t, c.prints, q.b.runScriptAsJob(q.nodes[0], 0, "S="+s+"; "+c.script))
+		explained := q.b.MustRun("concurrency", "explain", s)
 		if c.recorded {
 			require.Contains(t, explained, "released: "+unfenced)
 		} else {
@@ -105,8 +105,8 @@ func TestATenantListsItsScopes(t *testing.T) {
 	t.Parallel()
 	const prod, held, kept, blocked = "acme/environment:prod", "acme/environment:held", "acme/environment:kept", "acme/environment:blocked"
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Tenants: []string{"acme", "globex"}})
-	run := func(code int, args string) string { return b.runAsJob(s, code, "forgeyard run "+args) }
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Tenants: []string{"acme", "globex"}})
+	run := func(code int, args string) string { return b.runScriptAsJob(s, code, "forgeyard run "+args) }
 	holder := b.startRun(s, "", "", "--scope", held)
 	holder.waitUntilStarted()
 	waiter := b.startRun(s, "", "", "--scope", held, "--wait", "1h")
@@ -115,7 +115,7 @@ func TestATenantListsItsScopes(t *testing.T) {
 	run(137, "--scope "+blocked+" sh -c 'kill -9 $$'")
 	require.Contains(t, run(118, "--scope "+blocked+" true"), "`forgeyard explain "+blocked+"`")
 
-	require.NoError(t, b.authority.Reconfigure("policy", map[string]any{"version": 2, "scopes": []string{prod, "acme/environment:preview-*"}}))
+	require.NoError(t, b.Authority.Reconfigure("policy", map[string]any{"version": 2, "scopes": []string{prod, "acme/environment:preview-*"}}))
 	b.waitForMetric("forgeyard_policy_version 2")
 	run(0, "--scope "+prod+" --scope acme/environment:preview-7 --scope globex/environment:any true")
 	for _, scopes := range []string{"acme/environment:prdo", "acme/environment:preview-7 --scope acme/environment:prdo"} {
@@ -126,23 +126,23 @@ func TestATenantListsItsScopes(t *testing.T) {
 		require.Equal(t, 1, code, said)
 		require.Contains(t, said, "did you mean "+prod)
 	}
-	b.runAsOperator("freeze", "acme/environment:*-7", "--until", "1h", "--reason", "it overlaps an entry")
+	b.MustRun("freeze", "acme/environment:*-7", "--until", "1h", "--reason", "it overlaps an entry")
 
 	holder.requireExit(0)
 	waiter.waitUntilStarted()
 	waiter.requireExit(0)
 	run(0, "--scope "+kept+" --lineage p --if-kept true")
 	require.Contains(t, run(117, "--scope acme/environment:prdo --lineage p --if-kept true"), "not-kept")
-	require.Contains(t, b.runAsOperator("concurrency", "blocked"), "the command `sh` was killed, so its outcome is unknown")
-	b.runAsOperator("concurrency", "reconcile", blocked, "--reason", "it is no longer used")
+	require.Contains(t, b.MustRun("concurrency", "blocked"), "the command `sh` was killed, so its outcome is unknown")
+	b.MustRun("concurrency", "reconcile", blocked, "--reason", "it is no longer used")
 	for _, unlisted := range []string{held, kept} {
 		require.Contains(t, run(117, "--scope "+unlisted+" true"), "is not listed")
 	}
 
-	require.NoError(t, b.authority.Reconfigure("devices", []any{map[string]any{"scope": "acme/device:rack-1", "labels": map[string]any{"model": "a"}}}))
+	require.NoError(t, b.Authority.Reconfigure("devices", []any{map[string]any{"scope": "acme/device:rack-1", "labels": map[string]any{"model": "a"}}}))
 	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
 	require.Contains(t, run(117, "--scope acme/device:rack-2 true"), "is not listed")
 	run(0, "--scope acme/device:rack-1 true")
-	tenantOnly := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()}) // --any needs a node of one tenant
-	b.runAsJob(tenantOnly, 0, "forgeyard run --any model=a true")
+	tenantOnly := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()}) // --any needs a node of one tenant
+	b.runScriptAsJob(tenantOnly, 0, "forgeyard run --any model=a true")
 }

@@ -25,7 +25,7 @@ var anHour = []string{"--wait", "1h"}
 // Limit: If a job bypasses the sidecar, for example over USB, nothing refuses its commands. Only forgeyard run stops
 // it.
 func TestFC25_FC40_FC80_FC81_FC82_FC83_ADayInTheDeviceLab(t *testing.T) {
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	l := startLab(t)
@@ -91,7 +91,7 @@ func (l *lab) kickedUser() {
 	l.tookAtMost(time.Second, "from the decision to the end of the console", cut.At.Sub(l.lastDecisionTime("board-2", "lease-draining")))
 	tester4.requireExit(115)
 	require.Greater(l.t, l.waitForCommand("board-2", "reset:").Writer.Epoch, old.Writer.Epoch)
-	late := l.hosts["host-a"].newCommand(l.b.opts.Bin+"/demo", "-board", address, "device", "shell:late")
+	late := l.hosts["host-a"].newCommand(l.b.Bin+"/demo", "-board", address, "device", "shell:late")
 	late.Env = append(late.Env, fmt.Sprint("FORGEYARD_EPOCH=", old.Writer.Epoch))
 	out, err := late.CombinedOutput()
 	require.Error(l.t, err)
@@ -192,8 +192,8 @@ func (l *lab) newCable() {
 }
 
 func (l *lab) restartAuthority() {
-	require.NoError(l.t, l.b.authority.Kill())
-	require.NoError(l.t, l.b.authority.Restart(l.t.Context()))
+	require.NoError(l.t, l.b.Authority.Kill())
+	require.NoError(l.t, l.b.Authority.Restart(l.t.Context()))
 	for _, h := range l.hosts {
 		l.waitUntil(func() bool { s, err := h.Local().Status(l.t.Context()); return err == nil && s.GetConnected() })
 	}

@@ -81,13 +81,13 @@ func startLab(t *testing.T) *lab {
 		Policy:  map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/device:*", "why": "short waits for the test", "lock_delay": "1s"}}},
 		Timing:  map[string]any{"lock_delay": "1s", "sweep": "200ms"},
 	})
-	_, port, err := net.SplitHostPort(l.b.authority.Nodes)
+	_, port, err := net.SplitHostPort(l.b.Authority.Nodes)
 	require.NoError(t, err)
 	for i, name := range []string{"host-a", "host-b", "host-c"} {
-		l.hosts[name] = &labHost{lab: l, name: name, address: fmt.Sprintf("10.77.0.%d", 11+i), Sidecar: l.b.startSidecar(cluster.SidecarConfig{
+		l.hosts[name] = &labHost{lab: l, name: name, address: fmt.Sprintf("10.77.0.%d", 11+i), Sidecar: l.b.StartSidecar(cluster.SidecarConfig{
 			Node: name, Session: sessionOf(name), Network: "/run/netns/" + name, Via: "10.77.0.1:" + port,
 			Providers: []cluster.Provider{{Name: "console", URL: "tcp://{name}.lab:5555", Scopes: []string{"acme/device:*"}}},
-			Cleaning:  []cluster.Cleaning{{Match: cleanedBy(name), Timeout: 20 * time.Second, Command: []string{"sh", "-c", `exec "$0" -board "${FORGEYARD_SCOPE#*:}.lab:5555" device reset:`, l.b.opts.Bin + "/demo"}}},
+			Cleaning:  []cluster.Cleaning{{Match: cleanedBy(name), Timeout: 20 * time.Second, Command: []string{"sh", "-c", `exec "$0" -board "${FORGEYARD_SCOPE#*:}.lab:5555" device reset:`, l.b.Bin + "/demo"}}},
 		})}
 	}
 	return l
@@ -145,8 +145,8 @@ func (l *lab) runForJSON(answer proto.Message, args ...string) {
 
 func (l *lab) runAsOperator(answer proto.Message, args ...string) {
 	l.t.Helper()
-	args = slices.Concat([]string{"concurrency"}, args, []string{"-o", "json", "-c", l.b.authority.OperatorConfig})
-	cmd := exec.CommandContext(l.t.Context(), filepath.Join(l.b.opts.Bin, "forgeyard"), args...)
+	args = slices.Concat([]string{"concurrency"}, args, []string{"-o", "json"})
+	cmd := l.b.OperatorCommand(args...)
 	var notes strings.Builder
 	cmd.Stderr = &notes
 	out, err := cmd.Output()

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -35,7 +34,7 @@ func (h *labHost) startJob(who, board string, flags []string, command ...string)
 	args = append(args, command...)
 	h.lab.recordCommand(who+"@"+h.name, args)
 	j := &job{lab: h.lab, who: who, ended: make(chan struct{}), more: make(chan struct{})}
-	j.cmd = h.newCommand(filepath.Join(h.lab.b.opts.Bin, "forgeyard"), args...)
+	j.cmd = h.newCommand(h.lab.b.Forgeyard(), args...)
 	var err error
 	j.stdin, err = j.cmd.StdinPipe()
 	require.NoError(t, err)
@@ -53,7 +52,7 @@ func (h *labHost) startJob(who, board string, flags []string, command ...string)
 // newCommand runs in the host's network, with its sidecar at hand.
 func (h *labHost) newCommand(program string, args ...string) *exec.Cmd {
 	c := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.name, "--", program}, args...)...)
-	c.Env = append(os.Environ(), "FORGEYARD_SOCKET="+h.Socket, "PATH="+h.lab.b.opts.Bin+":"+os.Getenv("PATH"))
+	c.Env = append(os.Environ(), "FORGEYARD_SOCKET="+h.Socket, "PATH="+h.lab.b.Bin+":"+os.Getenv("PATH"))
 	return c
 }
 

@@ -25,8 +25,8 @@ const (
 func newLonePod(t *testing.T, file string, changes ...string) *pod {
 	t.Helper()
 	b := startDevWith(t, map[string]any{"version": 1})
-	token := b.runAsOperator("token", "create", "--tenant", "acme")
-	require.NoError(t, os.WriteFile(filepath.Join(b.opts.Dir, "pods.token"), []byte(token), 0o600))
+	token := b.MustRun("token", "create", "--tenant", "acme")
+	require.NoError(t, os.WriteFile(filepath.Join(b.Dir, "pods.token"), []byte(token), 0o600))
 	p := b.newPod(t, file, "lone", writesAndWaits)
 	config, err := os.ReadFile(filepath.Join(p.dir, "config/sidecar.yaml"))
 	require.NoError(t, err)
@@ -50,19 +50,19 @@ func (p *pod) restartAuthorityAfterExpiry(sidecar *cluster.Process) {
 		require.FailNow(p.t, "the sidecar has ended during the outage", sidecar.Tail())
 	case <-timeoutContext(p.t, outageBeyondTTL).Done():
 	}
-	require.NoError(p.t, p.authority.Restart(p.t.Context()))
+	require.NoError(p.t, p.Authority.Restart(p.t.Context()))
 }
 
 func (p *pod) requireNothingBlocked() {
 	p.t.Helper()
-	require.NotContains(p.t, p.runAsOperator("concurrency", "blocked"), "acme/environment:prod")
+	require.NotContains(p.t, p.MustRun("concurrency", "blocked"), "acme/environment:prod")
 }
 
 func TestLastStop_APodThatEndsInAnOutageFreesItsScope(t *testing.T) {
 	t.Parallel()
 	p := newLonePod(t, "job-plain.yaml")
 	sidecar, job := p.startAtWork()
-	require.NoError(t, p.authority.Stop())
+	require.NoError(t, p.Authority.Stop())
 
 	p.writeFile("go-on", "")
 	p.restartAuthorityAfterExpiry(sidecar)
@@ -77,14 +77,14 @@ func TestLastStop_ReleaseOnStopWaitsForTheAuthority(t *testing.T) {
 	p := newLonePod(t, "job.yaml", "enabled: true", "enabled: false", "local:", "release_on_stop: true\nlocal:")
 	sidecar := p.startContainer("forgeyard-sidecar")
 	p.requireSuccess(p.startContainer("job", "forgeyard", "acquire", "--scope", "acme/environment:prod", "--wait", "2m", "--for", "1h"))
-	require.NoError(t, p.authority.Stop())
+	require.NoError(t, p.Authority.Stop())
 
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
 	p.waitForLog(sidecar, staysForReport)
 	p.restartAuthorityAfterExpiry(sidecar)
 
 	p.requireSuccess(sidecar)
-	require.NotContains(t, p.runAsOperator("concurrency", "leases"), p.name)
+	require.NotContains(t, p.MustRun("concurrency", "leases"), p.name)
 	p.requireNothingBlocked()
 }
 
@@ -92,7 +92,7 @@ func TestLastStop_EndsWithTheGrace(t *testing.T) {
 	t.Parallel()
 	p := newLonePod(t, "job-plain.yaml", "grace: 2m", "grace: 2s")
 	sidecar, _ := p.startAtWork()
-	require.NoError(t, p.authority.Stop())
+	require.NoError(t, p.Authority.Stop())
 
 	p.writeFile("go-on", "")
 
@@ -108,7 +108,7 @@ func TestLastStop_DoesNotWaitWithNothingToReport(t *testing.T) {
 	sidecar, job := p.startAtWork()
 	p.writeFile("go-on", "")
 	p.requireSuccess(job)
-	require.NoError(t, p.authority.Stop())
+	require.NoError(t, p.Authority.Stop())
 
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
 
@@ -120,7 +120,7 @@ func TestLastStop_DoesNotWaitAfterARevocation(t *testing.T) {
 	p := newLonePod(t, "job-plain.yaml", "grace: 2m", "grace: 1h")
 	sidecar, _ := p.startAtWork()
 
-	p.runAsOperator("nodes", "revoke", p.name, "--reason", "its token has leaked")
+	p.MustRun("nodes", "revoke", p.name, "--reason", "its token has leaked")
 
 	p.requireSuccess(sidecar)
 	p.waitForLog(sidecar, "this node is revoked")
@@ -130,7 +130,7 @@ func TestStop_OfAMachineDoesNotWaitForTheAuthority(t *testing.T) {
 	t.Parallel()
 	p := newLonePod(t, "job.yaml", "grace: 2m", "grace: 1h", "enabled: true", "enabled: false")
 	sidecar, _ := p.startAtWork()
-	require.NoError(t, p.authority.Stop())
+	require.NoError(t, p.Authority.Stop())
 
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
 

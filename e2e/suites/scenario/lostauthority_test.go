@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/e2e/relay"
@@ -80,9 +80,7 @@ type lostStore struct {
 }
 
 func newLostStore(t *testing.T, store string) *lostStore {
-	bin, err := programs()
-	require.NoError(t, err)
-	d := &lostStore{bench: &bench{t: t, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}}, commands: readDrillCommands(t), plans: provider.New()}
+	d := &lostStore{bench: &bench{Stack: fixture.New(t), t: t}, commands: readDrillCommands(t), plans: provider.New()}
 	d.session = cluster.Session{TTL: 20 * time.Second, Interval: time.Second, UncertainAfter: 14 * time.Second, KillGrace: time.Second, Margin: 2 * time.Second}
 	if os.Getenv("LONG") != "" {
 		d.session = cluster.LongSession()
@@ -93,18 +91,16 @@ func newLostStore(t *testing.T, store string) *lostStore {
 		section = map[string]any{"kind": "postgres", "url": d.database}
 	}
 	section["memory_path"] = d.path("state/memory/marker.json")
-	d.authority, err = cluster.ServeAuthority(t.Context(), d.opts, cluster.Serving{
+	d.StartAuthority(cluster.Serving{
 		Policy: map[string]any{"version": 1}, Timing: map[string]any{"max_ttl": d.session.TTL.String()}, More: map[string]any{"store": section},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { d.authority.Stop() })
 	server := httptest.NewServer(d.plans)
 	t.Cleanup(server.Close)
 	d.plansURL = server.URL
 	return d
 }
 
-func (d *lostStore) path(name string) string { return filepath.Join(d.opts.Dir, name) }
+func (d *lostStore) path(name string) string { return filepath.Join(d.Dir, name) }
 
 // readDrillCommands returns the commands of the runbook, and then those of the section that it continues with.
 func readDrillCommands(t *testing.T) []string {
@@ -140,15 +136,15 @@ func (d *lostStore) nextRunbookCommand(want string) string {
 // runShell runs a command with the folders and the user of this test.
 func (d *lostStore) runShell(line string) (string, error) {
 	line = strings.NewReplacer(
-		"-C / ", "-C "+d.opts.Dir+" ", "/var/backups", d.opts.Dir, "/etc/forgeyard", d.path("authority"), " etc/forgeyard", " authority",
+		"-C / ", "-C "+d.Dir+" ", "/var/backups", d.Dir, "/etc/forgeyard", d.path("authority"), " etc/forgeyard", " authority",
 		"/var/lib/forgeyard-authority", d.path("state"), "forgeyard-authority:", strconv.Itoa(os.Getuid()),
 	).Replace(line)
 	if strings.HasPrefix(line, "forgeyard-authority ") { // it would find the installed configuration
 		line += " -c " + d.path("authority/authority.yaml")
 	}
 	cmd := exec.CommandContext(d.t.Context(), "sh", "-c", line)
-	cmd.Dir = d.opts.Dir
-	cmd.Env = append(os.Environ(), "PATH="+d.opts.Bin+":"+os.Getenv("PATH"), "FORGEYARD_CONFIG="+d.authority.OperatorConfig)
+	cmd.Dir = d.Dir
+	cmd.Env = append(os.Environ(), "PATH="+d.Bin+":"+os.Getenv("PATH"), "FORGEYARD_CONFIG="+d.Authority.OperatorConfig)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -181,7 +177,7 @@ func (d *lostStore) retryCommand(line string) {
 func (d *lostStore) startNode(name, via string, grace time.Duration) *cluster.Sidecar {
 	session := d.session
 	session.Grace = grace
-	return d.startSidecar(cluster.SidecarConfig{Node: name, Via: via, Session: session, Providers: []cluster.Provider{{Name: "plans", URL: d.plansURL}}})
+	return d.StartSidecar(cluster.SidecarConfig{Node: name, Via: via, Session: session, Providers: []cluster.Provider{{Name: "plans", URL: d.plansURL}}})
 }
 
 // writeScript notes its holder and token in a file that no gate protects, and then writes to the provider.
@@ -200,7 +196,7 @@ func (d *lostStore) runLine(on *cluster.Sidecar, scope, wait string) string {
 func (d *lostStore) startFormerJob(on *cluster.Sidecar, scope string) {
 	script := "while :; do " + d.writeScript(scope, "former") + "; sleep 0.5; done"
 	job, err := cluster.Start(cluster.Command{
-		Name: "job-" + url.PathEscape(scope), Dir: d.opts.Dir, Path: filepath.Join(d.opts.Bin, "forgeyard"),
+		Name: "job-" + url.PathEscape(scope), Dir: d.Dir, Path: d.Forgeyard(),
 		Args: []string{"--socket", on.Socket, "run", "--scope", scope, "--wait", "2m", "--", "sh", "-c", script},
 	})
 	require.NoError(d.t, err)
@@ -210,7 +206,7 @@ func (d *lostStore) startFormerJob(on *cluster.Sidecar, scope string) {
 }
 
 func (d *lostStore) newLink() *relay.Relay {
-	link, err := relay.New(d.authority.Nodes)
+	link, err := relay.New(d.Authority.Nodes)
 	require.NoError(d.t, err)
 	d.t.Cleanup(link.Close)
 	return link
@@ -219,13 +215,13 @@ func (d *lostStore) newLink() *relay.Relay {
 // startFleet also makes a saved marker outdated: the generation rises above it and the clock, and a node is revoked.
 func (d *lostStore) startFleet(fate markerFate) {
 	if fate == markerCopied {
-		require.NoError(d.t, d.authority.Stop())
+		require.NoError(d.t, d.Authority.Stop())
 		d.mustRun("cp -a state/memory saved-memory")
-		require.NoError(d.t, d.authority.Resurrect(d.t.Context()))
+		require.NoError(d.t, d.Authority.Resurrect(d.t.Context()))
 	}
 	for range 3 {
-		require.NoError(d.t, d.authority.Stop())
-		require.NoError(d.t, d.authority.Resurrect(d.t.Context()))
+		require.NoError(d.t, d.Authority.Stop())
+		require.NoError(d.t, d.Authority.Resurrect(d.t.Context()))
 	}
 	d.link, d.lateLink = d.newLink(), d.newLink()
 	d.stolen = d.startNode("node-7", "", 0)
@@ -243,7 +239,7 @@ func (d *lostStore) startFleet(fate markerFate) {
 func (d *lostStore) loseStore(fate markerFate) {
 	d.link.Refuse()
 	d.lateLink.Refuse()
-	require.NoError(d.t, d.authority.Kill())
+	require.NoError(d.t, d.Authority.Kill())
 	require.NoError(d.t, d.deadHolder.Kill())
 	d.mustRun("rm -rf state/store")
 	if fate != markerKept {
@@ -277,7 +273,7 @@ func (d *lostStore) recoverByRunbook(fate markerFate) {
 	}
 	d.followRunbook("chown")
 	d.nextRunbookCommand("systemctl start")
-	require.NoError(d.t, d.authority.Resurrect(d.t.Context()))
+	require.NoError(d.t, d.Authority.Resurrect(d.t.Context()))
 	require.Contains(d.t, d.followRunbook("status"), "expiry pause")
 	d.followRunbook("reservations")
 	d.retryCommand("grep -q 'the command is paused' " + d.path("job-"+url.PathEscape(killedScope)+".log"))

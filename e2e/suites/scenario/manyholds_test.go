@@ -93,9 +93,9 @@ func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
 	session := cluster.InstalledSession()
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
 	holder, err := cluster.Start(cluster.Command{
-		Name: "holder", Path: os.Args[0], Env: []string{asHolderOfMany + "=" + node.Socket}, Dir: b.opts.Dir,
+		Name: "holder", Path: os.Args[0], Env: []string{asHolderOfMany + "=" + node.Socket}, Dir: b.Dir,
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = holder.Kill() })
@@ -109,9 +109,9 @@ func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	require.NoError(t, node.Restart(t.Context()))
 	awaitAllOwned(t, node, holder)
 
-	require.NoError(t, b.authority.Kill())
+	require.NoError(t, b.Authority.Kill())
 	requireRunsFor(t, holder, time.Minute)
-	require.NoError(t, b.authority.Restart(t.Context()))
+	require.NoError(t, b.Authority.Restart(t.Context()))
 	awaitAllOwned(t, node, holder)
 
 	// Only the keep-alives to the new sidecar let the holds last this long.

@@ -73,7 +73,7 @@ func TestFC60_APausedMigrationIsRefusedByItsDatabase(t *testing.T) {
 	require.NoError(t, err)
 	migrates := func(node string, session cluster.Session) *freezableRun {
 		const script = `export PGOPTIONS="-c forgeyard.fence=$FORGEYARD_SCOPE,$FORGEYARD_EPOCH,$FORGEYARD_LEASE"; echo epoch $FORGEYARD_EPOCH; exec "$MIGRATOR"`
-		return b.startFreezableRun(b.startSidecar(cluster.SidecarConfig{Node: node, Session: session}), "acme/migration:orders", script, "MIGRATOR="+self, asMigrator+"="+url)
+		return b.startFreezableRun(b.StartSidecar(cluster.SidecarConfig{Node: node, Session: session}), "acme/migration:orders", script, "MIGRATOR="+self, asMigrator+"="+url)
 	}
 
 	stale := migrates("node-a", shortSession())
@@ -113,7 +113,7 @@ func installGuard(t *testing.T, b *bench, url string) {
 	t.Helper()
 	dir, err := pgtest.BinDir()
 	require.NoError(t, err)
-	install := exec.Command("sh", "-c", `"$0" guard sql | "$1" -q -1 -v ON_ERROR_STOP=1 "$2"`, filepath.Join(b.opts.Bin, "forgeyard"), filepath.Join(dir, "psql"), url)
+	install := exec.Command("sh", "-c", `"$0" guard sql | "$1" -q -1 -v ON_ERROR_STOP=1 "$2"`, b.Forgeyard(), filepath.Join(dir, "psql"), url)
 	out, err := install.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

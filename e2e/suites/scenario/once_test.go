@@ -32,7 +32,7 @@ func (b *bench) startPublish(on *cluster.Sidecar, key string, flags ...string) *
 	b.t.Helper()
 	r := &release{t: b.t}
 	args := append([]string{"once", "--socket", on.Socket, "--operation", "acme/release.publish", "--subject", "shop-1.4", "--key", key}, flags...)
-	r.cmd = exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), append(args, "--", "sh", "-c", "echo started; cat; echo registry/shop:1.4 >$FORGEYARD_RESULT")...)
+	r.cmd = b.Command(append(args, "--", "sh", "-c", "echo started; cat; echo registry/shop:1.4 >$FORGEYARD_RESULT")...)
 	r.cmd.Stderr, r.cmd.Env = &r.errs, append(os.Environ(), "TMPDIR="+b.t.TempDir())
 	in, err := r.cmd.StdinPipe()
 	require.NoError(b.t, err)
@@ -66,7 +66,7 @@ func (b *bench) listUnknownRequests() []*pb.IdempotencyRecord { return b.listReq
 func (b *bench) listRequests(state string) []*pb.IdempotencyRecord {
 	b.t.Helper()
 	out := &pb.ListIdempotencyResponse{}
-	require.NoError(b.t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "idempotency", "--state", state, "-o", "json")), out))
+	require.NoError(b.t, protojson.Unmarshal([]byte(b.MustRun("concurrency", "idempotency", "--state", state, "-o", "json")), out))
 	return out.GetRecords()
 }
 
@@ -82,7 +82,7 @@ func (b *bench) listRequests(state string) []*pb.IdempotencyRecord {
 func TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	nodes := []*cluster.Sidecar{b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})}
+	nodes := []*cluster.Sidecar{b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})}
 	both := []*release{b.startPublish(nodes[0], "build-7"), b.startPublish(nodes[1], "build-7")}
 	winner := 0
 	if both[0].nextLine() != "started" {
@@ -99,7 +99,7 @@ func TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled(t *testing.T) {
 	require.Len(t, lost, 1)
 	require.Equal(t, nodes[winner].Node, lost[0].GetNode())
 
-	b.runAsOperator("concurrency", "idempotency", "resolve", lost[0].GetAttempt(), "--outcome", "succeeded", "--ref", "registry/shop:1.4", "--seen", "the image is there")
+	b.MustRun("concurrency", "idempotency", "resolve", lost[0].GetAttempt(), "--outcome", "succeeded", "--ref", "registry/shop:1.4", "--seen", "the image is there")
 	for _, on := range nodes {
 		again := b.startPublish(on, "build-7")
 		require.Equal(t, "registry/shop:1.4", again.nextLine())
@@ -112,7 +112,7 @@ func TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled(t *testing.T) {
 func TestI11_ARestartedSidecarKnowsWhatRuns(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	for key, end := range map[string]func() error{"stopped": func() error { return s.Stop() }, "killed": func() error { return s.Kill() }} {
 		lives, dies := b.startPublish(s, key), b.startPublish(s, key+", and the job too")
 		require.Equal(t, []string{"started", "started"}, []string{lives.nextLine(), dies.nextLine()})
@@ -134,10 +134,10 @@ func TestFC66_AKeyWhoseCallerWasNeverToldIsFreeInTheNextSession(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
 			b := startBench(t, store)
-			way, err := relay.New(b.authority.Nodes)
+			way, err := relay.New(b.Authority.Nodes)
 			require.NoError(t, err)
 			defer way.Close()
-			s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Via: way.Addr})
+			s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Via: way.Addr})
 			b.startPublish(s, "build-8").requireExit(0) // the sidecar is connected
 			way.Silence(relay.ToClient, true)
 			never := b.startPublish(s, "build-9")
@@ -160,20 +160,20 @@ func TestFC66_AKeyWhoseCallerWasNeverToldIsFreeInTheNextSession(t *testing.T) {
 func TestFC51_ARestoredAuthorityPublishesNothingAgain(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	nodes := []*cluster.Sidecar{b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})}
+	nodes := []*cluster.Sidecar{b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})}
 	b.startPublish(nodes[0], "build-6").requireExit(0)
-	store, backup := filepath.Join(b.opts.Dir, "authority", "store"), filepath.Join(b.opts.Dir, "backup")
-	require.NoError(t, b.authority.Stop())
+	store, backup := filepath.Join(b.Dir, "authority", "store"), filepath.Join(b.Dir, "backup")
+	require.NoError(t, b.Authority.Stop())
 	require.NoError(t, os.CopyFS(backup, os.DirFS(store)))
-	require.NoError(t, b.authority.Restart(timeoutContext(t, time.Minute)))
+	require.NoError(t, b.Authority.Restart(timeoutContext(t, time.Minute)))
 	b.startPublish(nodes[0], "build-7").requireExit(0)
 	runs := b.startPublish(nodes[0], "build-8")
 	require.Equal(t, "started", runs.nextLine())
 
-	require.NoError(t, b.authority.Stop())
+	require.NoError(t, b.Authority.Stop())
 	require.NoError(t, os.RemoveAll(store))
 	require.NoError(t, os.CopyFS(store, os.DirFS(backup)))
-	require.NoError(t, b.authority.Restart(timeoutContext(t, time.Minute)))
+	require.NoError(t, b.Authority.Restart(timeoutContext(t, time.Minute)))
 	waits := b.startPublish(nodes[1], "build-8", "--wait", "5m")
 	for _, on := range nodes {
 		require.Contains(t, b.startPublish(on, "build-7", "--wait", "5m").requireExit(0), "it has succeeded; the command was not started")

@@ -22,8 +22,8 @@ const (
 func TestASidecarEndsWithItsJob(t *testing.T) {
 	t.Parallel()
 	b := startDevWith(t, map[string]any{"version": 1})
-	token := b.runAsOperator("token", "create", "--tenant", "acme", "--uses", "1000000", "--valid-for", "8760h")
-	require.NoError(t, os.WriteFile(filepath.Join(b.opts.Dir, "pods.token"), []byte(token), 0o600))
+	token := b.MustRun("token", "create", "--tenant", "acme", "--uses", "1000000", "--valid-for", "8760h")
+	require.NoError(t, os.WriteFile(filepath.Join(b.Dir, "pods.token"), []byte(token), 0o600))
 	t.Run("as a native sidecar", func(t *testing.T) { nativeSidecar(b.newPod(t, "job.yaml", "native", putPlan)) })
 	for name, file := range map[string]string{"unedited": "job.yaml", "unedited-plain": "job-plain.yaml"} {
 		t.Run(name, func(t *testing.T) { uneditedScript(b.newPod(t, file, name, "")) })
@@ -47,8 +47,8 @@ func nativeSidecar(p *pod) {
 	require.Equal(p.t, "done", p.plans.Plan("/plans/prod"))
 	p.requireSuccess(p.startContainer("job", "curl", "-fsS", "--unix-socket", "/run/forgeyard/sidecar.sock", "http://sidecar/v1/acquire",
 		"-d", `{"scope": "acme/environment:left", "detach": "3600s"}`))
-	require.Contains(p.t, p.runAsOperator("concurrency", "leases"), p.name)
-	require.Contains(p.t, p.runAsOperator("concurrency", "nodes"), p.name)
+	require.Contains(p.t, p.MustRun("concurrency", "leases"), p.name)
+	require.Contains(p.t, p.MustRun("concurrency", "nodes"), p.name)
 	require.NoError(p.t, sidecar.Signal(syscall.SIGTERM))
 	p.leavesNothing(sidecar)
 }
@@ -94,8 +94,8 @@ func killedJob(p *pod) {
 	p.waitForLog(job, "at work")
 	require.NoError(p.t, job.Signal(syscall.SIGKILL))
 	p.leavesNothing(sidecar)
-	require.Contains(p.t, p.runAsOperator("concurrency", "evidence", "acme/environment:prod"), "deploy")
-	blocked := p.runAsOperator("concurrency", "blocked")
+	require.Contains(p.t, p.MustRun("concurrency", "evidence", "acme/environment:prod"), "deploy")
+	blocked := p.MustRun("concurrency", "blocked")
 	require.Contains(p.t, blocked, "acme/environment:prod")
 	require.NotContains(p.t, blocked, "acme/environment:left", "nothing was under way there")
 }

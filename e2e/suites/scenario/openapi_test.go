@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -42,12 +43,12 @@ type restAPI struct {
 
 func (b *bench) restAPI() *restAPI {
 	b.t.Helper()
-	pool, err := identity.LoadPool(b.authority.CA)
+	pool, err := identity.LoadPool(b.Authority.CA)
 	require.NoError(b.t, err)
-	token, err := os.ReadFile(b.authority.AdminTokenFile)
+	token, err := os.ReadFile(b.Authority.AdminTokenFile)
 	require.NoError(b.t, err)
 	a := &restAPI{
-		t: b.t, base: "https://" + b.authority.People, token: string(token), routes: map[string]*routers.Route{}, succeeded: map[string]bool{},
+		t: b.t, base: "https://" + b.Authority.People, token: string(token), routes: map[string]*routers.Route{}, succeeded: map[string]bool{},
 		client: &http.Client{Transport: &http.Transport{TLSClientConfig: identity.ClientTLS(nil, pool, "localhost")}},
 	}
 	b.t.Cleanup(a.client.CloseIdleConnections)
@@ -146,10 +147,9 @@ func (a *restAPI) listEffectIDs(scope string) (ids []string) {
 // runForgeyard runs the command against the authority and a sidecar: its exit code, and all that it printed.
 func (b *bench) runForgeyard(on *cluster.Sidecar, args ...string) (int, string) {
 	b.t.Helper()
-	cmd := exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), args...)
-	cmd.Env = []string{"PATH=" + b.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + b.authority.OperatorConfig, "FORGEYARD_SOCKET=" + on.Socket}
-	out, _ := cmd.CombinedOutput() // the code says it
-	return cmd.ProcessState.ExitCode(), string(out)
+	cmd := b.Command(args...)
+	cmd.Env = []string{"PATH=" + b.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + b.Authority.OperatorConfig, "FORGEYARD_SOCKET=" + on.Socket}
+	return fixture.Run(cmd)
 }
 
 // selfKillingCommand is a command whose outcome nobody knows.
@@ -159,7 +159,7 @@ func selfKillingCommand() []string { return []string{"--", "sh", "-c", "kill -9 
 func startBlocking(t *testing.T) *queue {
 	t.Helper()
 	q := &queue{t: t, b: startWith(t, "sqlite", map[string]any{"version": 1})}
-	q.nodes[0] = q.b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	q.nodes[0] = q.b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	return q
 }
 
@@ -238,7 +238,7 @@ func TestAGeneratedClientReads3000LeasesAndReleasesOne(t *testing.T) {
 	run("go", "tool", "oapi-codegen", "-generate", "types,client", "-response-type-suffix", "Reply", "-package", "api", "-o", "api/api.go", "openapi.json")
 	run("go", "build", "-o", "client", ".")
 
-	local := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}).Local()
+	local := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}).Local()
 	for set := range 50 {
 		r := &pb.HoldRequest{Scope: fmt.Sprintf("acme/environment:eu/web-%d", set), Holder: &pb.Holder{Kind: "deployment", Id: "web"}}
 		for i := range 59 {
@@ -247,7 +247,7 @@ func TestAGeneratedClientReads3000LeasesAndReleasesOne(t *testing.T) {
 		_, err := local.Acquire(t.Context(), r)
 		require.NoError(t, err)
 	}
-	said := run("./client", "https://"+b.authority.People, b.authority.CA, b.authority.AdminTokenFile)
+	said := run("./client", "https://"+b.Authority.People, b.Authority.CA, b.Authority.AdminTokenFile)
 	t.Log(said)
 	require.Regexp(t, `^page 1: 500 of 3000 leases\n(.*\n){4}page 6: 3000 of 3000 leases\n`+
 		`acme/environment:eu/web-\S+ is held by deployment:web\nforce release: 409 wrong-epoch\nforce release: draining\n$`, said)
@@ -261,7 +261,7 @@ func TestWithoutPostgresCallersDoNotLearnWhereItIs(t *testing.T) {
 	address, err := url.Parse(db.Database(noCleanupT{t}))
 	require.NoError(t, err)
 	b := serveOn(t, address.String())
-	api, node := b.restAPI(), b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	api, node := b.restAPI(), b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	db.Kill()
 
 	database := strings.TrimPrefix(address.Path, "/")
@@ -271,7 +271,7 @@ func TestWithoutPostgresCallersDoNotLearnWhereItIs(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 		require.Equal(t, "1", resp.Header.Get("Retry-After"))
 		require.NotRegexp(t, secrets, string(text))
-		log, err := os.ReadFile(b.authority.Log)
+		log, err := os.ReadFile(b.Authority.Log)
 		return err == nil && regexp.MustCompile(`a request failed.*/v1/concurrency/leases.*database=`+database).Match(log)
 	}, waitTimeout, waitTimeout/1000)
 	for _, args := range [][]string{{"concurrency", "leases"}, {"run", "--scope", "acme/environment:prod", "--", "true"}} {

@@ -2,7 +2,6 @@ package scenario_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -10,20 +9,18 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
 // waitForOutput waits until a command of the authority prints something that matches each pattern.
 func (b *bench) waitForOutput(args []string, patterns ...string) {
 	b.t.Helper()
 	require.EventuallyWithT(b.t, func(t *assert.CollectT) {
-		out, err := exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"),
-			append([]string{"-c", b.authority.OperatorConfig, "concurrency"}, args...)...).CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		code, out := b.RunAsOperator(append([]string{"concurrency"}, args...)...)
+		require.Zero(t, code, out)
 		for _, pattern := range patterns {
-			require.Regexp(t, pattern, string(out))
+			require.Regexp(t, pattern, out)
 		}
 	}, waitTimeout, 100*time.Millisecond)
 }
@@ -65,7 +62,7 @@ func TestANodeThatStoodStillSaysSo(t *testing.T) {
 	session := longSession()
 	session.Interval, session.UncertainAfter = 200*time.Millisecond, 2*time.Second
 	place := map[string]any{"place": "eu-west-2c"}
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, More: place})
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, More: place})
 	health := []string{"nodes", "--health"}
 	b.waitForOutput(health, `node-a +\w+ +eu-west-2c +0 +\S+ ago +\S+s +\S+s +\S+ +right +-\n`)
 	q := &queue{t: t, b: b, nodes: [2]*cluster.Sidecar{node}}
@@ -85,10 +82,10 @@ func TestANodeConflictTellsTheTwoProcessesApart(t *testing.T) {
 	b := startBench(t, "sqlite")
 	session := longSession()
 	session.Interval = 200 * time.Millisecond
-	b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
+	b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
 	b.waitForOutput([]string{"nodes", "--health"}, "right +-\n") // it has reported
-	b.opts.Dir = filepath.Join(b.opts.Dir, "twin")
-	twin := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session}).Local()
+	b.Dir = filepath.Join(b.Dir, "twin")
+	twin := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session}).Local()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		status, err := twin.Status(t.Context())
 		require.NoError(c, err)

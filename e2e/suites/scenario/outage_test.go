@@ -4,7 +4,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -27,12 +26,12 @@ type outageJob struct {
 func (b *bench) startOutageJob(script string, providers ...cluster.Provider) *outageJob {
 	session := longSession()
 	session.TTL, session.UncertainAfter, session.Margin, session.Grace = 10*time.Second, 3*time.Second, time.Second, 10*time.Minute
-	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers})}
+	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers})}
 	script = `cd "$1"; export PATH="$2:$PATH" FORGEYARD_SOCKET="$3" S=acme/environment:prod
 		await_outage() { echo began; until [ -e outage ]; do sleep 0.1; done; }
 		` + script
 	var err error
-	j.Process, err = cluster.Start(cluster.Command{Name: "job", Path: "/bin/sh", Args: []string{"-ec", script, "job", j.dir, b.opts.Bin, j.sidecar.Socket}, Dir: b.opts.Dir})
+	j.Process, err = cluster.Start(cluster.Command{Name: "job", Path: "/bin/sh", Args: []string{"-ec", script, "job", j.dir, b.Bin, j.sidecar.Socket}, Dir: b.Dir})
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { j.Kill() })
 	j.awaitOutput("began")
@@ -47,9 +46,9 @@ func (j *outageJob) awaitOutput(text string) {
 // killAuthorityUntilSuspended lets the job go on when its hold has passed the hard deadline.
 func (b *bench) killAuthorityUntilSuspended(j *outageJob) {
 	b.t.Helper()
-	_ = b.authority.Kill() // its exit status is the signal
+	_ = b.Authority.Kill() // its exit status is the signal
 	require.Eventually(b.t, func() bool {
-		out, _ := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), "sidecar", "status", "--socket", j.sidecar.Socket).Output() // it fails in an outage
+		out, _ := b.Command("sidecar", "status", "--socket", j.sidecar.Socket).Output() // it fails in an outage
 		return strings.Contains(string(out), "suspended")
 	}, 2*time.Minute, 500*time.Millisecond)
 	require.NoError(b.t, os.WriteFile(filepath.Join(j.dir, "outage"), nil, 0o600))
@@ -80,7 +79,7 @@ func TestAcquire_StepsOutlastAnOutageAndAKilledSidecar(t *testing.T) {
 			j.awaitOutput("waits for the authority")
 			_ = j.sidecar.Kill() // its exit status is the signal
 			require.NoError(t, j.sidecar.Restart(t.Context()))
-			require.NoError(t, b.authority.Resurrect(t.Context()))
+			require.NoError(t, b.Authority.Resurrect(t.Context()))
 			j.requireSuccess()
 		})
 	}
@@ -93,7 +92,7 @@ func TestEffect_InAStepOutlastsAnOutage(t *testing.T) {
 		forgeyard run --scope $S -- forgeyard effect --provider helm --operation upgrade -- sh -c 'echo began; until [ -e outage ]; do sleep 0.1; done'
 		forgeyard release --succeeded`)
 	b.killAuthorityUntilSuspended(j)
-	require.NoError(t, b.authority.Resurrect(t.Context()))
+	require.NoError(t, b.Authority.Resurrect(t.Context()))
 	j.requireSuccess()
 	require.NotContains(t, j.Tail(), "unknown")
 }
@@ -122,7 +121,7 @@ func TestRun_KeepsTheConnectionsThatItOpenedBeforeItsPause(t *testing.T) {
 	timeout := time.NewTimer(headerTimeout + time.Second)
 	b.killAuthorityUntilSuspended(j)
 	<-timeout.C
-	require.NoError(t, b.authority.Resurrect(t.Context()))
+	require.NoError(t, b.Authority.Resurrect(t.Context()))
 	j.requireSuccess()
 }
 
@@ -156,6 +155,6 @@ func TestRun_KeepsItsConnectionBesideAScopeWithThePolicyFree(t *testing.T) {
 		forgeyard run --scope $S --wait 1m -- true`
 	j := b.startOutageJob(script, cluster.Provider{Name: "shell", URL: "tcp://" + echo.Addr().String()})
 	b.killAuthorityUntilSuspended(j)
-	require.NoError(t, b.authority.Resurrect(t.Context()))
+	require.NoError(t, b.Authority.Resurrect(t.Context()))
 	j.requireSuccess()
 }

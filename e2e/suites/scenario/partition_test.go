@@ -25,7 +25,7 @@ import (
 // refused, while a long upload runs through its proxy. The provider must have
 // received the last byte before the authority grants the scope again.
 func TestI5_FC20_FC65_TimeToSilenceUnderADropPartition(t *testing.T) {
-	if !ownnet.Enter(t, programs) {
+	if !ownnet.Enter(t) {
 		return
 	}
 	b := startBench(t, "sqlite")
@@ -35,10 +35,10 @@ func TestI5_FC20_FC65_TimeToSilenceUnderADropPartition(t *testing.T) {
 	srv.Start()
 	t.Cleanup(srv.Close)
 	providers := []cluster.Provider{{Name: "store", URL: srv.URL}}
-	_, port, err := net.SplitHostPort(b.authority.Nodes)
+	_, port, err := net.SplitHostPort(b.Authority.Nodes)
 	require.NoError(t, err)
-	a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: providers, Via: "127.0.0.2:" + port, Settle: time.Second})
-	c := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers, Settle: time.Second})
+	a := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: providers, Via: "127.0.0.2:" + port, Settle: time.Second})
+	c := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers, Settle: time.Second})
 	runs := 3
 	if os.Getenv("LONG") != "" {
 		runs = 50
@@ -95,8 +95,7 @@ func measureSilence(t *testing.T, b *bench, a, c *cluster.Sidecar, slow *slowPro
 // test are one machine's.
 func acquiredAt(t *testing.T, b *bench, lease string) time.Time {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), b.opts.Bin+"/forgeyard", "concurrency", "leases", "-o", "json", "-c", b.authority.OperatorConfig)
-	out, err := cmd.Output()
+	out, err := b.OperatorCommand("concurrency", "leases", "-o", "json").Output()
 	require.NoError(t, err)
 	list := &pb.ListLeasesResponse{}
 	require.NoError(t, protojson.Unmarshal(out, list))

@@ -1,8 +1,6 @@
 package scenario_test
 
 import (
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -56,8 +54,7 @@ func TestAPipelineGivesItsKeepBack(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
 	giveBack := func(pipeline string) string {
-		out, err := exec.CommandContext(t.Context(), filepath.Join(q.b.opts.Bin, "forgeyard"),
-			"give-back", "--socket", q.nodes[1].Socket, "--scope", keptScope, "--lineage", pipeline).CombinedOutput()
+		out, err := q.b.Command("give-back", "--socket", q.nodes[1].Socket, "--scope", keptScope, "--lineage", pipeline).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}

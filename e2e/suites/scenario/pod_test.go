@@ -65,18 +65,18 @@ func (b *bench) newPod(t *testing.T, file, name, script string) *pod {
 	exectest.NeedNamespaces(t)
 	spec := readManifest(t, file).Spec.Template.Spec
 	p := &pod{
-		bench: &bench{t: t, opts: b.opts, authority: b.authority}, name: name, dir: filepath.Join(b.opts.Dir, name),
+		bench: &bench{Stack: b.Clone(t), t: t}, name: name, dir: filepath.Join(b.Dir, name),
 		containers: slices.Concat(spec.InitContainers, spec.Containers), plans: provider.New(),
 	}
 	plans := httptest.NewServer(p.plans)
 	t.Cleanup(plans.Close)
-	p.settings = strings.NewReplacer("authority.example.com:7400", b.authority.Nodes, "authority.example.com:7401", b.authority.People,
+	p.settings = strings.NewReplacer("authority.example.com:7400", b.Authority.Nodes, "authority.example.com:7401", b.Authority.People,
 		"providers:\n", "providers:\n  - {name: plans, url: \""+plans.URL+"\"}\n", ":7410", "127.0.0.1:0")
 	for _, volume := range []string{"socket", "data", "config", "join"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(p.dir, volume), 0o700))
 	}
-	require.NoError(t, os.Symlink(b.authority.CA, filepath.Join(p.dir, "join/ca.pem")))
-	require.NoError(t, os.Symlink(filepath.Join(b.opts.Dir, "pods.token"), filepath.Join(p.dir, "join/join.token")))
+	require.NoError(t, os.Symlink(b.Authority.CA, filepath.Join(p.dir, "join/ca.pem")))
+	require.NoError(t, os.Symlink(filepath.Join(b.Dir, "pods.token"), filepath.Join(p.dir, "join/join.token")))
 	p.writeFile("config/sidecar.yaml", p.mapMountPaths("forgeyard-sidecar", readManifest(t, "config.yaml").Data["sidecar.yaml"]))
 	p.writeFile("deploy.sh", script)
 	require.NoError(t, os.Symlink("/bin/sh", filepath.Join(p.dir, "deploy"))) // a file that was just written can be busy
@@ -107,7 +107,7 @@ func (p *pod) startContainer(name string, command ...string) *cluster.Process {
 	if len(command) == 0 {
 		command = c.Command
 	}
-	args := []string{"PATH=" + p.opts.Bin + ":" + os.Getenv("PATH")}
+	args := []string{"PATH=" + p.Bin + ":" + os.Getenv("PATH")}
 	for _, v := range c.Env { // the only variable without a value is the name of the pod
 		args = append(args, v.Name+"="+p.mapMountPaths(name, cmp.Or(v.Value, p.name)))
 	}
@@ -153,6 +153,6 @@ func (p *pod) requireSuccess(c *cluster.Process) {
 func (p *pod) leavesNothing(sidecar *cluster.Process) {
 	p.t.Helper()
 	p.requireSuccess(sidecar)
-	require.NotContains(p.t, p.runAsOperator("concurrency", "leases"), p.name)
-	require.NotContains(p.t, p.runAsOperator("concurrency", "nodes"), p.name, sidecar.Tail())
+	require.NotContains(p.t, p.MustRun("concurrency", "leases"), p.name)
+	require.NotContains(p.t, p.MustRun("concurrency", "nodes"), p.name, sidecar.Tail())
 }

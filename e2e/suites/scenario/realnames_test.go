@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -38,8 +39,7 @@ type isolatedMachine struct {
 
 // enterIsolatedMachine moves the test and what it starts there.
 func enterIsolatedMachine(t *testing.T, uid uint32) isolatedMachine {
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	m := isolatedMachine{t: t, home: t.TempDir(), uid: uid}
 	exectest.Open(t, m.home, 0o755)
 	require.NoError(t, os.Chown(m.home, int(uid), int(uid)))

@@ -39,7 +39,7 @@ func startCounterBench(t *testing.T) *counterBench {
 	return &counterBench{
 		recipeBench: b,
 		recipe:      regexp.MustCompile(`# Read the settings.*`).ReplaceAllLiteralString(printed, read),
-		asOperator:  places.ConfigVariable + "=" + b.authority.OperatorConfig,
+		asOperator:  places.ConfigVariable + "=" + b.Authority.OperatorConfig,
 	}
 }
 
@@ -136,7 +136,7 @@ func TestOptimisticRecipe_RefusesReadsOfABlockedScope(t *testing.T) {
 	reader := b.startCaller(1, b.recipe, "AFTER_READ=echo prepared; cat").waitForText("prepared")
 	b.writeFile("counter", "1")
 	unknown := b.readEvidence().Effects[0].Effect.ID
-	b.runAsOperator("reopen", settingsScope, "--effect", unknown, "--outcome", "succeeded", "--seen", "the counter is 1")
+	b.MustRun("reopen", settingsScope, "--effect", unknown, "--outcome", "succeeded", "--seen", "the counter is 1")
 	reader.requireExit(117)
 	b.startCaller(1, b.recipe).requireExit(0)
 	b.requireCounter(2)

@@ -53,7 +53,7 @@ func startRecipeBench(t *testing.T) *recipeBench {
 	b := &recipeBench{bench: startWith(t, "sqlite", config.Policy), work: t.TempDir()}
 	all := map[string]any{"name": "all", "url": "connect://*"}
 	for _, node := range []string{"node-a", "node-b"} {
-		b.runners = append(b.runners, b.startSidecar(cluster.SidecarConfig{
+		b.runners = append(b.runners, b.StartSidecar(cluster.SidecarConfig{
 			Node:    node,
 			Session: longSession(),
 			More:    map[string]any{"providers": []any{all}},
@@ -83,7 +83,7 @@ func (b *recipeBench) startCaller(runner int, script string, variables ...string
 	require.NoError(b.t, err)
 	defer stdin.Close()
 	env := []string{
-		"PATH=" + b.opts.Bin + ":" + os.Getenv("PATH"),
+		"PATH=" + b.Bin + ":" + os.Getenv("PATH"),
 		"HOME=" + b.work,
 		"no_proxy=127.0.0.1",
 		places.ConfigVariable + "=",

@@ -75,8 +75,8 @@ func newTenure(t *testing.T, rules ...any) *holderAndWaiter {
 	m, url := serveMute(t)
 	providers := []cluster.Provider{{Name: "store", URL: url}}
 	w := &holderAndWaiter{bench: b, provider: m}
-	w.worker = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
-	w.other = b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
+	w.worker = b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
+	w.other = b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
 	var err error
 	w.client, err = client.Dial(w.other.Socket)
 	require.NoError(t, err)
@@ -206,7 +206,7 @@ func TestI6_ANodeWithAnotherJournalAccountsForNothing(t *testing.T) {
 	w.outcomesOnDisk()
 	require.NoError(t, w.worker.Kill())
 	w.untilEvidence("it was not blocked", isBlocked)
-	require.NoError(t, os.Remove(filepath.Join(w.opts.Dir, "node-a", "journal.db")))
+	require.NoError(t, os.Remove(filepath.Join(w.Dir, "node-a", "journal.db")))
 	require.NoError(t, w.worker.Restart(t.Context()))
 	local := cluster.NewLocal(w.worker.Socket)
 	w.waitUntil("the node did not come back", func() bool {
@@ -254,9 +254,9 @@ func TestI4_WithoutTheAuthorityAConfirmedScopeSendsNothing(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, perEffect())
 	require.Equal(t, http.StatusCreated, w.sendWrite("/plans/prod"))
-	require.NoError(t, w.authority.Pause())
+	require.NoError(t, w.Authority.Pause())
 	require.Equal(t, http.StatusLocked, w.sendWrite("/plans/prod"))
-	require.NoError(t, w.authority.Resume())
+	require.NoError(t, w.Authority.Resume())
 }
 
 // TestFC11_NobodyIsGrantedWhileGuardedWorkRuns: the holder releases in the

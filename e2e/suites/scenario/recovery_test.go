@@ -66,8 +66,8 @@ func onMovableDatabase(t *testing.T, session cluster.Session, longest time.Durat
 		Timing:      map[string]any{"max_ttl": longest.String(), "lock_delay": shortDelay.String(), "interval": "1s", "sweep": "200ms", "sweep_grace": "500ms"},
 	})
 	providers := []cluster.Provider{{Name: "plans", URL: srv.URL}}
-	m.a = m.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers, Settle: time.Second})
-	m.b = m.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: session, Providers: providers, Settle: time.Second})
+	m.a = m.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers, Settle: time.Second})
+	m.b = m.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: session, Providers: providers, Settle: time.Second})
 	return m
 }
 
@@ -134,7 +134,7 @@ func (m *failoverBench) release(s *cluster.Sidecar, h *pb.HoldEvent) {
 }
 
 func (m *failoverBench) runForgeyard(args ...string) ([]byte, error) {
-	return exec.CommandContext(context.WithoutCancel(m.t.Context()), m.opts.Bin+"/forgeyard", append(args, "-c", m.authority.OperatorConfig)...).CombinedOutput()
+	return exec.CommandContext(context.WithoutCancel(m.t.Context()), m.Forgeyard(), append(args, "-c", m.Authority.OperatorConfig)...).CombinedOutput()
 }
 
 func (m *failoverBench) readGeneration() uint32 {
@@ -229,9 +229,9 @@ func (m *failoverBench) promoteStandby(standby *pgtest.Server) {
 // promoteWithoutReplica also kills the only replica, which knew what the standby lacks. Nothing
 // then tells the failover from a restore.
 func (m *failoverBench) promoteWithoutReplica(standby *pgtest.Server) {
-	require.NoError(m.t, m.authority.Kill())
+	require.NoError(m.t, m.Authority.Kill())
 	m.promoteStandby(standby)
-	require.NoError(m.t, m.authority.Restart(m.t.Context()))
+	require.NoError(m.t, m.Authority.Restart(m.t.Context()))
 }
 
 // Field case FC-51: A failover to a lagging standby lost committed grants
@@ -355,8 +355,8 @@ func TestPlannedSwitchoverKeepsTheLeases(t *testing.T) {
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: m.db})
 	require.NoError(t, err)
 	before := m.readGeneration()
-	config := m.opts.Dir + "/authority/authority.yaml"
-	out, err := exec.CommandContext(t.Context(), m.opts.Bin+"/forgeyard-authority", "prepare-switchover", "-c", config).CombinedOutput()
+	config := m.Dir + "/authority/authority.yaml"
+	out, err := exec.CommandContext(t.Context(), m.Bin+"/forgeyard-authority", "prepare-switchover", "-c", config).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	refused, err := m.runForgeyard("concurrency", "status")
 	require.NoError(t, err, "%s", refused)

@@ -22,28 +22,28 @@ import (
 func TestFC16_AReloadChangesPoliciesAndNoLease(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	held := acquireMergeTarget(t, s, "merge-controller")
 	rules := func(version int, rule map[string]any) map[string]any {
 		rule["match"] = "acme/*"
 		return map[string]any{"version": version, "rules": []any{rule}}
 	}
 
-	require.NoError(t, b.authority.Reconfigure("policy", rules(2, map[string]any{"on_unclean_end": "reconcile", "max_hold": "2h"})))
+	require.NoError(t, b.Authority.Reconfigure("policy", rules(2, map[string]any{"on_unclean_end": "reconcile", "max_hold": "2h"})))
 	b.waitForMetric("forgeyard_policy_version 2")
-	require.Contains(t, b.runAsOperator("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile (policy.rules[0])")
+	require.Contains(t, b.MustRun("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile (policy.rules[0])")
 
-	require.NoError(t, b.authority.Reconfigure("policy", rules(3, map[string]any{"on_unclean_end": "free", "min_ttl": "1s"})))
+	require.NoError(t, b.Authority.Reconfigure("policy", rules(3, map[string]any{"on_unclean_end": "free", "min_ttl": "1s"})))
 	b.waitForMetric(`forgeyard_policy_refused{field="policy.rules[0].min_ttl",problem="1s: must be at least 2s"} 1`)
-	require.Contains(t, b.authority.Tail(), `"field": "policy.rules[0].min_ttl", "problem": "1s: must be at least 2s"`)
-	require.Contains(t, b.runAsOperator("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile")
+	require.Contains(t, b.Authority.Tail(), `"field": "policy.rules[0].min_ttl", "problem": "1s: must be at least 2s"`)
+	require.Contains(t, b.MustRun("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile")
 
-	require.NoError(t, b.authority.Reconfigure("policy", rules(4, map[string]any{"on_unclean_end": "free"})))
+	require.NoError(t, b.Authority.Reconfigure("policy", rules(4, map[string]any{"on_unclean_end": "free"})))
 	b.waitForMetric("forgeyard_policy_version 4")
 	require.NotContains(t, b.readMetrics(), "forgeyard_policy_refused{")
-	require.NoError(t, b.authority.Reconfigure("retention", map[string]any{"ended": "48h"}))
+	require.NoError(t, b.Authority.Reconfigure("retention", map[string]any{"ended": "48h"}))
 	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
-	require.Contains(t, b.authority.Tail(), `need a restart	{"fields": ["retention.ended"]}`)
+	require.Contains(t, b.Authority.Tail(), `need a restart	{"fields": ["retention.ended"]}`)
 
 	status, err := s.Local().Status(t.Context())
 	require.NoError(t, err)
@@ -56,12 +56,12 @@ func TestFC16_AReloadChangesPoliciesAndNoLease(t *testing.T) {
 func (b *bench) waitForMetric(line string) {
 	b.t.Helper()
 	shown := poll.Until(20*time.Second, 20*time.Millisecond, func() bool { return strings.Contains(b.readMetrics(), line+"\n") })
-	require.True(b.t, shown, "%s\n%s", line, b.authority.Tail())
+	require.True(b.t, shown, "%s\n%s", line, b.Authority.Tail())
 }
 
 func (b *bench) readMetrics() string {
 	b.t.Helper()
-	resp, err := http.Get("http://" + b.authority.Ops + "/metrics")
+	resp, err := http.Get("http://" + b.Authority.Ops + "/metrics")
 	require.NoError(b.t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
@@ -77,15 +77,15 @@ func TestPolicyValues_ReachAJobAndAnOperatorOfTheTenant(t *testing.T) {
 		map[string]any{"match": prod, "reopen_after": "5m"},
 		map[string]any{"match": "globex/environment:prod", "queue_limit": 7},
 	)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
-	b.runAsJob(node, 0, runAsAda+prod+" true")
-	asOperator := " -c " + b.authority.OperatorConfig
+	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	b.runScriptAsJob(node, 0, runAsAda+prod+" true")
+	asOperator := " -c " + b.Authority.OperatorConfig
 	for _, command := range []string{"explain", "explain" + asOperator, "preview" + asOperator} {
 		for _, format := range []string{"", " -o json"} {
-			printed := b.runAsJob(node, 0, "forgeyard "+command+" "+prod+format)
+			printed := b.runScriptAsJob(node, 0, "forgeyard "+command+" "+prod+format)
 			require.Regexp(t, `(?s)max_hold\W+(value\W+)?2h0m0s.*reopen_after\W+(value\W+)?5m0s`, printed, command+format)
 			require.NotRegexp(t, "globex|queue_limit", printed, command+format)
 		}
 	}
-	require.NotContains(t, b.runAsJob(node, 0, "! forgeyard explain globex/environment:prod"), "queue_limit")
+	require.NotContains(t, b.runScriptAsJob(node, 0, "! forgeyard explain globex/environment:prod"), "queue_limit")
 }

@@ -20,8 +20,8 @@ func twoNodes(t *testing.T, rules []any, providers ...any) (b *bench, one, other
 	t.Helper()
 	b = startWith(t, "sqlite", map[string]any{"version": 1, "rules": rules})
 	more := map[string]any{"providers": providers}
-	return b, b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), More: more}),
-		b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), More: more})
+	return b, b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), More: more}),
+		b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), More: more})
 }
 
 // startHolder starts a run whose command says its epoch.
@@ -96,7 +96,7 @@ func TestOnARunningStackEachRequirementAdmitsItsHolders(t *testing.T) {
 	first.waitUntilStarted()
 	refusal = lastLine(b.startHolder(other, "acme/custom:optimistic", "--expected-version", "0").requireExit(117))
 	var read struct{ Epoch string }
-	require.NoError(t, json.Unmarshal([]byte(b.runAsOperator("concurrency", "explain", "acme/custom:optimistic", "-o", "json")), &read))
+	require.NoError(t, json.Unmarshal([]byte(b.MustRun("concurrency", "explain", "acme/custom:optimistic", "-o", "json")), &read))
 	present, err := epoch.Parse(read.Epoch)
 	require.NoError(t, err)
 	require.Contains(t, refusal, fmt.Sprintf("the present epoch is %d.%d", present.Generation(), present.Counter()))

@@ -1,8 +1,6 @@
 package scenario_test
 
 import (
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -10,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -26,14 +25,12 @@ func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	b := startBenchWith(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/*", "on_unclean_end": "free", "reservations": "hard"},
 	}}})
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	run := func(args ...string) (int, string) {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), append([]string{"run", "--socket", s.Socket, "--scope", account}, args...)...)
-		out, _ := cmd.CombinedOutput()
-		return cmd.ProcessState.ExitCode(), string(out)
+		return fixture.Run(b.Command(append([]string{"run", "--socket", s.Socket, "--scope", account}, args...)...))
 	}
 	made := &pb.CreateReservationResponse{}
-	require.NoError(t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "reserve", account, "--from", "10s", "--for", "1h", "--owner", "nightly run", "-o", "json")), made))
+	require.NoError(t, protojson.Unmarshal([]byte(b.MustRun("concurrency", "reserve", account, "--from", "10s", "--for", "1h", "--owner", "nightly run", "-o", "json")), made))
 	require.True(t, made.GetReservation().GetHard())
 
 	code, out := run("--", "sleep", "600")
@@ -48,11 +45,11 @@ func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	code, out = run("--reservation", made.GetReservation().GetId(), "--wait", "30s", "--", "true")
 	require.Zero(t, code, out)
 
-	b.runAsOperator("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "release week")
+	b.MustRun("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "release week")
 	code, out = run("--", "true")
 	require.Equal(t, 117, code, out)
 	require.Contains(t, out, "release week")
 	code, out = run("--override-freeze", "the login is broken", "--", "true")
 	require.Zero(t, code, out)
-	require.Contains(t, b.runAsOperator("concurrency", "audit", account), "the login is broken; frozen by person:")
+	require.Contains(t, b.MustRun("concurrency", "audit", account), "the login is broken; frozen by person:")
 }

@@ -28,10 +28,10 @@ func TestFC104_RunGoesOnOverARestartOfItsSidecar(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := startBench(t, "sqlite")
-			s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+			s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 			gate := filepath.Join(t.TempDir(), "gate")
 			require.NoError(t, syscall.Mkfifo(gate, 0o600))
-			cmd := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), "run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "10s",
+			cmd := exec.Command(b.Forgeyard(), "run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "10s",
 				"--", "sh", "-c", `echo started; cat "$0"; echo $FORGEYARD_EPOCH; exit 5`, gate)
 			var errOut strings.Builder
 			cmd.Stderr = &errOut
@@ -50,7 +50,7 @@ func TestFC104_RunGoesOnOverARestartOfItsSidecar(t *testing.T) {
 			require.Error(t, cmd.Wait())
 			require.Equal(t, 5, cmd.ProcessState.ExitCode(), "%s", &errOut)
 			require.Empty(t, errOut.String())
-			again := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), "run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "5s", "--", "true")
+			again := b.Command("run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "5s", "--", "true")
 			text, err := again.CombinedOutput()
 			require.NoError(t, err, "the scope was given back: %s", text)
 		})

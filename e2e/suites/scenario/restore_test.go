@@ -108,12 +108,12 @@ func (d *restoreDrill) backUpFiles(take func(context.Context) (pgtest.Copy, erro
 // whileStopped restores without a replica that could write again what a new timeline lacks.
 func (d *restoreDrill) whileStopped(restore func()) func() {
 	return func() {
-		require.NoError(d.t, d.authority.Stop())
+		require.NoError(d.t, d.Authority.Stop())
 		restore()
 		if d.losesMarker {
-			require.NoError(d.t, os.RemoveAll(d.authority.MemoryDir()))
+			require.NoError(d.t, os.RemoveAll(d.Authority.MemoryDir()))
 		}
-		require.NoError(d.t, d.authority.Restart(d.t.Context()))
+		require.NoError(d.t, d.Authority.Restart(d.t.Context()))
 	}
 }
 

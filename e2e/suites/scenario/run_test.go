@@ -37,7 +37,7 @@ func (b *bench) startRun(on *cluster.Sidecar, outer, variables string, flags ...
 	b.t.Helper()
 	c := &command{t: b.t, status: filepath.Join(b.t.TempDir(), "status.json")}
 	args := append([]string{"run", "--socket", on.Socket, "--status-file", c.status}, flags...)
-	c.cmd = exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), append(args, "--", "sh", "-c", "echo started "+variables+"; cat")...)
+	c.cmd = b.Command(append(args, "--", "sh", "-c", "echo started "+variables+"; cat")...)
 	lineage, key, _ := strings.Cut(outer, " ")
 	c.cmd.Env, c.cmd.Stderr = append(os.Environ(), "FORGEYARD_LINEAGE="+lineage, "FORGEYARD_HOLD_KEY="+key), &c.errs
 	in, err := c.cmd.StdinPipe()

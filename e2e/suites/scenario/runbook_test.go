@@ -10,14 +10,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 // What a tired person copies from the runbook must exist: each command, and
 // each of its flags.
 func TestRunbookCommandsExist(t *testing.T) {
 	t.Parallel()
-	bin, err := programs()
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	pages, err := filepath.Glob("../../../deploy/runbook/*.md")
 	require.NoError(t, err)
 	var text []byte

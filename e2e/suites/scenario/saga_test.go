@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/short"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -56,8 +56,7 @@ func TestMain(m *testing.M) {
 		fmt.Println(serveGuarded(kind, os.Args[1:]))
 		os.Exit(1)
 	}
-	short.ExitIfSet()
-	os.Exit(m.Run())
+	fixture.Main(m)
 }
 
 // takeAndStay takes everything and never gives it back.
@@ -119,8 +118,8 @@ func twoSites(t *testing.T) sites {
 		b := startBenchWith(t, cluster.Serving{Policy: noInspectionPolicy(), Timing: map[string]any{
 			"max_ttl": session.TTL.String(), "lock_delay": "1.2s", "interval": "1s", "sweep": "200ms", "sweep_grace": "500ms",
 		}})
-		s.how[name] = site{b.authority.OperatorConfig, b.startSidecar(cluster.SidecarConfig{Node: "node-" + name, Session: session}).Socket}
-		s.logs = b.opts.Dir
+		s.how[name] = site{b.Authority.OperatorConfig, b.StartSidecar(cluster.SidecarConfig{Node: "node-" + name, Session: session}).Socket}
+		s.logs = b.Dir
 	}
 	var err error
 	s.Domains, err = connectSites(s.how)

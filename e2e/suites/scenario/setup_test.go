@@ -4,37 +4,17 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
 // The end of any httptest server closes the idle connections of the default client, also
 // in the moment of an answer to somebody else's: here it cannot.
 func init() { http.DefaultTransport = struct{ http.RoundTripper }{http.DefaultTransport} }
-
-// programs are built once for the test process.
-var programs = sync.OnceValues(func() (string, error) {
-	dir := ""
-	if os.Getenv(cluster.EnvBin) == "" {
-		var err error
-		dir, err = os.MkdirTemp("", "forgeyard-bin-")
-		if err != nil {
-			return "", err
-		}
-		if err := os.Chmod(dir, 0o755); err != nil { // some scenarios run as another user
-			return "", err
-		}
-	}
-	return cluster.Programs(dir)
-})
 
 // noInspectionPolicy is the policy of the scenarios: what an interrupted holder left behind
 // needs no inspection, so that the next one need not wait for a person.
@@ -53,9 +33,8 @@ func shortSession() cluster.Session {
 }
 
 type bench struct {
-	t         *testing.T
-	opts      cluster.Options
-	authority *cluster.Authority
+	*fixture.Stack
+	t *testing.T
 }
 
 // startBench serves an authority on the store named sqlite or postgres.
@@ -82,22 +61,7 @@ func serveOn(t *testing.T, postgresURL string) *bench {
 
 func startBenchWith(t *testing.T, serving cluster.Serving) *bench {
 	t.Helper()
-	bin, err := programs()
-	require.NoError(t, err)
-	dir := shortdir.NewForLogs(t)
-	b := &bench{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}
-	b.authority, err = cluster.ServeAuthority(t.Context(), b.opts, serving)
-	require.NoError(t, err)
-	t.Cleanup(func() { b.authority.Stop() })
-	return b
-}
-
-func (b *bench) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
-	b.t.Helper()
-	s, err := cluster.StartSidecar(b.t.Context(), b.opts, b.authority, c)
-	require.NoError(b.t, err)
-	b.t.Cleanup(func() { s.Kill() })
-	return s
+	return &bench{Stack: fixture.Start(t, serving), t: t}
 }
 
 // timeoutContext bounds a wait.

@@ -29,7 +29,7 @@ type reloadedNode struct {
 func startReloadedNode(t *testing.T, c cluster.SidecarConfig) *reloadedNode {
 	b := startBench(t, "sqlite")
 	c.Node, c.Session = "node-a", cluster.LongSession()
-	return &reloadedNode{bench: b, sidecar: b.startSidecar(c)}
+	return &reloadedNode{bench: b, sidecar: b.StartSidecar(c)}
 }
 
 // reload returns the status after the reload.
@@ -41,7 +41,7 @@ func (n *reloadedNode) reload(keys map[string]any) string {
 		log, _ := os.ReadFile(n.sidecar.Log) // an empty one has no result
 		return strings.Count(string(log), "configuration is reloaded")+strings.Count(string(log), "configuration is rejected") == n.reloads
 	}, 2*time.Minute, 20*time.Millisecond)
-	status, err := exec.Command(filepath.Join(n.opts.Bin, "forgeyard"), "sidecar", "status", "--socket", n.sidecar.Socket).CombinedOutput()
+	status, err := n.Command("sidecar", "status", "--socket", n.sidecar.Socket).CombinedOutput()
 	require.NoError(n.t, err, "%s", status)
 	return string(status)
 }
@@ -54,7 +54,7 @@ type idleJob struct {
 
 func (n *reloadedNode) startJob(scope, variables string) idleJob {
 	n.t.Helper()
-	job := exec.Command(filepath.Join(n.opts.Bin, "forgeyard"), "run", "--socket", n.sidecar.Socket, "--scope", scope, "--wait", "1m",
+	job := exec.Command(n.Forgeyard(), "run", "--socket", n.sidecar.Socket, "--scope", scope, "--wait", "1m",
 		"--", "sh", "-c", "echo "+variables+"; cat")
 	input, err := job.StdinPipe()
 	require.NoError(n.t, err)

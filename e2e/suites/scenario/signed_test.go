@@ -46,7 +46,7 @@ func publishedKeys(authority, caFile string) (signed.Keys, error) {
 func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	keys, err := publishedKeys(b.authority.People, b.authority.CA)
+	keys, err := publishedKeys(b.Authority.People, b.Authority.CA)
 	require.NoError(t, err)
 	trusted := signed.Verifier{Keys: func() signed.Keys { return keys }, Clock: clock.System()}
 	states, err := tfstate.Open(filepath.Join(t.TempDir(), "states.db"), nil, trusted.Check)
@@ -54,7 +54,7 @@ func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	t.Cleanup(func() { states.Close() })
 	backend := httptest.NewServer(states)
 	t.Cleanup(backend.Close)
-	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: backend.URL, FencingSignature: true}}})
+	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: backend.URL, FencingSignature: true}}})
 	const path = "/acme/infra-env:prod"
 	hold, err := s.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
 		Scope: path[1:], Holder: &pb.Holder{Kind: "infrastructure-apply", Id: "plan-7"}, Wait: durationpb.New(30 * time.Second), Pid: int32(os.Getpid()),

@@ -40,12 +40,12 @@ func siteSection(t *testing.T, name string) map[string]any {
 func serveSite(t *testing.T, name string, rules ...any) *siteShell {
 	t.Helper()
 	b := startBenchWith(t, cluster.Serving{More: siteSection(t, name), Policy: map[string]any{"version": 1, "rules": rules}, Timing: map[string]any{"max_ttl": longSession().TTL.String()}})
-	return &siteShell{bench: b, name: name, url: "https://" + b.authority.People}
+	return &siteShell{bench: b, name: name, url: "https://" + b.Authority.People}
 }
 
 func (d *siteShell) newCommand(line string) *exec.Cmd {
 	cmd := exec.CommandContext(timeoutContext(d.t, 2*waitTimeout), "sh", "-c", "exec "+line)
-	cmd.Dir, cmd.Env = d.opts.Dir, []string{"PATH=" + d.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + d.authority.OperatorConfig}
+	cmd.Dir, cmd.Env = d.Dir, []string{"PATH=" + d.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + d.Authority.OperatorConfig}
 	return cmd
 }
 
@@ -174,7 +174,7 @@ func TestAHandoverShowsWhatIsLeftAndOutlivesItsCommand(t *testing.T) {
 	limit := map[string]any{"match": "acme/environment:eu-1", "why": "limited", "max_hold": "1h"}
 	east, west := serveSite(t, "east", limit), serveSite(t, "west")
 	west.runLine(0, east.addSite(west))
-	node := east.startSidecar(cluster.SidecarConfig{Node: "node-4", Session: longSession()})
+	node := east.StartSidecar(cluster.SidecarConfig{Node: "node-4", Session: longSession()})
 	limited := east.startRun(node, "", "", "--scope", "acme/environment:eu-1", "--holder", "deployment:web-7")
 	unlimited := east.startRun(node, "", "", "--scope", "acme/environment:eu-2", "--holder", "deployment:web-8")
 	limited.waitUntilStarted()
@@ -192,9 +192,9 @@ func TestAHandoverShowsWhatIsLeftAndOutlivesItsCommand(t *testing.T) {
 	require.NoError(t, second.cmd.Process.Signal(os.Interrupt))
 	second.requireExit(-1)
 	third := east.startLine(handover + " --ignore-policies").waitForLines("1 lease left")
-	require.NoError(t, east.authority.Kill())
+	require.NoError(t, east.Authority.Kill())
 	third.waitForLines("does not respond; the handover goes on")
-	require.NoError(t, east.authority.Restart(t.Context()))
+	require.NoError(t, east.Authority.Restart(t.Context()))
 	third.waitForLines("1 lease left")
 	require.NoError(t, limited.in.Close())
 	third.waitForLines("^west has it.$").requireExit(0)
@@ -213,11 +213,11 @@ func TestATakeOverRepeatsTheWordAndNamesTheNextCommand(t *testing.T) {
 	east.runLine(0, takeOver, "nothing to take over")
 	west.runLine(117, takeOver, "site-is-up: site east is up")
 	west.runLine(117, strings.Replace(takeOver, "acme", "globex", 1), "not-standby")
-	node := east.startSidecar(cluster.SidecarConfig{Node: "node-4", Session: longSession()})
+	node := east.StartSidecar(cluster.SidecarConfig{Node: "node-4", Session: longSession()})
 	code, said := east.runForgeyard(node, "run", "--scope", "acme/environment:prod", "--holder", "deployment:web-7", "--", "true")
 	require.Zero(t, code, said)
 
-	require.NoError(t, east.authority.Kill())
+	require.NoError(t, east.Authority.Kill())
 	west.retryUntilMatch(takeOver+" --dry-run", "This is a dry run")
 	west.runLine(0, "forgeyard domains", `acme/\* +east +west`, "not be compared|not compared")
 	said = west.runLine(0, takeOver, "You say that no authority of east has reached its database since 2", `expire in \d+s; then west grants`, "stay closed", "of east were copied up to 2", "--keys")
@@ -225,7 +225,7 @@ func TestATakeOverRepeatsTheWordAndNamesTheNextCommand(t *testing.T) {
 	west.runLine(0, west.advisedCommand(said)+" --keys", `acme/\* +west +east +\d+ +ok`)
 	west.retryUntilMatch("forgeyard sites", `east: not heard for \d`)
 
-	require.NoError(t, east.authority.Restart(t.Context()))
+	require.NoError(t, east.Authority.Restart(t.Context()))
 	east.retryUntilMatch("forgeyard domains", `acme/\* +west +east +\d+ +taken over .* by admin`)
 	east.runLine(0, "forgeyard domains overlap 'acme/*'", `acme/environment:prod +deployment:web-7 +node-4`)
 	east.runLine(0, "forgeyard domains overlap 'acme/environment:eu-*' --since '1h ago'", "no lease in")
@@ -236,7 +236,7 @@ func cutLink(t *testing.T, east, west *siteShell) {
 	t.Helper()
 	for _, way := range [][2]*siteShell{{east, west}, {west, east}} {
 		from, to := way[0], way[1]
-		link, err := relay.New(to.authority.People)
+		link, err := relay.New(to.Authority.People)
 		require.NoError(t, err)
 		from.addSite(&siteShell{name: to.name, url: "https://" + link.Addr})
 		link.Silence(relay.ToServer, true)

@@ -43,7 +43,7 @@ func routesOfSites(t *testing.T) {
 	east.mustCall("RemoveSite", add)
 	west.mustCall("JoinSite", fields{"name": "east", "address": e.url, "code": east.mustCall("AddSite", add, "own_code")})
 
-	run := e.startRun(e.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), "", "", "--scope", "acme/environment:prod")
+	run := e.startRun(e.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), "", "", "--scope", "acme/environment:prod")
 	run.waitUntilStarted()
 	request := fields{"pattern": "acme/*", "site": "west", "reason": "tried"}
 	east.mustCall("NameStandby", request)
@@ -60,7 +60,7 @@ func routesOfSites(t *testing.T) {
 	require.Equal(t, "west", problem["details"].([]any)[0].(fields)["site"])
 	exchangeMessagesOverREST(t, east, west)
 
-	require.NoError(t, w.authority.Kill())
+	require.NoError(t, w.Authority.Kill())
 	east.retryUntilText("TakeOver", fields{"pattern": "acme/*", "down_since": time.Now().Format(time.RFC3339), "reason": "down"}, "taken-over")
 	east.retryUntilText("OpenDomains", fields{"pattern": "acme/*", "seen": "all", "keys": true}, `"ok"`)
 	require.Equal(t, "east", east.mustCall("ListDomains", request, "domains", "site"))
@@ -84,7 +84,7 @@ func textOfSites(t *testing.T) {
 	t.Parallel()
 	e, w := joinedSites(t)
 	at := func(d *siteShell) *hostileTextBench {
-		return &hostileTextBench{queue: &queue{t: t, b: d.bench, nodes: [2]*cluster.Sidecar{d.startSidecar(cluster.SidecarConfig{Node: "node-" + d.name, Session: longSession()})}}}
+		return &hostileTextBench{queue: &queue{t: t, b: d.bench, nodes: [2]*cluster.Sidecar{d.StartSidecar(cluster.SidecarConfig{Node: "node-" + d.name, Session: longSession()})}}}
 	}
 	east, west := at(e), at(w)
 	for _, text := range hostileTexts("refused") {
@@ -111,7 +111,7 @@ func textOfSites(t *testing.T) {
 	e.retryUntilMatch("forgeyard domains 'acme/*'", `acme/\* +west +east +\d+ +ok`)
 	west.printSiteViews("handover")
 
-	require.NoError(t, w.authority.Kill())
+	require.NoError(t, w.Authority.Kill())
 	e.retryUntilMatch("forgeyard take-over 'acme/*' --down-since '5m ago' --reason r --dry-run", "dry run")
 	east.sendHostileTexts("disaster", "take-over acme/* --down-since 2020-01-01 --reason TEXT")
 	e.retryUntilMatch("forgeyard domains", "until an operator has checked them")
@@ -129,7 +129,7 @@ func (x *hostileTextBench) printSiteViews(shown ...string) {
 			x.shown.WriteString(said)
 		}
 	}
-	log, err := os.ReadFile(x.b.authority.Log)
+	log, err := os.ReadFile(x.b.Authority.Log)
 	require.NoError(x.t, err)
 	x.checkOutput("the log", string(log))
 	for _, field := range shown {

@@ -72,8 +72,8 @@ func newStepped(t *testing.T, store, victim string) *killRun {
 		s.b = startBench(t, store)
 	}
 	providers := []cluster.Provider{{Name: "git", URL: s.git.url}}
-	s.first = s.b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers, Settle: time.Second})
-	s.second = s.b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
+	s.first = s.b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers, Settle: time.Second})
+	s.second = s.b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
 	s.controller = exec.Command("sleep", "600") // the process that the hold is bound to
 	require.NoError(t, s.controller.Start())
 	t.Cleanup(func() { s.controller.Process.Kill(); s.controller.Wait() })
@@ -131,8 +131,8 @@ func (s *killRun) killVictim() {
 	t := s.t
 	switch s.victim {
 	case "authority":
-		require.NoError(t, s.b.authority.Kill())
-		require.NoError(t, s.b.authority.Restart(t.Context()))
+		require.NoError(t, s.b.Authority.Kill())
+		require.NoError(t, s.b.Authority.Restart(t.Context()))
 	case "sidecar":
 		require.NoError(t, s.first.Kill())
 		require.NoError(t, s.first.Restart(t.Context()))

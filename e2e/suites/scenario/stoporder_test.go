@@ -107,7 +107,7 @@ func (b *builds) deployWithLibrary(socket, name, deploy string) error {
 // awaitAuthority blocks until a build is queued, or was replaced.
 func (b *builds) awaitAuthority(number int, ended <-chan error) {
 	name := fmt.Sprintf("build-%02d", number)
-	isKnown := func() bool { return len(ended) > 0 || strings.Contains(b.runAsOperator("waiters"), name) }
+	isKnown := func() bool { return len(ended) > 0 || strings.Contains(b.MustRun("waiters"), name) }
 	require.Eventually(b.t, isKnown, time.Minute, 50*time.Millisecond, name)
 }
 
@@ -120,7 +120,7 @@ func deployDuringRestart(t *testing.T, mode lease.Mode) *builds {
 		startedAt: map[int]time.Time{},
 		freezes:   freeze.StartWatcher(t.Context()),
 	}
-	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: cluster.LongSession()})
+	other := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: cluster.LongSession()})
 	holder := b.startRun(other, "", "", "--scope", "acme/environment:prod", "--wait", "1m")
 	holder.waitUntilStarted()
 	var results []<-chan error

@@ -39,7 +39,7 @@ func startEchoNode(t *testing.T) *busyNode {
 	}()
 	n := &busyNode{bench: startBench(t, "sqlite")}
 	db := cluster.Provider{Name: "db", URL: "tcp://" + provider.Addr().String()}
-	n.sidecar = n.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{db}})
+	n.sidecar = n.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{db}})
 	return n
 }
 
@@ -117,7 +117,7 @@ func TestStop_ClosesAQuietConnectionToABorrowedDevice(t *testing.T) {
 	n := startEchoNode(t)
 	const loan = "setsid -w forgeyard acquire --scope acme/device:pixel-7 --wait 1m --for 1h --lineage desk --holder run:desk"
 	borrow := exec.Command("sh", "-c", `eval "$(`+loan+`)"; echo $FORGEYARD_ADDR_DB`)
-	borrow.Env = []string{"PATH=" + n.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + n.sidecar.Socket} // outside any CI job
+	borrow.Env = []string{"PATH=" + n.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + n.sidecar.Socket} // outside any CI job
 	borrow.Stderr = t.Output()
 	address, err := borrow.Output()
 	require.NoError(t, err)

@@ -90,12 +90,12 @@ func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	runs := func(node, by, gate, script string) *freezableRun {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(plan), 0o600))
-		s := b.startSidecar(cluster.SidecarConfig{Node: node, Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: states.url, Profile: "terraform"}}})
+		s := b.StartSidecar(cluster.SidecarConfig{Node: node, Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: states.url, Profile: "terraform"}}})
 		return b.startFreezableRun(s, "acme/infra-env:prod", script, "TERRAFORM="+terraform, "DIR="+dir, "TF_VAR_by="+by, "TF_VAR_gate="+gate,
 			"TF_IN_AUTOMATION=1", "CHECKPOINT_DISABLE=1", "TF_CLI_CONFIG_FILE="+os.DevNull)
 	}
-	require.NoError(t, syscall.Mkfifo(filepath.Join(b.opts.Dir, "gate"), 0o600))
-	gate, err := os.OpenFile(filepath.Join(b.opts.Dir, "gate"), os.O_RDWR, 0) // with both ends neither waits for the other
+	require.NoError(t, syscall.Mkfifo(filepath.Join(b.Dir, "gate"), 0o600))
+	gate, err := os.OpenFile(filepath.Join(b.Dir, "gate"), os.O_RDWR, 0) // with both ends neither waits for the other
 	require.NoError(t, err)
 	t.Cleanup(func() { gate.Close() })
 

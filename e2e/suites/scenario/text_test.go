@@ -180,7 +180,7 @@ func TestUsersTextStaysText(t *testing.T) {
 		x.checkOutput(operation, string(text))
 	}
 	var logs string
-	for _, path := range []string{x.b.authority.Log, x.nodes[0].Log} {
+	for _, path := range []string{x.b.Authority.Log, x.nodes[0].Log} {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
 		logs += x.checkOutput(path, string(text))

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/json"
 	"io"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -35,13 +34,13 @@ func TestTimedBlock_EndsByItself(t *testing.T) {
 				began := time.Now()
 				b.cancelWithEightConnections(t, node, prod, "")
 
-				printed := b.runAsJob(node, 0, next)
+				printed := b.runScriptAsJob(node, 0, next)
 				require.GreaterOrEqual(t, time.Since(began), after)
 				require.Contains(t, printed, prod+" was reopened without a check, 2s after an unclean end: "+adasJob)
-				require.NotContains(t, b.runAsJob(node, 0, next), "without a check", "only the first job is told")
+				require.NotContains(t, b.runScriptAsJob(node, 0, next), "without a check", "only the first job is told")
 			}
-			require.Equal(t, 2, strings.Count(b.runAsOperator("audit", prod), "the time of reopen_after, 2s, has passed"))
-			require.NotContains(t, b.runAsOperator("audit", prod, "--people"), "scope-reopened")
+			require.Equal(t, 2, strings.Count(b.MustRun("audit", prod), "the time of reopen_after, 2s, has passed"))
+			require.NotContains(t, b.MustRun("audit", prod, "--people"), "scope-reopened")
 		})
 	}
 }
@@ -53,15 +52,15 @@ func TestTimedBlock_SaysWhenItEndsAndHowToEndItNow(t *testing.T) {
 	node := b.startNodeWithServers(t, longSession())
 	b.cancelWithEightConnections(t, node, prod, "")
 
-	require.Contains(t, b.runAsJob(node, 118, "forgeyard run --scope "+prod+" true"), "It reopens by itself at ")
-	require.Contains(t, b.runAsJob(node, 113, "forgeyard run --wait 6s --scope "+prod+" true"), "the wait ended while the scope was reopening")
+	require.Contains(t, b.runScriptAsJob(node, 118, "forgeyard run --scope "+prod+" true"), "It reopens by itself at ")
+	require.Contains(t, b.runScriptAsJob(node, 113, "forgeyard run --wait 6s --scope "+prod+" true"), "the wait ended while the scope was reopening")
 	for _, way := range b.bothWays() {
-		require.Contains(t, b.runAsJob(node, 0, "forgeyard blocked"+way), "It reopens by itself in about ")
-		require.Contains(t, b.runAsJob(node, 0, "forgeyard explain "+prod+way), "It reopens by itself in about ")
+		require.Contains(t, b.runScriptAsJob(node, 0, "forgeyard blocked"+way), "It reopens by itself in about ")
+		require.Contains(t, b.runScriptAsJob(node, 0, "forgeyard explain "+prod+way), "It reopens by itself in about ")
 		var explained struct {
 			ReopensIn string `json:"reopens_in"`
 		}
-		require.NoError(t, json.Unmarshal([]byte(b.runAsJob(node, 0, "forgeyard explain -o json "+prod+way)), &explained))
+		require.NoError(t, json.Unmarshal([]byte(b.runScriptAsJob(node, 0, "forgeyard explain -o json "+prod+way)), &explained))
 		require.Regexp(t, `^1\d\d\ds$`, explained.ReopensIn)
 	}
 	b.reopenAsAWaiterAdvises(t, node, prod)
@@ -70,7 +69,7 @@ func TestTimedBlock_SaysWhenItEndsAndHowToEndItNow(t *testing.T) {
 // reopenAsAWaiterAdvises starts a job that waits for a timed block, and runs the command in its log.
 func (b *bench) reopenAsAWaiterAdvises(t *testing.T, node *cluster.Sidecar, scope string) {
 	t.Helper()
-	waiter := exec.CommandContext(t.Context(), b.opts.Bin+"/forgeyard", "run", "--socket", node.Socket, "--wait", "1h", "--scope", scope, "true")
+	waiter := b.Command("run", "--socket", node.Socket, "--wait", "1h", "--scope", scope, "true")
 	stderr, err := waiter.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, waiter.Start())
@@ -79,7 +78,7 @@ func (b *bench) reopenAsAWaiterAdvises(t *testing.T, node *cluster.Sidecar, scop
 	require.NoError(t, err)
 	require.Contains(t, waits, "It reopens by itself at ")
 
-	b.runAsJob(node, 0, strings.TrimSuffix(findAdvisedReopen(t, waits), "`"))
+	b.runScriptAsJob(node, 0, strings.TrimSuffix(findAdvisedReopen(t, waits), "`"))
 	rest, err := io.ReadAll(log)
 	require.NoError(t, err)
 	require.NoError(t, waiter.Wait(), "%s", rest)
@@ -91,7 +90,7 @@ func TestTimedBlock_AdvisesACommandWithTheOutcomeThatAnOrdinalNeeds(t *testing.T
 	const prod = "acme/environment:prod"
 	b := startWith(t, "sqlite", reopenAfter(30*time.Minute))
 	node := b.startNodeWithServers(t, longSession())
-	b.runAsJob(node, 137, runAsAda+prod+` --ordinal 5 sh -c 'kill -9 $$'`)
+	b.runScriptAsJob(node, 137, runAsAda+prod+` --ordinal 5 sh -c 'kill -9 $$'`)
 
 	b.reopenAsAWaiterAdvises(t, node, prod)
 }
@@ -101,9 +100,9 @@ func TestTimedBlock_IsNotForADeclaredEffect(t *testing.T) {
 	const prod = "acme/environment:prod"
 	b := startWith(t, "sqlite", reopenAfter(time.Second))
 	node := b.startNodeWithServers(t, longSession())
-	b.runAsJob(node, 137, runAsAda+prod+` forgeyard effect --provider git --operation push -- sh -c 'kill -9 $$'`)
+	b.runScriptAsJob(node, 137, runAsAda+prod+` forgeyard effect --provider git --operation push -- sh -c 'kill -9 $$'`)
 
-	refused := b.runAsJob(node, 118, "forgeyard run --wait 5m --scope "+prod+" true")
+	refused := b.runScriptAsJob(node, 118, "forgeyard run --wait 5m --scope "+prod+" true")
 	require.Contains(t, refused, "push")
 	require.NotContains(t, refused, "by itself")
 }

@@ -49,7 +49,7 @@ func startTraced(t *testing.T, receiver http.Handler) *tracedStack {
 	s.bench = startBenchWith(t, cluster.Serving{Policy: policy, More: more})
 	session := longSession()
 	session.Interval = 200 * time.Millisecond
-	s.node = s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}, More: more})
+	s.node = s.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}, More: more})
 	return s
 }
 
@@ -57,7 +57,7 @@ func startTraced(t *testing.T, receiver http.Handler) *tracedStack {
 func (s *tracedStack) newJobCommand(script string) *exec.Cmd {
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-ec", script)
 	cmd.Env = []string{
-		"PATH=" + s.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.node.Socket, "FORGEYARD_CONFIG=" + s.authority.OperatorConfig,
+		"PATH=" + s.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.node.Socket, "FORGEYARD_CONFIG=" + s.Authority.OperatorConfig,
 		"OTEL_EXPORTER_OTLP_ENDPOINT=" + s.endpoint, "TRACEPARENT=00-" + pipelineTrace + "-" + pipelineSpan + "-01",
 	}
 	cmd.Dir = s.t.TempDir()
@@ -120,7 +120,7 @@ func TestOneTraceLeadsFromTheJobToTheAuthority(t *testing.T) {
 	require.Equal(t, strings.Fields(string(sent)), (<-s.headers).Values("Traceparent"), "nor does it change one")
 	key, err := os.ReadFile(filepath.Join(job.Dir, "key"))
 	require.NoError(t, err)
-	token, err := os.ReadFile(s.authority.AdminTokenFile)
+	token, err := os.ReadFile(s.Authority.AdminTokenFile)
 	require.NoError(t, err)
 	for _, secret := range []string{string(key), string(token), "s3cret"} {
 		require.NotContains(t, spans.Raw(), strings.TrimSpace(secret))
@@ -146,7 +146,7 @@ func TestHeartbeatsThatFailDoNotFloodTheCollector(t *testing.T) {
 	spans := &collector.Collector{}
 	s := startTraced(t, spans)
 	s.waitForOutput([]string{"nodes", "--health"}, "right +-\n") // it has renewed
-	require.NoError(t, s.authority.Kill())
+	require.NoError(t, s.Authority.Kill())
 	require.Eventually(t, func() bool { return len(spans.Spans()) > 0 }, waitTimeout, 10*time.Millisecond)
 	require.NoError(t, s.node.Stop()) // about ten heartbeats have failed until the first export
 	all := spans.Spans()

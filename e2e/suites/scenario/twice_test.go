@@ -43,7 +43,7 @@ func secondWaitsForFirst(t *testing.T, another func(first *cluster.Sidecar) *clu
 	b := startBench(t, "sqlite")
 	session := shortSession() // but the first is to own all the time
 	session.TTL, session.UncertainAfter = 8*time.Second, 6*time.Second
-	first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
+	first := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
 	hold := acquireMergeTarget(t, first, "merge-controller")
 	second := another(first)
 	require.NoError(t, second.Restart(t.Context()))

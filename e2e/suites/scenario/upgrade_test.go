@@ -71,7 +71,7 @@ func upgradeOn(t *testing.T, store string) *upgrade {
 		<-r.Context().Done()
 	}))
 	t.Cleanup(stuck.Close)
-	u.sidecar = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
+	u.sidecar = b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
 		{Name: "plans", URL: srv.URL}, {Name: "stuck", URL: stuck.URL},
 	}})
 	u.startWriters()

@@ -114,10 +114,10 @@ func TestVerdict_IsTheSameForAJobAndAnOperator(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			b := closedBench{bench: startReconcilingBench(t, rules...), scope: c.scope}
-			b.node = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+			b.node = b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 			c.close(b)
 			job := b.readAllViews(c, "")
-			operator := b.readAllViews(c, " -c "+b.authority.OperatorConfig)
+			operator := b.readAllViews(c, " -c "+b.Authority.OperatorConfig)
 
 			require.Equal(t, c.isDenied, job.GetReopenDenied())
 			if c.isDenied {
@@ -134,9 +134,9 @@ func TestVerdict_IsTheSameForAJobAndAnOperator(t *testing.T) {
 			if c.isClean {
 				return
 			}
-			require.Contains(t, b.runAsJob(b.node, 0, "forgeyard reopen 'acme/*' --seen x"), "open: 0, refused: 0")
+			require.Contains(t, b.runScriptAsJob(b.node, 0, "forgeyard reopen 'acme/*' --seen x"), "open: 0, refused: 0")
 			if !operator.GetClosure().GetResetFailed() { // an administrator may retry such resets by a pattern
-				require.Contains(t, b.runAsOperator("reopen", "acme/*", "--seen", "x"), "open: 0, refused: 0")
+				require.Contains(t, b.MustRun("reopen", "acme/*", "--seen", "x"), "open: 0, refused: 0")
 			}
 		})
 	}
@@ -145,13 +145,13 @@ func TestVerdict_IsTheSameForAJobAndAnOperator(t *testing.T) {
 func TestVerdict_ShowsANodeNoQueueAndNoHistory(t *testing.T) {
 	t.Parallel()
 	b := closedBench{bench: startReconcilingBench(t), scope: "acme/environment:prod"}
-	b.node = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
-	b.runAsJob(b.node, 0, runAsAda+b.scope+" true")
+	b.node = b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	b.runScriptAsJob(b.node, 0, runAsAda+b.scope+" true")
 	b.recoverAuthority()
-	b.runAsJob(b.node, 0, "! forgeyard run --scope "+b.scope+" true")
+	b.runScriptAsJob(b.node, 0, "! forgeyard run --scope "+b.scope+" true")
 	var operator *pb.Closure
 	isCounted := poll.Until(waitTimeout, 500*time.Millisecond, func() bool {
-		operator = b.readBlocked(" -c " + b.authority.OperatorConfig).GetClosure()
+		operator = b.readBlocked(" -c " + b.Authority.OperatorConfig).GetClosure()
 		return operator.GetTurnedAway() > 0
 	})
 	require.True(t, isCounted)
@@ -161,8 +161,8 @@ func TestVerdict_ShowsANodeNoQueueAndNoHistory(t *testing.T) {
 	require.Equal(t, "history-cut", job.GetCause())
 	require.Zero(t, job.GetTurnedAway())
 	require.Nil(t, job.GetLast())
-	foreign := b.startSidecar(cluster.SidecarConfig{Node: "node-c", Session: longSession(), Tenants: []string{"globex"}})
-	require.NotContains(t, b.runAsJob(foreign, 0, "! forgeyard evidence -o json "+b.scope), "history-cut")
+	foreign := b.StartSidecar(cluster.SidecarConfig{Node: "node-c", Session: longSession(), Tenants: []string{"globex"}})
+	require.NotContains(t, b.runScriptAsJob(foreign, 0, "! forgeyard evidence -o json "+b.scope), "history-cut")
 }
 
 // closedBench has one scope, and the node on which a job's user asks about it.
@@ -184,7 +184,7 @@ func (b closedBench) readAllViews(c closedCase, way string) *pb.ClosedState {
 		commands = append(commands, "blocked --scope ")
 	}
 	for _, command := range commands {
-		printed := normalizeAdvice(b.runAsJob(b.node, 0, "forgeyard "+command+b.scope+way))
+		printed := normalizeAdvice(b.runScriptAsJob(b.node, 0, "forgeyard "+command+b.scope+way))
 		require.Contains(b.t, printed, c.says, command+way)
 		for _, text := range slices.Concat(v.GetStatus(), []string{v.GetTask(), v.GetCommand()}, v.GetNotes()) {
 			require.Contains(b.t, printed, normalizeAdvice(text), command+way)
@@ -195,7 +195,7 @@ func (b closedBench) readAllViews(c closedCase, way string) *pb.ClosedState {
 
 func (b closedBench) readBlocked(way string) *pb.ClosedState {
 	list := &pb.ListBlockedResponse{}
-	printed := b.runAsJob(b.node, 0, "forgeyard blocked -o json --scope "+b.scope+way)
+	printed := b.runScriptAsJob(b.node, 0, "forgeyard blocked -o json --scope "+b.scope+way)
 	require.NoError(b.t, protojson.Unmarshal([]byte(printed), list))
 	require.Len(b.t, list.GetScopes(), 1)
 	return list.GetScopes()[0]
@@ -210,12 +210,12 @@ func maskTimeLeft(text string) string {
 	return regexp.MustCompile(`\b\d[\d.m]*s\b`).ReplaceAllString(text, "TIME")
 }
 
-func (b closedBench) crash() { b.runAsJob(b.node, 137, runAsAda+b.scope+" sh -c 'kill -9 $$'") }
+func (b closedBench) crash() { b.runScriptAsJob(b.node, 137, runAsAda+b.scope+" sh -c 'kill -9 $$'") }
 
 func (b closedBench) crashAndStopTime() {
 	b.crash()
-	advised := regexp.MustCompile(`forgeyard reconcile .*`).FindString(b.runAsOperator("explain", b.scope))
-	b.runAsJob(b.node, 0, advised+" -c "+b.authority.OperatorConfig)
+	advised := regexp.MustCompile(`forgeyard reconcile .*`).FindString(b.MustRun("explain", b.scope))
+	b.runScriptAsJob(b.node, 0, advised+" -c "+b.Authority.OperatorConfig)
 }
 
 func (b closedBench) loseNode() {
@@ -229,26 +229,26 @@ func (b closedBench) failReset() {
 		{Match: "acme/device:board", Command: []string{"/bin/false"}, Timeout: waitTimeout},
 		{Match: "acme/device:healing", Command: []string{"/bin/false"}, Timeout: waitTimeout, Every: time.Hour},
 	}
-	lab := b.startSidecar(cluster.SidecarConfig{Node: "lab", Session: longSession(), Cleaning: hooks})
-	b.runAsJob(lab, 0, runAsAda+b.scope+" true || true")
+	lab := b.StartSidecar(cluster.SidecarConfig{Node: "lab", Session: longSession(), Cleaning: hooks})
+	b.runScriptAsJob(lab, 0, runAsAda+b.scope+" true || true")
 	b.waitUntilExplained(b.scope, "forgeyard reopen")
 	require.NoError(b.t, lab.Stop())
 }
 
 func (b closedBench) failResetAndDrain() {
 	b.failReset()
-	b.runAsOperator("drain", b.scope, "--cause", "maintenance", "--reason", "a new cable")
+	b.MustRun("drain", b.scope, "--cause", "maintenance", "--reason", "a new cable")
 }
 
 func (b closedBench) restore() {
 	b.holdAndKillNode(b.scope)
 	b.recoverAuthority()
 	b.waitUntilExplained(b.scope, " --without node-b --seen")
-	require.Contains(b.t, b.runAsJob(b.node, 0, "forgeyard evidence "+b.scope), "not reported since the data loss: node-b")
+	require.Contains(b.t, b.runScriptAsJob(b.node, 0, "forgeyard evidence "+b.scope), "not reported since the data loss: node-b")
 }
 
 func (b closedBench) recoverAuthority() {
-	require.NoError(b.t, b.authority.Stop())
-	require.NoError(b.t, b.authority.Recover("a restore"))
-	require.NoError(b.t, b.authority.Resurrect(b.t.Context()))
+	require.NoError(b.t, b.Authority.Stop())
+	require.NoError(b.t, b.Authority.Recover("a restore"))
+	require.NoError(b.t, b.Authority.Resurrect(b.t.Context()))
 }

@@ -66,7 +66,7 @@ func startQueueWith(t *testing.T, store string, second cluster.Session) *queue {
 	srv := httptest.NewServer(q.provider)
 	t.Cleanup(srv.Close)
 	for i, session := range []cluster.Session{longSession(), second} {
-		q.nodes[i] = q.b.startSidecar(cluster.SidecarConfig{
+		q.nodes[i] = q.b.StartSidecar(cluster.SidecarConfig{
 			Node: fmt.Sprintf("node-%c", 'a'+i), Session: session, Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
 		})
 		var err error
@@ -155,8 +155,8 @@ func TestWaitersOfTwoNodesAreServedInTheirOrder(t *testing.T) {
 		for i := range 6 {
 			waiting = append(waiting, q.enqueue(i%2, prod, i+1))
 		}
-		require.NoError(t, q.b.authority.Kill())
-		require.NoError(t, q.b.authority.Restart(t.Context()))
+		require.NoError(t, q.b.Authority.Kill())
+		require.NoError(t, q.b.Authority.Restart(t.Context()))
 		for _, w := range waiting {
 			q.release(held)
 			next := w.waitForGrant()

@@ -55,8 +55,8 @@ func TestI5_FC102_WhatAStoppedSidecarHadWrittenStopsToo(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
 	address, begun, ended := startSlowReader(t)
-	a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}}})
-	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	a := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}}})
+	other := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 	held, body := acquireMergeTarget(t, a, "deployer"), make([]byte, 4<<20)
 	go func() {
 		req, err := http.NewRequest(http.MethodPut, held.GetBaseUrls()["store"]+"/image", bytes.NewReader(body))

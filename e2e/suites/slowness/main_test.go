@@ -13,17 +13,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func TestMain(m *testing.M) {
-	short.ExitIfSet()
-	m.Run()
+	fixture.Main(m)
 }
 
 func isLongForm() bool { return os.Getenv("LONG") != "" }
@@ -46,8 +44,7 @@ func maxCasesAtOnce() int {
 // runIsolated runs each case in a process of its own, and logs their results as a table.
 func runIsolated(t *testing.T, header string, cases []isolatedCase) {
 	exectest.NeedNamespaces(t)
-	bin, err := cluster.Programs(shortdir.New(t))
-	require.NoError(t, err)
+	bin := fixture.Programs(t)
 	isOuterProcess := os.Getenv(envResults) == ""
 	if isOuterProcess {
 		t.Setenv(envResults, shortdir.New(t))
@@ -62,7 +59,7 @@ func runIsolated(t *testing.T, header string, cases []isolatedCase) {
 			defer func() { <-slots }()
 			passed := t.Run(c.name, func(t *testing.T) {
 				verdicts[i] = verdictOK
-				if ownnet.Enter(t, func() (string, error) { return bin, nil }) {
+				if ownnet.Enter(t) {
 					line := c.run(t, bin)
 					require.NoError(t, os.WriteFile(resultFile(c), []byte(line), 0o600))
 				}
