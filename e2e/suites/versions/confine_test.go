@@ -38,14 +38,10 @@ func testConfineReachesProviders(t *testing.T, from release) {
 			continue
 		}
 		dir := shortdir.New(t)
-		authority, err := cluster.StartAuthority(t.Context(), cluster.Options{Bin: current.bin, Dir: dir}, "")
-		require.NoError(t, err)
-		t.Cleanup(func() { authority.Kill() })
-		node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: pair.sidecar.bin, Dir: dir}, authority, cluster.SidecarConfig{
+		authority := current.newStack(t, dir, nil).StartDevAuthority("")
+		node := pair.sidecar.newStack(t, dir, authority).StartSidecar(cluster.SidecarConfig{
 			Node: "runner", Session: steadySession(), More: map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
 		})
-		require.NoError(t, err)
-		t.Cleanup(func() { node.Kill() })
 
 		script := fmt.Sprintf("curl -sS -d v41 %s/plans %s/console; curl -s %s || echo refused", plans, console, unlisted)
 		said := user{t, pair.command, authority}.startJob(node, "acme/environment:prod", script, "-v", "--confine", "--wait", "1m").requireExit(0)

@@ -41,8 +41,8 @@ func upgradeOneReplica(t *testing.T, from release, session cluster.Session) *hal
 	t.Cleanup(way.Close)
 	m := installedWithSession(t, from, "postgres://postgres@"+way.Addr+"/postgres?sslmode=disable", session)
 	m.installProgram("forgeyard-authority", m.new)
-	require.NoError(t, m.replicas[0].Stop())
-	require.NoError(t, m.replicas[0].Restart(t.Context()))
+	require.NoError(t, m.Replicas[0].Stop())
+	require.NoError(t, m.Replicas[0].Restart(t.Context()))
 	return &halfUpgraded{machine: m, primary: primary, way: way}
 }
 
@@ -121,8 +121,8 @@ func TestFailover_ReplaysTheCheckInOfTheOtherRelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := upgradeOneReplica(t, previousRelease(t), cluster.LongSession())
-			writer := h.replicas[i]
-			reader := h.replicas[1-i]
+			writer := h.Replicas[i]
+			reader := h.Replicas[1-i]
 			h.nodes = nil // The jobs get nodes that know only the writer.
 			h.addNode("node-c", writer.Nodes)
 			h.addNode("node-d", writer.Nodes)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -106,14 +107,11 @@ func (s *guardedStack) startNode(t *testing.T, v version, name string) *cluster.
 			"fencing_signature": s.isSigned,
 		})
 	}
-	node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: v.bin, Dir: s.dir}, s.authority, cluster.SidecarConfig{
+	return v.newStack(t, s.dir, s.authority).StartSidecar(cluster.SidecarConfig{
 		Node:    name,
 		Session: cluster.LongSession(),
 		More:    map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { node.Kill() })
-	return node
 }
 
 // checkDelayedWrite gives the next job the same shape. The two jobs have only the guarded scope in common.
@@ -185,9 +183,7 @@ func pushBranch(t *testing.T, address, name string, n int) error {
 
 func TestGuards_ARunIsWarnedIfItsTokensDoNotFit(t *testing.T) {
 	t.Parallel()
-	bin, err := newPrograms()
-	require.NoError(t, err)
-	current := version{name: "new", bin: bin}
+	current := version{name: "new", bin: fixture.Programs(t)}
 	s := &guardedStack{dir: shortdir.NewForLogs(t), isSigned: true}
 	s.authority = startDev(t, current, s.dir)
 	s.services = []guardedService{{profile: "http", balancer: startBalancer(t, nil)}}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
@@ -31,7 +32,7 @@ const idLength = 26
 // pair is an authority, a sidecar and a command, of which one at least is new.
 type pair struct {
 	user
-	opts     cluster.Options
+	nodes    *fixture.Stack
 	name     string
 	provider *provider.Provider
 	url      string
@@ -64,7 +65,7 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 						t.Parallel()
 						p := &pair{
 							user: user{t: t, command: command, authority: a}, provider: provider.New(),
-							opts: cluster.Options{Bin: sidecar.bin, Dir: dir}, name: sidecar.name + "-" + command.name,
+							nodes: sidecar.newStack(t, dir, a), name: sidecar.name + "-" + command.name,
 						}
 						srv := httptest.NewServer(p.provider)
 						t.Cleanup(srv.Close)
@@ -80,25 +81,20 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 
 func startDev(t *testing.T, v version, dir string) *cluster.Authority {
 	t.Helper()
-	a, err := cluster.StartAuthority(t.Context(), cluster.Options{Bin: v.bin, Dir: dir}, policy)
-	require.NoError(t, err)
-	t.Cleanup(func() { a.Stop() })
-	return a
+	return v.newStack(t, dir, nil).StartDevAuthority(policy)
 }
 
 // enrollNode starts a sidecar with a join token of its own.
 func (p *pair) enrollNode(node string) *cluster.Sidecar {
 	p.t.Helper()
-	token := filepath.Join(p.opts.Dir, p.name+"-"+node+".token")
+	token := filepath.Join(p.nodes.Dir, p.name+"-"+node+".token")
 	require.NoError(p.t, os.WriteFile(token, []byte(p.mustRun("token", "create", "--tenant", "acme")), 0o600))
 	a := *p.authority
 	a.JoinTokenFile = token
-	s, err := cluster.StartSidecar(p.t.Context(), p.opts, &a, cluster.SidecarConfig{
+	p.nodes.Authority = &a
+	return p.nodes.StartSidecar(cluster.SidecarConfig{
 		Node: p.name + "-" + node, Session: steadySession(), Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
 	})
-	require.NoError(p.t, err)
-	p.t.Cleanup(func() { s.Kill() })
-	return s
 }
 
 func (p *pair) scopeName(name string) string { return "acme/environment:" + p.name + "-" + name }

@@ -19,7 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -57,7 +57,7 @@ func TestMove_TakesTheStoreOfEachReleaseUnderARunningJob(t *testing.T) {
 func testMoveUnderARunningJob(t *testing.T, from release) {
 	url := pgtest.Database(t)
 	s := installedWithSession(t, from, "", cluster.LongSession()).startJobs() // not every release has a grace
-	a, files := s.replicas[0], filesOf(s.replicas[0])
+	a, files := s.Replicas[0], filesOf(s.Replicas[0])
 	s.userWith(s.old).mustRun("concurrency", "freeze", "acme/environment:frozen-*", "--reason", "release week", "--until", "2h")
 	s.userWith(s.old).mustRun("token", "create", "--tenant", "acme")
 	before := readRecords(s.userWith(s.old))
@@ -99,24 +99,19 @@ func testMoveUnderARunningJob(t *testing.T, from release) {
 
 func TestMove_ResumesAJobThatWasPausedBeyondItsTTL(t *testing.T) {
 	t.Parallel()
-	bin, err := newPrograms()
-	require.NoError(t, err)
-	opts, url := cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}, pgtest.Database(t)
-	a, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: map[string]any{"version": 1}})
-	require.NoError(t, err)
-	t.Cleanup(func() { a.Stop() })
+	url := pgtest.Database(t)
+	s := fixture.Start(t, cluster.Serving{Policy: map[string]any{"version": 1}})
+	a := s.Authority
 	session := steadySession()
 	session.Grace = 2 * time.Minute
-	node, err := cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "node-a", Session: session})
-	require.NoError(t, err)
-	t.Cleanup(func() { node.Kill() })
-	j := user{t, version{bin: bin}, a}.startJob(node, prod, "echo started; read line", "--wait", "1m")
+	node := s.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
+	j := user{t, version{bin: s.Bin}, a}.startJob(node, prod, "echo started; read line", "--wait", "1m")
 	j.waitForLine("started")
 
 	require.NoError(t, a.Stop())
 	files := filesOf(a)
 	files.setStore(t, map[string]any{"kind": "postgres", "url": url})
-	out, err := files.moveCommand(t, bin).CombinedOutput()
+	out, err := files.moveCommand(t, s.Bin).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Eventually(t, func() bool {
 		log, _ := os.ReadFile(node.Log)
@@ -159,23 +154,21 @@ func TestMove_LargeStoreSurvivesKill(t *testing.T) {
 	if os.Getenv("LONG") != "" {
 		leases = 1_000_000
 	}
-	bin, err := newPrograms()
-	require.NoError(t, err)
 	server, err := pgtest.New(t.Context(), pgtest.Options{}) // with fsync
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
 	url := server.Database(t)
-	a, err := cluster.ServeAuthority(t.Context(), cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}, cluster.Serving{Policy: map[string]any{"version": 1}})
-	require.NoError(t, err)
+	s := fixture.Start(t, cluster.Serving{Policy: map[string]any{"version": 1}})
+	a := s.Authority
 	require.NoError(t, a.Stop())
 	files := filesOf(a)
 	addEndedLeases(t, files.store, leases)
 	files.setStore(t, map[string]any{"kind": "postgres", "url": url})
 
 	began := time.Now()
-	killed := runMove(t, files.moveCommand(t, bin), 50)
+	killed := runMove(t, files.moveCommand(t, s.Bin), 50)
 	require.False(t, killed.state.Exited())
-	repeated := runMove(t, files.moveCommand(t, bin), 0)
+	repeated := runMove(t, files.moveCommand(t, s.Bin), 0)
 	require.True(t, repeated.state.Success(), repeated.said)
 	took, memory := time.Since(began), max(killed.memory, repeated.memory)
 	t.Logf("%d leases: %s in all, %s of it before the kill; the second run used %s of CPU; peak memory %d MB", leases,

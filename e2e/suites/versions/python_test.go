@@ -37,9 +37,7 @@ func startOldNode(t *testing.T, from release) (user, *cluster.Sidecar) {
 	dir := shortdir.NewForLogs(t)
 	operator := user{t: t, command: new, authority: startDev(t, new, dir)}
 	config := cluster.SidecarConfig{Node: "old", Session: cluster.LongSession()}
-	node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: old.bin, Dir: dir}, operator.authority, config)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = node.Kill() })
+	node := old.newStack(t, dir, operator.authority).StartSidecar(config)
 	return operator, node
 }
 

@@ -28,7 +28,7 @@ func TestReopen_WorksInEveryMixOfVersions(t *testing.T) {
 					t.Cleanup(srv.Close)
 					p := &pair{
 						user: user{t: t, command: command, authority: a}, url: srv.URL,
-						opts: cluster.Options{Bin: sidecar.bin, Dir: dir}, name: sidecar.name + "-" + command.name,
+						nodes: sidecar.newStack(t, dir, a), name: sidecar.name + "-" + command.name,
 					}
 					node := p.enrollNode("a")
 					p.reopensInEachForm(node, "FORGEYARD_CONFIG="+a.OperatorConfig)

@@ -87,8 +87,8 @@ func newRollingUpgrade(t *testing.T, from release) *rollingUpgrade {
 	m := installRelease(t, from, pgtest.Database(t))
 	// The other nodes move to the second replica when the first one stops. This one comes back, so
 	// that both versions serve nodes at the same time.
-	m.addNode("node-c", m.replicas[0].Nodes)
-	return &rollingUpgrade{machine: m, stopFile: filepath.Join(m.opts.Dir, "stop")}
+	m.addNode("node-c", m.Replicas[0].Nodes)
+	return &rollingUpgrade{machine: m, stopFile: filepath.Join(m.Dir, "stop")}
 }
 
 // replaceAndCheck replaces one process, and checks that all jobs and records are as before.
@@ -105,8 +105,8 @@ func (u *rollingUpgrade) replaceAndCheck(replace func()) {
 
 func (u *rollingUpgrade) restartReplica(i int) {
 	u.t.Helper()
-	require.NoError(u.t, u.replicas[i].Stop())
-	require.NoError(u.t, u.replicas[i].Restart(u.t.Context())) // after `migrate`
+	require.NoError(u.t, u.Replicas[i].Stop())
+	require.NoError(u.t, u.Replicas[i].Restart(u.t.Context())) // after `migrate`
 }
 
 // requireOldNodesShown: the new replica names the release of the older programs.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +27,7 @@ type user struct {
 func (u user) tryCommand(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(u.t.Context(), waitTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(u.command.bin, "forgeyard"), args...)
+	cmd := exec.CommandContext(ctx, u.command.forgeyard(), args...)
 	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+u.authority.OperatorConfig)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -63,7 +62,7 @@ type job struct {
 func (u user) startJob(node *cluster.Sidecar, scope, script string, flags ...string) *job {
 	u.t.Helper()
 	args := append([]string{"run", "--socket", node.Socket, "--scope", scope}, flags...)
-	j := &job{t: u.t, cmd: exec.Command(filepath.Join(u.command.bin, "forgeyard"), append(args, "--", "sh", "-ec", script)...)}
+	j := &job{t: u.t, cmd: exec.Command(u.command.forgeyard(), append(args, "--", "sh", "-ec", script)...)}
 	in, err := j.cmd.StdinPipe()
 	require.NoError(u.t, err)
 	out, theirs, err := os.Pipe()

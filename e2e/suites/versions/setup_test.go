@@ -5,13 +5,14 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"sync"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/short"
 )
 
@@ -28,17 +29,25 @@ type version struct {
 // mayCall reports whether a program of v works with a sidecar or an authority of another version.
 func (v version) mayCall(server version) bool { return v.isTooOld || !server.isTooOld }
 
+func (v version) forgeyard() string { return filepath.Join(v.bin, "forgeyard") }
+
+// newStack returns a stack that starts the programs of v in dir. Its authority may be of another version, or nil.
+func (v version) newStack(t *testing.T, dir string, authority *cluster.Authority) *fixture.Stack {
+	t.Helper()
+	s := fixture.NewIn(t, dir)
+	s.Bin = v.bin
+	s.Authority = authority
+	return s
+}
+
 // Exit codes of `forgeyard run`.
 const (
 	exitBusy    = 113
 	exitRefused = 117
 )
 
-// The programs of this tree are built once for the test process, into the folder that TestMain removes.
-var (
-	scratch     string
-	newPrograms = sync.OnceValues(func() (string, error) { return cluster.Programs(scratch) })
-)
+// scratch is a folder that TestMain removes.
+var scratch string
 
 // atOnce is how many clusters run beside each other. They mostly wait.
 const atOnce = "12"
@@ -54,17 +63,15 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	code := m.Run()
-	os.RemoveAll(scratch)
-	os.Exit(code)
+	defer os.RemoveAll(scratch)
+	fixture.Main(m)
 }
 
 // buildVersions returns the programs of a release and those of this tree. It skips
 // the test where the sources of the release are not to be had, unless CI is set.
 func buildVersions(t *testing.T, from release) (old, new version) {
 	t.Helper()
-	newBin, err := newPrograms()
-	require.NoError(t, err)
+	newBin := fixture.Programs(t)
 	oldBin, err := from.programs()
 	if errors.Is(err, errNoHistory) && os.Getenv("CI") == "" {
 		t.Skip(err)

@@ -18,7 +18,7 @@ import (
 // becomesSite replaces the first replica by the program of a version, with a name.
 func (m *machine) becomesSite(name string, v version) {
 	m.t.Helper()
-	a := m.replicas[0]
+	a := m.Replicas[0]
 	require.NoError(m.t, a.Stop())
 	m.installProgram("forgeyard-authority", v)
 	require.NoError(m.t, a.Reconfigure("site", a.SiteSection(name)))
@@ -30,7 +30,7 @@ func (m *machine) addressAndCode() (address, code string) {
 	m.t.Helper()
 	var own struct{ Code string }
 	require.NoError(m.t, json.Unmarshal([]byte(m.userWith(m.new).mustRun("sites", "-o", "json")), &own))
-	return "https://" + m.replicas[0].People, own.Code
+	return "https://" + m.Replicas[0].People, own.Code
 }
 
 // retryCommand repeats a command until it works.
@@ -55,10 +55,8 @@ func (m *machine) joinSite(east *machine) {
 func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	t.Parallel()
 	east, west := installRelease(t, firstRelease(t), pgtest.Database(t)), installRelease(t, firstRelease(t), "")
-	old := east.replicas[1]
-	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: steadySession()})
-	require.NoError(t, err)
-	t.Cleanup(func() { onOld.Kill() })
+	old := east.Replicas[1]
+	onOld := east.StartSidecar(cluster.SidecarConfig{Node: "node-c", Session: steadySession(), Via: old.Nodes})
 	east.becomesSite("east", east.new)
 	west.becomesSite("west", west.new)
 
@@ -81,10 +79,10 @@ func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	east.installProgram("forgeyard-authority", east.old)
 	require.ErrorContains(t, old.Restart(t.Context()), "this program knows no sites")
 
-	require.NoError(t, west.replicas[0].Stop())
+	require.NoError(t, west.Replicas[0].Stop())
 	west.installProgram("forgeyard-authority", west.old)
-	require.NoError(t, west.replicas[0].Reconfigure("site", nil))
-	require.ErrorContains(t, west.replicas[0].Restart(t.Context()), "use a newer program")
+	require.NoError(t, west.Replicas[0].Reconfigure("site", nil))
+	require.ErrorContains(t, west.Replicas[0].Restart(t.Context()), "use a newer program")
 }
 
 // Sidecars and jobs of an old release are at both sites, from before these were any.

@@ -31,9 +31,7 @@ func TestStop_LetsTheJobsOfOldAndNewClientsWaitForTheNextProcess(t *testing.T) {
 	defer provider.Close()
 	shell := cluster.Provider{Name: "shell", URL: "tcp://" + provider.Addr().String()}
 	config := cluster.SidecarConfig{Node: "new", Session: cluster.LongSession(), Providers: []cluster.Provider{shell}}
-	node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: new.bin, Dir: dir}, startDev(t, new, dir), config)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = node.Kill() })
+	node := new.newStack(t, dir, startDev(t, new, dir)).StartSidecar(config)
 	awaitLog := func(text string, count int) {
 		require.Eventually(t, func() bool {
 			log, err := os.ReadFile(node.Log)
@@ -57,7 +55,7 @@ func TestStop_LetsTheJobsOfOldAndNewClientsWaitForTheNextProcess(t *testing.T) {
 	closeConnection := openConnection(t, new, node, provider)
 	require.NoError(t, node.Signal(syscall.SIGTERM))
 	awaitLog("serves until nothing is in flight", 1)
-	startJob("old-run", filepath.Join(old.bin, "forgeyard"), "run", "--socket", node.Socket, "--scope", "acme/environment:old-run", "--", "true")
+	startJob("old-run", old.forgeyard(), "run", "--socket", node.Socket, "--scope", "acme/environment:old-run", "--", "true")
 	startPython("old-python", dir)
 	startPython("new-python", newModule)
 	awaitLog("a new job waits for the next process", len(jobs))
@@ -73,7 +71,7 @@ func TestStop_LetsTheJobsOfOldAndNewClientsWaitForTheNextProcess(t *testing.T) {
 
 // openConnection keeps a sidecar busy with a connection of a run, until closeConnection.
 func openConnection(t *testing.T, v version, node *cluster.Sidecar, provider net.Listener) (closeConnection func()) {
-	run := exec.Command(filepath.Join(v.bin, "forgeyard"), "run", "--socket", node.Socket, "--scope", "acme/environment:prod", "--wait", "1m",
+	run := exec.Command(v.forgeyard(), "run", "--socket", node.Socket, "--scope", "acme/environment:prod", "--wait", "1m",
 		"--", "sh", "-c", "echo $FORGEYARD_ADDR_SHELL; cat")
 	input, err := run.StdinPipe()
 	require.NoError(t, err)

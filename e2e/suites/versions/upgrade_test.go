@@ -17,7 +17,7 @@ import (
 	_ "modernc.org/sqlite" // the driver named "sqlite"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -26,11 +26,10 @@ import (
 // machine is a folder of installed programs. They are links, which an installation replaces
 // while the processes go on.
 type machine struct {
+	*fixture.Stack
 	t        *testing.T
 	old, new version
-	opts     cluster.Options
 	session  cluster.Session // of the nodes
-	replicas []*cluster.Authority
 	nodes    []*cluster.Sidecar
 	provider *provider.Provider
 	plansURL string // of the provider
@@ -38,13 +37,13 @@ type machine struct {
 
 func (m *machine) installProgram(program string, v version) {
 	m.t.Helper()
-	link := filepath.Join(m.opts.Bin, program)
+	link := filepath.Join(m.Bin, program)
 	require.NoError(m.t, os.RemoveAll(link))
 	require.NoError(m.t, os.Symlink(filepath.Join(v.bin, program), link))
 }
 
 // userWith returns a user or a job with the command of one version.
-func (m *machine) userWith(v version) user { return user{t: m.t, command: v, authority: m.replicas[0]} }
+func (m *machine) userWith(v version) user { return user{t: m.t, command: v, authority: m.Replicas[0]} }
 
 // installRelease installs a site of an old release: one authority on the embedded store, or two on Postgres, and
 // two nodes.
@@ -57,9 +56,9 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 	t.Helper()
 	m := &machine{t: t, provider: provider.New(), session: session}
 	m.old, m.new = buildVersions(t, from)
-	dir := shortdir.NewForLogs(t)
-	m.opts = cluster.Options{Bin: filepath.Join(dir, "bin"), Dir: dir}
-	require.NoError(t, os.Mkdir(m.opts.Bin, 0o700))
+	m.Stack = fixture.New(t)
+	m.Bin = filepath.Join(m.Dir, "bin")
+	require.NoError(t, os.Mkdir(m.Bin, 0o700))
 	m.installProgram("forgeyard-authority", m.old)
 	m.installProgram("forgeyard-sidecar", m.old)
 	rules := []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}}
@@ -69,12 +68,8 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 	timing := map[string]any{"max_ttl": session.TTL.String()} // nobody is granted anything for so long after a restore
 	serving := cluster.Serving{PostgresURL: postgres, Timing: timing, Policy: map[string]any{"version": 1, "rules": rules}}
 	var addresses []string
-	for len(m.replicas) == 0 || postgres != "" && len(m.replicas) < 2 {
-		a, err := cluster.ServeAuthority(t.Context(), m.opts, serving)
-		require.NoError(t, err)
-		t.Cleanup(func() { a.Kill() }) // A stop would wait for a database that a test has ended.
-		m.replicas, addresses = append(m.replicas, a), append(addresses, a.Nodes)
-		serving.Replica, serving.Of = 1, a
+	for len(m.Replicas) == 0 || postgres != "" && len(m.Replicas) < 2 {
+		addresses = append(addresses, m.StartAuthority(serving).Nodes)
 	}
 	srv := httptest.NewServer(m.provider)
 	t.Cleanup(srv.Close)
@@ -87,11 +82,11 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 // upgradeAllReplicas stops every replica before it starts a new one.
 func (m *machine) upgradeAllReplicas() {
 	m.t.Helper()
-	for _, a := range m.replicas {
+	for _, a := range m.Replicas {
 		require.NoError(m.t, a.Stop())
 	}
 	m.installProgram("forgeyard-authority", m.new)
-	for _, a := range m.replicas {
+	for _, a := range m.Replicas {
 		require.NoError(m.t, a.Restart(m.t.Context()))
 	}
 }
@@ -99,7 +94,7 @@ func (m *machine) upgradeAllReplicas() {
 func (m *machine) upgradeReplicasOneByOne() {
 	m.t.Helper()
 	m.installProgram("forgeyard-authority", m.new)
-	for _, a := range m.replicas {
+	for _, a := range m.Replicas {
 		require.NoError(m.t, a.Stop())
 		require.NoError(m.t, a.Restart(m.t.Context()))
 	}
@@ -108,11 +103,9 @@ func (m *machine) upgradeReplicasOneByOne() {
 // addNode starts the installed sidecar, for the replicas with these addresses.
 func (m *machine) addNode(name string, addresses ...string) {
 	m.t.Helper()
-	s, err := cluster.StartSidecar(m.t.Context(), m.opts, m.replicas[0], cluster.SidecarConfig{
+	s := m.StartSidecar(cluster.SidecarConfig{
 		Node: name, Session: m.session, Providers: []cluster.Provider{{Name: "plans", URL: m.plansURL}}, Addresses: addresses,
 	})
-	require.NoError(m.t, err)
-	m.t.Cleanup(func() { s.Kill() })
 	m.nodes = append(m.nodes, s)
 }
 
@@ -216,7 +209,7 @@ func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 	s := installRelease(t, previousRelease(t), pgtest.Database(t)).startJobs()
 	rolls := func(v version) {
 		s.installProgram("forgeyard-authority", v)
-		for _, a := range s.replicas {
+		for _, a := range s.Replicas {
 			require.NoError(t, a.Stop())
 			require.NoError(t, a.Restart(t.Context())) // after `migrate`
 			s.goesOn("with a replica that is " + v.name)
@@ -239,8 +232,8 @@ func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	t.Parallel()
 	s := installedWithSession(t, previousRelease(t), "", cluster.LongSession()).startJobs() // the only replica is down while it migrates
-	a := s.replicas[0]
-	store, backup := filepath.Join(s.opts.Dir, "authority", "store"), filepath.Join(s.opts.Dir, "backup")
+	a := s.Replicas[0]
+	store, backup := filepath.Join(s.Dir, "authority", "store"), filepath.Join(s.Dir, "backup")
 	require.NoError(t, a.Stop())
 	require.NoError(t, os.CopyFS(backup, os.DirFS(store)))
 	s.installProgram("forgeyard-authority", s.new)

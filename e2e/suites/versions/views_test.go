@@ -14,7 +14,7 @@ import (
 func TestEffects_AsksANodeThroughAReplicaOfTheOtherRelease(t *testing.T) {
 	t.Parallel()
 	m := installRelease(t, previousRelease(t), pgtest.Database(t))
-	upgraded, old := m.replicas[0], m.replicas[1]
+	upgraded, old := m.Replicas[0], m.Replicas[1]
 	m.installProgram("forgeyard-authority", m.new)
 	require.NoError(t, upgraded.Stop())
 	require.NoError(t, upgraded.Restart(t.Context()))
