@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/freeze"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	"github.com/forgeyard/concurrency/e2e/shards"
 	"github.com/forgeyard/concurrency/shared/guard"
@@ -34,20 +34,15 @@ const afterSilence = 25 * time.Second
 // startSystem starts an authority with the policy of the guide, followed by more rules. The replicas
 // get a database with the guard and the table of the guide.
 func startSystem(t *testing.T, moreRules ...any) *shards.Forgeyard {
-	bin, err := cluster.Programs(t.TempDir())
-	require.NoError(t, err)
 	guide, err := shards.BuildGuide(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	guide.Policy["rules"] = append(guide.Policy["rules"].([]any), moreRules...)
 
-	opts := cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}
-	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{
+	stack := fixture.Start(t, cluster.Serving{
 		Policy: guide.Policy,
 		More:   map[string]any{"doctor": map[string]any{"long_wait": "1s"}},
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { authority.Kill() })
-	system := &shards.Forgeyard{Options: opts, Authority: authority, Program: guide.Program}
+	system := &shards.Forgeyard{Options: stack.Options, Authority: stack.Authority, Program: guide.Program}
 	system.DatabaseURL = createDatabase(t, guide.Schema)
 	t.Cleanup(system.Close)
 	return system

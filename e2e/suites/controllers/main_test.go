@@ -3,10 +3,9 @@ package controllers_test
 import (
 	"testing"
 
-	"github.com/forgeyard/concurrency/e2e/internal/short"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 func TestMain(m *testing.M) {
-	short.ExitIfSet()
-	m.Run()
+	fixture.Main(m)
 }
