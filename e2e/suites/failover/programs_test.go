@@ -42,16 +42,12 @@ func startProcess(t *testing.T, c cluster.Command) *cluster.Process {
 	t.Helper()
 	p, err := cluster.Start(c)
 	require.NoError(t, err)
-	killAtCleanup(t, p)
-	return p
-}
-
-func killAtCleanup(t *testing.T, p *cluster.Process) {
 	t.Cleanup(func() {
 		if !hasEnded(p) {
 			require.NoError(t, p.Kill())
 		}
 	})
+	return p
 }
 
 func hasEnded(p *cluster.Process) bool {
