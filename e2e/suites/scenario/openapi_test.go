@@ -235,7 +235,7 @@ func TestAGeneratedClientReads3000LeasesAndReleasesOne(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
-	run("go", "tool", "oapi-codegen", "-generate", "types,client", "-response-type-suffix", "Reply", "-package", "api", "-o", "api/api.go", "openapi.json")
+	run("go", "run", "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen", "-generate", "types,client", "-response-type-suffix", "Reply", "-package", "api", "-o", "api/api.go", "openapi.json")
 	run("go", "build", "-o", "client", ".")
 
 	local := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}).Local()
