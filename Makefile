@@ -38,6 +38,8 @@ STAMP    = -buildvcs=$(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1
 export CGO_ENABLED := 0
 # SHARED=1: this machine has a sidecar, and a benchmark waits until no other heavy job runs (deploy/jobs).
 ALONE   := $(if $(SHARED),deploy/jobs/heavy --alone)
+# A build then waits for room too, so that it does not run beside the benchmark of another checkout.
+BUILD   := $(strip $(if $(SHARED),deploy/jobs/heavy env) $(BUILD))
 # Whole clusters have a target of their own.
 UNIT     = $$($(GO) list $(PKG) | grep -v '/e2e\(/\|$$\)')
 # So have the real clients, the searches and the simulator.
