@@ -20,6 +20,11 @@ need() {
     done
 }
 
+# heavy-dev keeps its files here, and heavy looks here for its sidecar.
+heavy_dev_dir=${XDG_STATE_HOME:-${HOME:-}/.local/state}/forgeyard/heavy
+# shellcheck disable=SC2034 # the scripts use it
+heavy_dev_socket=$heavy_dev_dir/sidecar/sidecar.sock
+
 # The address that the sidecar gives a lease for the registry has no TLS.
 crane() { command crane --insecure "$@"; }
 

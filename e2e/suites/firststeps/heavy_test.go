@@ -1,0 +1,43 @@
+package firststeps_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
+)
+
+// stubGate stands for .ci/run, and prints what the tests of a real gate would find.
+const stubGate = `#!/bin/sh
+env | grep -E '^(FORGEYARD_(SOCKET|HOLD_KEY|JOB_ID|LINEAGE)=.|BASH_FUNC_crane)' || echo "the gate has no variable of the run"
+test -e "$HOME/.local/state/forgeyard/sidecar.sock" || echo "the gate finds no sidecar"
+deploy/jobs/heavy echo "a build runs inside the gate"
+deploy/jobs/heavy --alone true || echo "a benchmark inside the gate exits with $?"
+`
+
+func TestSharingAMachineRunsAsPrinted(t *testing.T) {
+	t.Parallel()
+	_, section, _ := strings.Cut(readPage(t, "docs/internals/contributing.md"), "\n## Share a machine\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	deploy, err := filepath.Abs("../../../deploy")
+	require.NoError(t, err)
+	sh := newNewcomer(t).openShell()
+	require.NoError(t, os.Symlink(deploy, filepath.Join(sh.checkout, "deploy")))
+	require.NoError(t, os.Mkdir(filepath.Join(sh.checkout, ".ci"), 0o700))
+	exectest.Write(t, filepath.Join(sh.checkout, ".ci/run"), []byte(stubGate))
+
+	// This test can itself run in a heavy job.
+	sh.pasteBlock("unset HEAVY_UNITS\n", "")
+	sh.pastePage(section, 2)
+
+	screen := sh.readScreen()
+	require.Contains(t, screen, "the gate has no variable of the run\n")
+	require.Contains(t, screen, "the gate finds no sidecar\n")
+	require.Contains(t, screen, "a build runs inside the gate\n")
+	require.Contains(t, screen, "a benchmark inside the gate exits with 117\n")
+	require.Contains(t, screen, "deploy/jobs/heavy --alone ")
+}
