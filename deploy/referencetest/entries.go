@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/forgeyard/concurrency/shared/cmdline"
 )
 
 // minRepeatedFlags is the number of flags from which a link is easier to read than their descriptions.
@@ -22,12 +24,15 @@ func (e entry) ModelAnchor() string {
 	return strings.ReplaceAll(e.Model, " ", "-")
 }
 
-// listEntries returns an entry for each command, in the same order. If commands have the same flags, the
-// command with the most flags describes them, and the others link to it.
+// listEntries returns an entry for each command that is not only a group, in the same order. If commands have
+// the same flags, the command with the most flags describes them, and the others link to it.
 func listEntries(commands []command) []*entry {
 	var entries []*entry
 	for _, c := range commands {
-		flags := slices.DeleteFunc(slices.Clone(c.Own), commandFlag.replacesArgument)
+		if c.isOnlyAGroup() {
+			continue
+		}
+		flags := slices.DeleteFunc(slices.Clone(c.Own), commandFlag.isInIntroduction)
 		entries = append(entries, &entry{command: c, Described: flags})
 	}
 	largestFirst := slices.Clone(entries)
@@ -55,7 +60,23 @@ func (e *entry) linkToModel(candidates []*entry) {
 	e.Described = slices.DeleteFunc(e.Described, func(f commandFlag) bool { return slices.Contains(e.Repeated, f) })
 }
 
-// replacesArgument reports whether f is a --scope that the introduction of the page explains.
-func (f commandFlag) replacesArgument() bool {
-	return f.Name == "scope" && strings.HasSuffix(f.Meaning, ", instead of the argument")
+// isOnlyAGroup reports whether c does nothing by itself, so that the entries of its subcommands say everything.
+func (c command) isOnlyAGroup() bool {
+	hasOnlySubcommands := c.Annotations[cmdline.ParentAnnotation] != ""
+	return hasOnlySubcommands && c.HasParent() && len(c.Shared) == 0
+}
+
+// isInIntroduction reports whether the introduction of the page explains f for all commands that have it.
+func (f commandFlag) isInIntroduction() bool {
+	switch f.Name {
+	case "scope":
+		return strings.HasSuffix(f.Meaning, ", instead of the argument")
+	case "config":
+		return f.Meaning == "configuration file in YAML"
+	case "limit":
+		return strings.HasSuffix(f.Meaning, " (0: all)")
+	case "log.format", "log.level", "page-token":
+		return true
+	}
+	return false
 }

@@ -20,7 +20,7 @@ type keyRow struct{ Path, Type, Default, Meaning string }
 // fileTables are the tables of one file.
 type fileTables struct {
 	tables  []*keyTable
-	omitted []string // sections that have tables of their own
+	omitted []string // sections whose keys another table lists
 }
 
 func buildTables(file *key, omitted ...string) []*keyTable {
@@ -37,9 +37,14 @@ func (f *fileTables) addRows(table *keyTable, section *key, prefix string) {
 		if len(table.Paths) > 0 {
 			fullPath = table.Paths[0] + "." + path
 		}
-		table.Rows = append(table.Rows, row)
+		isOmitted := slices.Contains(f.omitted, fullPath)
+		// In the table of a file, a section only groups the keys that follow, and their paths show that.
+		onlyGroupsKeys := len(table.Paths) == 0 && k.kind == typeSection && !isOmitted
+		if !onlyGroupsKeys {
+			table.Rows = append(table.Rows, row)
+		}
 		switch {
-		case slices.Contains(f.omitted, fullPath):
+		case isOmitted:
 		case k.kind == typeSection:
 			f.addRows(table, k, path+".")
 		case k.element != nil && k.element.kind == typeSection:

@@ -46,7 +46,7 @@ func TestGeneratedReferenceOfKeys(t *testing.T) {
 	checkFile(t, root+"/docs/reference/configuration.md", renderTemplate(t, "configuration.tmpl", map[string][]*keyTable{
 		"authority": buildTables(files["authority"], "policy"),
 		"policy":    buildTables(files["policy"]),
-		"sidecar":   buildTables(files["sidecar"]),
+		"sidecar":   buildTables(files["sidecar"], "log", "tracing"),
 		"operator":  buildTables(files["operator"]),
 	}), *update)
 	checkVariables(t, files["authority"], authority.EnvPrefix)
