@@ -80,7 +80,7 @@ func all() []mutant {
 		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/dataloss.go", "f.hasFormerHolders(c) ||", "", rules},
 		{"I6: a word from before the last lease was over does not count", "authority/internal/coordinator/evidence.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/internal/coordinator -run=TestFC51"},
 		{"I6: reopening needs every effect resolved", "shared/lease/reconcile.go", "case len(c.Evidence) > 0:", "case false:", rules},
-		{"an open scope is not reopened", "shared/lease/reconcile.go", "case f.Seen(p, c.Scope).State == Open:", "case false:", rules + " -run=TestAReopeningAppliesOnly"},
+		{"an open scope is not reopened", "shared/lease/reconcile.go", "case f.EffectiveRecord(p, c.Scope).State == Open:", "case false:", rules + " -run=TestAReopeningAppliesOnly"},
 		{"I6: a reopening names the epoch that was seen", "shared/lease/reconcile.go", "case c.Scope.Epoch != r.Epoch:", "case false:", rules + " -run=TestAReopeningAppliesOnly"},
 		{"a reopening says why its claim is refused", "shared/lease/reconcile.go", "if a.Code != Acquired {", "if false {", rules + " -run=TestAReopeningOfAQuarantined"},
 		{"a reopening that would fail claims nothing", "shared/lease/reconcile.go", "a.Code == Rejected {", "false {", rules + " -run=TestAReopeningThatWouldFail"},

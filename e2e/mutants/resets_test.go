@@ -18,7 +18,7 @@ func resetGuards() []mutant {
 		{"a quick reboot of a host quarantines nothing", healing, "if r.IsHostStarting {", "if false {", story("device-whose-host-reboots")},
 		{"a dead host closes no held device", deadHost, " && len(c.Leases) == 0", "", hostTests},
 		{"a dead host closes no reserved device", deadHost, "r.Kind != reservation.Freeze &&", "r.Kind == reservation.Drain &&", hostTests},
-		{"a dead host closes no device of another site", deadHost, " || f.Barred(c.Scope.Scope.String(), false) != nil", "", hostTests},
+		{"a dead host closes no device of another site", deadHost, " || f.CheckSiteMayGrant(c.Scope.Scope.String(), false) != nil", "", hostTests},
 		{"a host that restarts is not dead", hostWatch, "max(hostTimeout, s.TTL)", "s.TTL / 2", story("device-outlasts-an-outage")},
 		{"a host is not dead after an outage", hostWatch, " || w.observedAt.Sub(w.watchedSince) < hostTimeout", "", hostTests},
 		{"an authority that no node reaches closes no device", sweeper, "c.hosts.WasAuthorityReachable() && ", "", story("device-outlasts-an-outage")},

@@ -23,7 +23,7 @@ func timedBlockGuards() []mutant {
 		{"the time opens no scope with a forgotten grant", rule, "!r.Forgotten && p.AllowsTimedBlocks()", "p.AllowsTimedBlocks()", unit + "LeavesEveryOtherBlock"},
 		{"the time opens no block from before a data loss", rule, "if slices.ContainsFunc(unsettled, predatesDataLoss) {",
 			"if slices.ContainsFunc(unsettled, predatesDataLoss) && false {", unit + "LeavesEveryOtherBlock"},
-		{"the time opens no scope of another site", rule, "return f.Elsewhere(r.Scope) != nil || ", "return ", unit + "LeavesEveryOtherBlock"},
+		{"the time opens no scope of another site", rule, "return f.CheckOwnedHere(r.Scope) != nil || ", "return ", unit + "LeavesEveryOtherBlock"},
 		{"the time opens no block from before a takeover", rule, " || f.mayBeUsedBeforeTakeover(p, r, unsettled)", "", unit + "LeavesEveryOtherBlock"},
 		{"the time begins with the report of the node", rule, "if !hasTime || ", "if !hasTime && false || ",
 			storyBreaks("timed-block-waits-for-its-node", "I6")},

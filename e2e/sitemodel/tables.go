@@ -216,7 +216,7 @@ func viewOf(s domain.State) view {
 		r := f.Domains.Of(sc)
 		v.scopes[i] = scopeView{
 			domain: domainOf(r.Pattern), owner: siteOf(r.Site), generation: uint16(r.Generation), involved: r.Involves(s.Site),
-			serves: r.Serves(s.Site), grants: f.Barred(sc, false) == nil, finishes: f.Barred(sc, true) == nil,
+			serves: r.Serves(s.Site), grants: f.CheckSiteMayGrant(sc, false) == nil, finishes: f.CheckSiteMayGrant(sc, true) == nil,
 		}
 	}
 	return v

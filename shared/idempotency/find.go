@@ -26,7 +26,7 @@ func findRecordForCaller(f lease.Facts, c Case, r Caller) (Change, Record, *Answ
 		refused := invalidFieldAnswer("digest", "", "must be the digest of the request")
 		return Change{}, Record{}, &refused
 	}
-	if refused := f.Speaks(c.Sessions[r.Session], r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(c.Sessions[r.Session], r.Session, r.Nonce); refused != nil {
 		return Change{}, Record{}, &Answer{Code: Rejected, Reason: refused.Reason, Detail: refused.Detail}
 	}
 	ch, rec := markUnknownIfOwnerLost(f, c)

@@ -28,7 +28,7 @@ func checkDomainAllowsBegin(f lease.Facts, n Name, finishing bool) *Answer {
 	tenant := string(domain.OfTenant(n.Tenant))
 	a := f.BarredForLong(tenant)
 	if finishing {
-		a = f.Barred(tenant, true)
+		a = f.CheckSiteMayGrant(tenant, true)
 	}
 	if a != nil {
 		return &Answer{Code: Rejected, Reason: a.Reason, Detail: a.Detail}

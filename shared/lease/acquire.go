@@ -120,7 +120,7 @@ func (r AcquireRequest) canSkipClaim(p Policy) bool {
 // scopes. See authority/internal/engine/decide.
 func Acquire(f Facts, p Policy, c Case, r AcquireRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
-	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	ch := f.Settle(p, c)
@@ -140,7 +140,7 @@ func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 
 // checkGrantable is Admit without the step that ends expired leases in their grace.
 func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool) {
-	if refused := cmp.Or(f.Elsewhere(c.Scope.Scope), Admissible(p, c, r)); refused != nil {
+	if refused := cmp.Or(f.CheckOwnedHere(c.Scope.Scope), Admissible(p, c, r)); refused != nil {
 		return *refused, false
 	}
 	if refused := checkNoSurvivors(c); refused != nil {
@@ -220,10 +220,9 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 	return nil
 }
 
-// Speaks authenticates a request: it checks that the process with this nonce may act for the session id.
-// s is the stored record of that session. Speaks returns nil if the session is alive and belongs to the
-// process, and otherwise the refusal.
-func (f Facts) Speaks(s Session, id, nonce string) *Answer {
+// CheckSession authenticates a request. It returns nil if the session id is alive and belongs to the
+// process with this nonce, and otherwise the refusal. s is the stored record of that session.
+func (f Facts) CheckSession(s Session, id, nonce string) *Answer {
 	refuse := func(r Reason, detail string) *Answer {
 		a := newRejection(r, detail)
 		return &a
@@ -248,7 +247,7 @@ func unknownSessionDetail(id string) string { return "session " + id + " is unkn
 // says so. An open one has nothing to reconcile, and admits a request to clean only as a health check.
 // The second result is true if the request is refused.
 func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
-	r := f.Seen(p, c.Scope)
+	r := f.EffectiveRecord(p, c.Scope)
 	a := Answer{Code: Rejected, Detail: r.Reason, Epoch: r.Epoch}
 	if len(c.Leases) > 0 {
 		l := c.blockingLease()

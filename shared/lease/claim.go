@@ -32,7 +32,7 @@ func (c Case) findLease(r Ref) (Lease, bool) {
 // (DESIGN 3, Session 6; FC-15, FC-92).
 func Claim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	s := c.Sessions[r.Session]
-	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	ch := f.Settle(p, c)
@@ -76,7 +76,7 @@ func (f Facts) remainingLeaseTime(l Lease, s Session) time.Duration {
 // never changes an epoch and never creates anything (FC-02, FC-03).
 func Renew(f Facts, p Policy, c Case, r Ref, extend time.Duration) (Change, Answer) {
 	s := c.Sessions[r.Session]
-	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	ch := f.Settle(p, c)

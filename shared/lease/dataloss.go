@@ -198,11 +198,11 @@ type Witness struct {
 	Node  string
 }
 
-// Testify compares a witness with what the store knows of the scope. A grant
-// that the store has forgotten closes the scope where the policy wants
-// reconciliation, and its epoch is remembered. An epoch that two nodes were
-// given is a contradiction: the scope goes to quarantine.
-func (f Facts) Testify(p Policy, c Case, w Witness) Change {
+// RecordWitness compares a witness with what the store knows of the scope, and returns the change
+// that follows. The change is empty if they agree. A grant that the store has lost raises the epoch,
+// and closes the scope if the policy wants reconciliation. An epoch that two nodes were given is a
+// contradiction, so the scope goes to quarantine.
+func (f Facts) RecordWitness(p Policy, c Case, w Witness) Change {
 	if why := c.describeWitnessConflict(w); why != "" {
 		return f.Quarantine(p, c, why)
 	}
@@ -214,7 +214,7 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	why := fmt.Sprintf("node %s was granted epoch %d, of which the store has no record", w.Node, w.Epoch)
 	line := f.newAuditLine(Authority, "grant-forgotten", Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)
 	ch := Change{Scope: &rec, Audit: []Audit{line}}
-	hasMovedOn := f.Elsewhere(rec.Scope) != nil && !f.isAheadOfDomain(rec)
+	hasMovedOn := f.CheckOwnedHere(rec.Scope) != nil && !f.isAheadOfDomain(rec)
 	if p.OnUncleanEnd == FreeAfter || hasMovedOn {
 		return ch
 	}

@@ -27,7 +27,7 @@ func (p Policy) retriesReset(c Case) bool { return p.ResetHook == HealingHook ||
 // RecordDeadHost handles a device whose nodes with the reset hook are all dead. It marks the leases of the device,
 // and ends none. With mustClose, an idle device is blocked until its reset. standInID is a fresh lease id.
 func (f Facts) RecordDeadHost(p Policy, c Case, mustClose bool, standInID string) Change {
-	if p.ResetHook == NoResetHook || f.Barred(c.Scope.Scope.String(), false) != nil {
+	if p.ResetHook == NoResetHook || f.CheckSiteMayGrant(c.Scope.Scope.String(), false) != nil {
 		return Change{}
 	}
 	var ch Change
@@ -47,5 +47,5 @@ func (f Facts) isIdleInService(p Policy, c Case) bool {
 	isGivenToPerson := slices.ContainsFunc(c.Promises, func(r reservation.Reservation) bool {
 		return r.Kind != reservation.Freeze && f.IsInForce(r)
 	})
-	return f.Seen(p, c.Scope).State == Open && len(c.Leases) == 0 && !isGivenToPerson
+	return f.EffectiveRecord(p, c.Scope).State == Open && len(c.Leases) == 0 && !isGivenToPerson
 }

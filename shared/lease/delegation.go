@@ -196,7 +196,7 @@ const MaxReportedUses = 256
 // Convert replaces the delegation that r names with an ordinary lease for its running use, which keeps its
 // id and epoch. The response is Claimed, also to a retry.
 func Convert(f Facts, p Policy, c Case, r Ref, u Use) (Change, Answer) {
-	if refused := f.Speaks(c.Sessions[r.Session], r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(c.Sessions[r.Session], r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	ch := f.Settle(p, c)

@@ -4,7 +4,7 @@
 //   - for leases: acquire, claim, renew, release, expire, force-release and drain,
 //   - after an unclean end: account, reconcile, resolve and cleaned,
 //   - for sessions: register, resume, beat, revoke and close,
-//   - for a store after a data loss: forget, testify and quarantine.
+//   - for a store after a data loss: forget, record a witness, and quarantine.
 //
 // Every rule is a function over values. It gets Facts (the clock of the store, read last, the
 // generation, read after the locks, and the expiry pause), the Case of one scope as it was

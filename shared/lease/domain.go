@@ -53,15 +53,16 @@ func (f Facts) Serves(s scope.Scope) bool {
 	return !f.Out && (d == nil || d.Serves(f.Domains.Site))
 }
 
-// Elsewhere returns the refusal for a scope of another site, or nil. Only the owning site may grant it (S1).
-func (f Facts) Elsewhere(s scope.Scope) *Answer {
+// CheckOwnedHere returns a refusal if another site owns the scope, and otherwise nil. Only the owning
+// site may grant it (S1).
+func (f Facts) CheckOwnedHere(s scope.Scope) *Answer {
 	if f.Domains == nil {
 		return nil
 	}
 	return f.checkOwnedByThisSite(s.String())
 }
 
-// checkOwnedByThisSite is Elsewhere for a scope, or for the most exact domain that covers a pattern.
+// checkOwnedByThisSite is CheckOwnedHere for a scope, or for the most exact domain that covers a pattern.
 func (f Facts) checkOwnedByThisSite(text string) *Answer {
 	d := f.Domains.Of(text)
 	if d == nil || d.Site == f.Domains.Site {
@@ -70,9 +71,11 @@ func (f Facts) checkOwnedByThisSite(text string) *Answer {
 	return &Answer{Code: Rejected, Reason: OtherSite, Site: d.Site, Detail: f.Domains.Elsewhere(text, *d)}
 }
 
-// Barred returns the refusal of anything new on a scope or pattern, or nil. Set finishing for a
-// step of work that has begun, which a handover waits for.
-func (f Facts) Barred(text string, finishing bool) *Answer {
+// CheckSiteMayGrant returns nil if this site may now grant something new on a scope or pattern. It
+// returns a refusal if another site owns the domain, if this site has to wait before it serves the
+// domain, or during a handover. Set finishing for a step of work that has begun, which a handover
+// waits for.
+func (f Facts) CheckSiteMayGrant(text string, finishing bool) *Answer {
 	wait := func(why Reason, detail string) *Answer {
 		return &Answer{Code: Busy, Reason: why, Detail: detail, RetryAfter: siteRetryAfter}
 	}
@@ -103,7 +106,7 @@ func (f Facts) checkDomainAllowsGrant(c Case, r AcquireRequest, continuesKeep bo
 		return nil
 	}
 	finishesWork := continuesKeep || r.Finishing || r.Purpose != Work
-	a := f.Barred(c.Scope.Scope.String(), finishesWork)
+	a := f.CheckSiteMayGrant(c.Scope.Scope.String(), finishesWork)
 	if a == nil {
 		a = f.checkStandbyKnowsTTL(c.Scope.Scope, c.Sessions[r.Session])
 	}
@@ -126,9 +129,9 @@ func (f Facts) checkStandbyKnowsTTL(sc scope.Scope, s Session) *Answer {
 	return nil
 }
 
-// Seen returns the effective record. After a takeover a scope is closed until somebody has checked
-// it, although its row does not say so (S10).
-func (f Facts) Seen(p Policy, r Record) Record {
+// EffectiveRecord returns the record by which the rules decide. It differs from r only after a
+// takeover: a scope is then blocked until somebody has checked it, although its row is open (S10).
+func (f Facts) EffectiveRecord(p Policy, r Record) Record {
 	d := f.domainOf(r.Scope)
 	if d == nil || d.Site != f.Domains.Site {
 		return r
@@ -147,20 +150,20 @@ func (f Facts) Seen(p Policy, r Record) Record {
 // closed by its row from then on.
 func (f Facts) withNextEpoch(p Policy, r Record) (Record, error) {
 	e, err := epoch.Next(r.Epoch, f.GenerationOf(r.Scope))
-	r = f.Seen(p, r)
+	r = f.EffectiveRecord(p, r)
 	r.Epoch = e
 	return r, err
 }
 
 // mayBeUncheckedSinceTakeover reports whether a scope has got a new epoch since a takeover, and may still
-// be unchecked. Seen no longer closes such a scope. Only its stored state does, so it must not open by
-// itself (S10). If l is a lease for work from after the takeover, somebody has checked the scope.
+// be unchecked. EffectiveRecord no longer closes such a scope. Only its stored state does, so it must not
+// open by itself (S10). If l is a lease for work from after the takeover, somebody has checked the scope.
 func (f Facts) mayBeUncheckedSinceTakeover(p Policy, r Record, l Lease) bool {
 	d := f.domainOf(r.Scope)
 	if d == nil || d.Unseen == 0 || p.OnUncleanEnd == FreeAfter {
 		return false
 	}
-	if r.Epoch.Generation() < d.Unseen { // Seen still closes it
+	if r.Epoch.Generation() < d.Unseen { // EffectiveRecord still closes it
 		return false
 	}
 	return l.Purpose != Work || l.Epoch.Generation() < d.Unseen
@@ -186,7 +189,7 @@ func Vacate(f Facts, p Policy, c Case) (Change, Answer) {
 	if c.Scope.Forgotten && (f.DataLoss.Awaits(c.Scope.Scope.Tenant()) || f.isAheadOfDomain(c.Scope)) {
 		return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
 	}
-	other := f.Elsewhere(c.Scope.Scope)
+	other := f.CheckOwnedHere(c.Scope.Scope)
 	if other != nil && c.Scope.State == Blocked && len(c.Leases) == 0 {
 		ch = ch.merge(f.openScope(c, Authority, "scope-moved", other.Detail))
 	}
@@ -199,10 +202,10 @@ func (f Facts) isAheadOfDomain(r Record) bool {
 	return r.Epoch.Generation() > f.GenerationOf(r.Scope)
 }
 
-// BarredForLong is Barred for what would delay a handover for long: a reservation, or an
+// BarredForLong is CheckSiteMayGrant for what would delay a handover for long: a reservation, or an
 // idempotency key. It refuses as soon as an operator has requested the handover.
 func (f Facts) BarredForLong(text string) *Answer {
-	a := f.Barred(text, false)
+	a := f.CheckSiteMayGrant(text, false)
 	d := f.Domains.Of(text)
 	isHandoverRequested := d != nil && d.Handover.To != ""
 	if a == nil && isHandoverRequested {
@@ -211,9 +214,9 @@ func (f Facts) BarredForLong(text string) *Answer {
 	return a
 }
 
-// Foreign returns the refusal for a scope or pattern all of whose scopes belong to other sites, or nil.
-// If only some of them do, part names their domains.
-func (f Facts) Foreign(pattern string) (refused *Answer, part string) {
+// CheckPatternOwnedHere returns a refusal if other sites own all scopes of a pattern, and otherwise nil.
+// If they own only some of the scopes, part names those domains. The pattern may be a single scope.
+func (f Facts) CheckPatternOwnedHere(pattern string) (refused *Answer, part string) {
 	if _, err := scope.ParsePattern(pattern); err != nil {
 		return nil, "" // it matches nothing
 	}
@@ -246,7 +249,7 @@ func (f Facts) checkReservationDomains(r reservation.Reservation) (refused *Answ
 	if r.Kind == reservation.Units {
 		return f.BarredForLong(r.On), ""
 	}
-	refused, part := f.Foreign(r.On)
+	refused, part := f.CheckPatternOwnedHere(r.On)
 	if part != "" {
 		note = "it does not hold at other sites, so freeze there too: " + part
 	}
@@ -274,7 +277,7 @@ func (f Facts) liftedLocallyNote(r reservation.Reservation) string {
 	if r.Kind == reservation.Units {
 		return ""
 	}
-	refused, part := f.Foreign(r.On)
+	refused, part := f.CheckPatternOwnedHere(r.On)
 	if refused != nil {
 		part = refused.Detail
 	}

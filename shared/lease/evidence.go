@@ -87,7 +87,7 @@ type AccountRequest struct {
 // Release for one that has not ended.
 func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
-	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	if refused := r.Quiescence.checkFields(); refused != nil {

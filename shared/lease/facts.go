@@ -114,8 +114,9 @@ func (f Facts) Remaining(s Session) time.Duration {
 	return min(s.ExpiresAt.Sub(f.Now), s.TTL)
 }
 
-// Gone reports whether s has expired. The waiting requests of such a session are not granted.
-func (f Facts) Gone(s Session) bool {
+// HasExpired reports whether the expiry of s has passed. It is false during an expiry pause. The
+// waiting requests of an expired session are not granted.
+func (f Facts) HasExpired(s Session) bool {
 	if !f.isSessionPauseOver(s, 0) {
 		return false
 	}

@@ -38,10 +38,10 @@ func ForceRelease(f Facts, p Policy, c Case, r ForceReleaseRequest) (Change, Ans
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	if len(c.Leases) == 0 {
-		if refused := f.Elsewhere(c.Scope.Scope); refused != nil {
+		if refused := f.CheckOwnedHere(c.Scope.Scope); refused != nil {
 			return ch, *refused
 		}
-		c.Scope = f.Seen(p, c.Scope)
+		c.Scope = f.EffectiveRecord(p, c.Scope)
 		reopened, a := f.forceReleaseWithoutHolder(c, r)
 		return ch.merge(reopened), a
 	}

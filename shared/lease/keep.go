@@ -165,7 +165,7 @@ type GiveBackRequest struct {
 // left to give that keep back.
 func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
-	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	ch := f.Settle(p, c)
@@ -184,7 +184,7 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 			ch = ch.merge(Change{Leases: []Lease{l}})
 		}
 	}
-	if other := f.Elsewhere(c.Scope.Scope); other != nil { // that site may have the keep
+	if other := f.CheckOwnedHere(c.Scope.Scope); other != nil { // that site may have the keep
 		return ch, *other
 	}
 	return ch, a

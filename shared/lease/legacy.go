@@ -1,6 +1,11 @@
 package lease
 
-import "github.com/forgeyard/concurrency/shared/epoch"
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
 
 // Data 0.3: a lease has no marks, and keeps four facts in EndedBy:
 //
@@ -76,4 +81,62 @@ func parseDelegationHolder(h Holder) (first epoch.Epoch, ok bool) {
 	}
 	first, err := epoch.Parse(h.ID)
 	return first, err == nil
+}
+
+// Caller 0.6: it knows eight methods of Facts by their former names.
+
+// Speaks is the former name of CheckSession.
+//
+// Deprecated: Use [Facts.CheckSession].
+func (f Facts) Speaks(s Session, id, nonce string) *Answer {
+	return f.CheckSession(s, id, nonce)
+}
+
+// Testify is the former name of RecordWitness.
+//
+// Deprecated: Use [Facts.RecordWitness].
+func (f Facts) Testify(p Policy, c Case, w Witness) Change {
+	return f.RecordWitness(p, c, w)
+}
+
+// Seen is the former name of EffectiveRecord.
+//
+// Deprecated: Use [Facts.EffectiveRecord].
+func (f Facts) Seen(p Policy, r Record) Record {
+	return f.EffectiveRecord(p, r)
+}
+
+// Turning is the former name of NextReservationChange.
+//
+// Deprecated: Use [Facts.NextReservationChange].
+func (f Facts) Turning(p Policy, c Case) time.Time {
+	return f.NextReservationChange(p, c)
+}
+
+// Elsewhere is the former name of CheckOwnedHere.
+//
+// Deprecated: Use [Facts.CheckOwnedHere].
+func (f Facts) Elsewhere(s scope.Scope) *Answer {
+	return f.CheckOwnedHere(s)
+}
+
+// Barred is the former name of CheckSiteMayGrant.
+//
+// Deprecated: Use [Facts.CheckSiteMayGrant].
+func (f Facts) Barred(text string, finishing bool) *Answer {
+	return f.CheckSiteMayGrant(text, finishing)
+}
+
+// Foreign is the former name of CheckPatternOwnedHere.
+//
+// Deprecated: Use [Facts.CheckPatternOwnedHere].
+func (f Facts) Foreign(pattern string) (refused *Answer, part string) {
+	return f.CheckPatternOwnedHere(pattern)
+}
+
+// Gone is the former name of HasExpired.
+//
+// Deprecated: Use [Facts.HasExpired].
+func (f Facts) Gone(s Session) bool {
+	return f.HasExpired(s)
 }

@@ -32,7 +32,7 @@ func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("to %d: must be below %d, the ordinal to take back", r.To, r.From))
 	}
 	rec := c.Scope
-	if refused := f.Elsewhere(rec.Scope); refused != nil {
+	if refused := f.CheckOwnedHere(rec.Scope); refused != nil {
 		return Change{}, *refused
 	}
 	if rec.Ordinal == r.To {

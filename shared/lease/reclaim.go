@@ -23,7 +23,7 @@ func (l Lease) IsEnding() bool { return l.State == Draining && !l.IsReclaimable(
 // session may have expired in the store, which has missed its renewals. The scope stays closed until the
 // nodes have reported. The lease makes no keep, because a give-back may be lost. A retry answers Claimed.
 func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
-	refused := f.Speaks(c.Sessions[r.Session], r.Session, r.Nonce)
+	refused := f.CheckSession(c.Sessions[r.Session], r.Session, r.Nonce)
 	if refused != nil && refused.Reason != SessionExpired {
 		return Change{}, *refused
 	}
@@ -76,7 +76,7 @@ func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reser
 	if a.Detail != "" {
 		return ch, a
 	}
-	made := f.Testify(p, c, Witness{Epoch: held.Epoch, Node: held.Node})
+	made := f.RecordWitness(p, c, Witness{Epoch: held.Epoch, Node: held.Node})
 	made = made.merge(f.settlePredecessors(p, c.Apply(made), held))
 	used, err := f.consumeReservation(p, c, AcquireRequest{LeaseID: held.ID, Reservation: reservationID})
 	if err == nil {

@@ -216,7 +216,7 @@ func (f Facts) checkCallerIsReconciler(c Case, r ResolveRequest) (Lease, string,
 		return Lease{}, "", f.notReconcilerAnswer(c)
 	}
 	s := c.Sessions[r.Session]
-	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(s, r.Session, r.Nonce); refused != nil {
 		return Lease{}, "", refused
 	}
 	l, ok := c.findLease(r.Ref)
@@ -231,7 +231,7 @@ func (f Facts) checkCallerIsReconciler(c Case, r ResolveRequest) (Lease, string,
 }
 
 func (f Facts) notReconcilerAnswer(c Case) *Answer {
-	if refused := f.Elsewhere(c.Scope.Scope); refused != nil {
+	if refused := f.CheckOwnedHere(c.Scope.Scope); refused != nil {
 		return refused
 	}
 	a := newRejection(NotReconciler, "claim the scope for reconciliation first")
@@ -353,11 +353,11 @@ func (r ReopenRequest) Resolution() ResolveRequest {
 // an operator is never left with a claim on a scope that stays closed. A scope whose epoch is not
 // the one that the operator saw is refused, because it may be closed for another reason by now.
 func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
-	if refused := f.Elsewhere(c.Scope.Scope); refused != nil {
+	if refused := f.CheckOwnedHere(c.Scope.Scope); refused != nil {
 		return *refused, false
 	}
 	switch {
-	case f.Seen(p, c.Scope).State == Open:
+	case f.EffectiveRecord(p, c.Scope).State == Open:
 		return Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}, false
 	case c.Scope.Epoch != r.Epoch:
 		return Answer{

@@ -279,7 +279,7 @@ type Record struct {
 	// State says whether work may be granted, which needs Open. It is never Open while Forgotten is true or
 	// a lease is Unsettled (I6). It does not say whether the scope is held: only the leases do. After a
 	// takeover from another site or a data loss, an Open row can count as Blocked: read it through
-	// [Facts.CloseUnseen] and [Facts.Seen].
+	// [Facts.CloseUnseen] and [Facts.EffectiveRecord].
 	State ScopeState `json:"state"`
 	// Reason tells users why the scope is not open. It is empty while the scope is Open. It can change while
 	// the scope stays closed, for example when a node reports its effects.

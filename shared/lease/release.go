@@ -191,7 +191,7 @@ func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) 
 	}
 	isOwn := func(l Lease) bool { return r.namesLease(l, s.Node) }
 	isOpenOrUnsettled := slices.ContainsFunc(c.Leases, isOwn) || slices.ContainsFunc(c.Unsettled, isOwn)
-	if refused := f.Elsewhere(c.Scope.Scope); refused != nil && !isOpenOrUnsettled {
+	if refused := f.CheckOwnedHere(c.Scope.Scope); refused != nil && !isOpenOrUnsettled {
 		return Change{}, *refused
 	}
 	var ch Change

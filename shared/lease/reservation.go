@@ -202,9 +202,9 @@ const freezeRecheckInterval = time.Minute
 // doubt. The doubt can end without a step of the store's clock.
 const doubtRecheckInterval = time.Minute
 
-// Turning returns when the reservations of the scope next change by time alone, or when its waiters
-// must be checked against them again; zero: never.
-func (f Facts) Turning(p Policy, c Case) time.Time {
+// NextReservationChange returns when the reservations of the scope next change by time alone, or when
+// its waiters must be checked against them again. It returns the zero time if neither will happen.
+func (f Facts) NextReservationChange(p Policy, c Case) time.Time {
 	hasWaiters := c.Scope.Queued > 0
 	isFreezeAlive := func(r reservation.Reservation) bool { return r.Kind == reservation.Freeze && r.State.Alive() }
 	waitsBehindFreeze := hasWaiters && slices.ContainsFunc(c.Promises, isFreezeAlive)
@@ -296,7 +296,7 @@ func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) (Answer, bo
 // too. The reset would not get the request its scope, and a drain stops the retries of one that has failed.
 func (f Facts) preferDrainOrFreeze(p Policy, c Case, r AcquireRequest, closed Answer) Answer {
 	isLeftToHook := closed.Reason == ScopeBlocked && p.ResetHook != NoResetHook
-	if !isLeftToHook || f.Seen(p, c.Scope).Forgotten {
+	if !isLeftToHook || f.EffectiveRecord(p, c.Scope).Forgotten {
 		return closed
 	}
 	a, _ := f.checkReservations(p, c, r)

@@ -336,7 +336,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 // mayCheckHealth reports whether the hook may run on an open scope. Nobody else may want it, or have closed it.
 func (f Facts) mayCheckHealth(p Policy, c Case) bool {
 	isIdle := len(c.Leases) == 0 && c.Scope.Queued == 0
-	isClosed := slices.ContainsFunc(c.Promises, f.IsInForce) || f.Barred(c.Scope.Scope.String(), false) != nil
+	isClosed := slices.ContainsFunc(c.Promises, f.IsInForce) || f.CheckSiteMayGrant(c.Scope.Scope.String(), false) != nil
 	return p.ResetHook == HealingHook && isIdle && !isClosed
 }
 

@@ -155,17 +155,17 @@ func TestWhoeverReconcilesIsNotKeptOut(t *testing.T) {
 func TestFC40_EveryPromiseHasATimerWhileSomebodyWaits(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.Zero(t, b.facts.Turning(b.policy, b.c))
+	require.Zero(t, b.facts.NextReservationChange(b.policy, b.c))
 	b.makeReservation(reservation.Reservation{ID: "r"}, 2*time.Minute, time.Minute)
 	b.makeReservation(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "x"}, time.Second, time.Hour)
-	require.Equal(t, b.facts.Now.Add(2*time.Minute), b.facts.Turning(b.policy, b.c), "nobody waits for the freeze")
+	require.Equal(t, b.facts.Now.Add(2*time.Minute), b.facts.NextReservationChange(b.policy, b.c), "nobody waits for the freeze")
 	b.c.Scope.Queued = 1
-	require.Equal(t, b.facts.Now.Add(time.Second), b.facts.Turning(b.policy, b.c))
+	require.Equal(t, b.facts.Now.Add(time.Second), b.facts.NextReservationChange(b.policy, b.c))
 	b.advanceClock(time.Second)
-	require.Equal(t, b.facts.Now.Add(time.Minute), b.facts.Turning(b.policy, b.c), "it may be lifted by somebody who dies before he says so")
+	require.Equal(t, b.facts.Now.Add(time.Minute), b.facts.NextReservationChange(b.policy, b.c), "it may be lifted by somebody who dies before he says so")
 	b.advanceClock(time.Hour)
 	b.facts.Pause = lease.Pause{Elapsed: maxTTL}
-	require.Equal(t, b.facts.Now.Add(lockDelay), b.facts.Turning(b.policy, b.c), "when the clock decides again")
+	require.Equal(t, b.facts.Now.Add(lockDelay), b.facts.NextReservationChange(b.policy, b.c), "when the clock decides again")
 }
 
 // A grant can end before its session claims it. Nothing ran under it, so its reservation is

@@ -86,7 +86,7 @@ func (f Facts) RequireReset(p Policy, c Case, id, why string) Change {
 		l.setMark(markTouched, "")
 		marked.Leases = append(marked.Leases, l)
 	}
-	mayBeGranted := f.Seen(p, c.Scope).State == Open && units < p.Slots()
+	mayBeGranted := f.EffectiveRecord(p, c.Scope).State == Open && units < p.Slots()
 	opensWithoutReset := c.Scope.State == Blocked && !c.Scope.wasGranted()
 	if !mayBeGranted && !opensWithoutReset {
 		return marked
@@ -99,10 +99,10 @@ func (f Facts) RequireReset(p Policy, c Case, id, why string) Change {
 // The lift could not take the scope out of service then.
 func (f Facts) checkMayEndTouch(p Policy, c Case, r reservation.Reservation) *Answer {
 	needsReset := r.Kind == reservation.Drain && p.ResetHook != NoResetHook
-	if !needsReset || f.Elsewhere(c.Scope.Scope) != nil {
+	if !needsReset || f.CheckOwnedHere(c.Scope.Scope) != nil {
 		return nil
 	}
-	refused := f.Barred(c.Scope.Scope.String(), true)
+	refused := f.CheckSiteMayGrant(c.Scope.Scope.String(), true)
 	if refused != nil {
 		refused.Detail += "; the drain stays, because no reset could follow it now. Try again later"
 	}
@@ -144,7 +144,7 @@ func (l Lease) standsInForTouch() bool {
 
 // recordLateResetFailure handles a failed reset that no release has reported. A HealingHook runs again.
 func (f Facts) recordLateResetFailure(p Policy, c Case, by string, r ResultRequest) Change {
-	mayRetry := p.ResetHook == HealingHook && r.StandInID != "" && f.Barred(c.Scope.Scope.String(), true) == nil
+	mayRetry := p.ResetHook == HealingHook && r.StandInID != "" && f.CheckSiteMayGrant(c.Scope.Scope.String(), true) == nil
 	if !mayRetry || r.Epoch > c.Scope.Epoch { // the store has lost that grant, so the next epoch may be taken
 		return f.quarantineAfterFailedReset(c, by, r.ResetFailed)
 	}

@@ -95,7 +95,7 @@ func (f Facts) mayLackFormerHolder(p Policy, r Record, unsettled []Lease) bool {
 	if slices.ContainsFunc(unsettled, predatesDataLoss) {
 		return true
 	}
-	return f.Elsewhere(r.Scope) != nil || f.mayBeUsedBeforeTakeover(p, r, unsettled)
+	return f.CheckOwnedHere(r.Scope) != nil || f.mayBeUsedBeforeTakeover(p, r, unsettled)
 }
 
 // IsCheckingTimedBlock reports whether somebody holds the scope to check a block whose time had begun.

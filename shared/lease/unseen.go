@@ -67,7 +67,7 @@ func (f Facts) CloseUnseen(p Policy, r Record) Change {
 		return Change{}
 	}
 	mustClose := p.needsResetAfterDataLoss(r) || f.DataLoss.Awaits(r.Scope.Tenant())
-	if !mustClose || f.Elsewhere(r.Scope) != nil {
+	if !mustClose || f.CheckOwnedHere(r.Scope) != nil {
 		return Change{}
 	}
 	why := unseenReason

@@ -94,7 +94,7 @@ func TestReopenAfterCut_OpensAnUnseenDeviceUnlessAReceiptHasCome(t *testing.T) {
 	_, a := lease.ReopenAfterCut(b.facts, b.policy, b.c, unseen)
 	require.Equal(t, lease.Done, a.Code)
 
-	b.applyChange(b.facts.Testify(b.policy, b.c, lease.Witness{Epoch: 7, Node: "a"}), lease.Answer{})
+	b.applyChange(b.facts.RecordWitness(b.policy, b.c, lease.Witness{Epoch: 7, Node: "a"}), lease.Answer{})
 	_, a = lease.ReopenAfterCut(b.facts, b.policy, b.c, b.c.Scope)
 	require.Equal(t, lease.Busy, a.Code, "it needs a reset")
 

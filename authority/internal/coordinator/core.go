@@ -285,7 +285,7 @@ func (c *Core) SelectIdleClosed(stored []lease.Record) (closed []lease.Record) {
 // CheckOwnedHere fails with a *domain.RefusedError that names the owner of another site's scope. Check the
 // rights of the caller first.
 func (c *Core) CheckOwnedHere(s scope.Scope) error {
-	return SiteError(c.Facts(c.cfg.Engine.StoreNow()).Elsewhere(s))
+	return SiteError(c.Facts(c.cfg.Engine.StoreNow()).CheckOwnedHere(s))
 }
 
 // SiteError returns a refusal with the reason lease.OtherSite as an error, and nil for none.

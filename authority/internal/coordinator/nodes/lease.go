@@ -294,7 +294,7 @@ func (c *Coordinator) WhyNotOwner(caller Caller, texts []string) (string, error)
 		if facts.Domains == nil {
 			return "its authority has joined no other site", nil
 		}
-		if barred := facts.Barred(string(pattern), true); barred != nil {
+		if barred := facts.CheckSiteMayGrant(string(pattern), true); barred != nil {
 			return barred.Detail, nil
 		}
 	}

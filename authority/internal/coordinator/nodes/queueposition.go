@@ -42,7 +42,7 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range w.Asks {
-		barred := f.Barred(a.Scope.String(), w.Request(a).Finishing || w.Purpose != lease.Work)
+		barred := f.CheckSiteMayGrant(a.Scope.String(), w.Request(a).Finishing || w.Purpose != lease.Work)
 		if barred == nil || w.State != waitqueue.Waiting || w.AsksForDevices() && barred.Reason == lease.OtherSite { // its devices can be here
 			continue
 		}

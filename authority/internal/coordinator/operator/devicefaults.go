@@ -69,7 +69,7 @@ func (d deviceFacts) deriveFault() DeviceFault {
 
 // isExpectedToWork is false for a device that an operator has drained, or that another site owns.
 func (d deviceFacts) isExpectedToWork() bool {
-	return d.rules.Elsewhere(d.device.Scope) == nil && d.describeInForce(reservation.Drain) == ""
+	return d.rules.CheckOwnedHere(d.device.Scope) == nil && d.describeInForce(reservation.Drain) == ""
 }
 
 // isFault reports whether the reset keeps its device from working. The start of a run does not change that,

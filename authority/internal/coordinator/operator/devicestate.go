@@ -63,7 +63,7 @@ type deviceFacts struct {
 func (d deviceFacts) deriveState() (DeviceState, string) {
 	drain, freeze := d.describeInForce(reservation.Drain), d.describeInForce(reservation.Freeze)
 	reserved := d.describeInForce(reservation.Units)
-	elsewhere := d.rules.Elsewhere(d.device.Scope)
+	elsewhere := d.rules.CheckOwnedHere(d.device.Scope)
 	hook := slices.IndexFunc(d.leases, func(l lease.Lease) bool { return l.Purpose == lease.Clean })
 	switch {
 	case elsewhere != nil:
@@ -114,7 +114,7 @@ func (d deviceFacts) deriveBlockedState(isHookRunning bool) (DeviceState, string
 
 // deriveIdleState is deriveState for an open device without a lease or a reservation.
 func (d deviceFacts) deriveIdleState() (DeviceState, string) {
-	if barred := d.rules.Barred(d.device.Scope.String(), false); barred != nil {
+	if barred := d.rules.CheckSiteMayGrant(d.device.Scope.String(), false); barred != nil {
 		return DeviceFrozen, barred.Detail
 	}
 	if d.nodes.areAllSilent(d.device.Scope.Tenant(), d.device.Nodes) {
@@ -175,7 +175,7 @@ func newLiveNodes(f lease.Facts, sessions []lease.Session) *liveNodes {
 }
 
 func isSessionAlive(f lease.Facts, s lease.Session) bool {
-	return s.End == lease.SessionOpen && !f.Gone(s)
+	return s.End == lease.SessionOpen && !f.HasExpired(s)
 }
 
 // areAllSilent reports whether there are patterns, and no live node of the tenant matches one.

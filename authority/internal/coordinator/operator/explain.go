@@ -397,12 +397,12 @@ func (c *Coordinator) readSiteState(ctx context.Context, rec lease.Record) (Site
 		return SiteState{}, nil
 	}
 	s := SiteState{Domain: d.Pattern, MovedAt: d.Last.At}
-	if other := f.Elsewhere(rec.Scope); other != nil {
+	if other := f.CheckOwnedHere(rec.Scope); other != nil {
 		s.Elsewhere = other.Detail
 		return s, nil
 	}
 	s.Waits, s.Handover = f.Domains.Waits(*d), d.Handover.To
-	seen := f.Seen(c.cfg.Policies.Find(rec.Scope).Policy, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open})
+	seen := f.EffectiveRecord(c.cfg.Policies.Find(rec.Scope).Policy, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open})
 	if seen.State == lease.Open {
 		return s, nil
 	}
@@ -427,7 +427,7 @@ func adviseSiteState(x Explanation) []string {
 // checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of
 // other sites. What this site still has of it is not the one that counts.
 func (c *Coordinator) checkPatternOwnedHere(pattern string) error {
-	refused, _ := c.core.Facts(c.StoreNow()).Foreign(pattern)
+	refused, _ := c.core.Facts(c.StoreNow()).CheckPatternOwnedHere(pattern)
 	return coordinator.SiteError(refused)
 }
 

@@ -31,7 +31,7 @@ func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string
 	if err != nil {
 		return coordinator.Left{}, err
 	}
-	if other := c.core.Facts(c.StoreNow()).Elsewhere(view.Record.Scope); other != nil {
+	if other := c.core.Facts(c.StoreNow()).CheckOwnedHere(view.Record.Scope); other != nil {
 		if left.Holder == nil && len(left.Unsettled) == 0 {
 			return coordinator.Left{}, c.core.CheckOwnedHere(view.Record.Scope)
 		}
@@ -197,7 +197,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 		return cmd, refusal, err
 	}
 	id.ID += "/" + s.ID().String() // each scope is a command of its own
-	if other := c.core.Facts(c.StoreNow()).Elsewhere(s); other != nil {
+	if other := c.core.Facts(c.StoreNow()).CheckOwnedHere(s); other != nil {
 		return cmd, *other, nil
 	}
 	view, err := c.core.Scope(ctx, s)

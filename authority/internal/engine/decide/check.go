@@ -42,7 +42,7 @@ func SubmitCheck(r Submission, check Check) Action {
 
 func (s *txState) submitCheck(f lease.Facts, r Submission, check Check) lease.Answer {
 	v, _ := s.lookupSession(r.Waiter.Session)
-	if refused := f.Speaks(v, r.Waiter.Session, r.Nonce); refused != nil {
+	if refused := f.CheckSession(v, r.Waiter.Session, r.Nonce); refused != nil {
 		return *refused
 	}
 	check.Job = s.promoteIfFinishing(f, check.Job)
@@ -72,7 +72,7 @@ type jobScope struct {
 }
 
 func (j jobScope) isBlocked(f lease.Facts) bool {
-	return f.Seen(j.policy, j.records.Scope).State == lease.Blocked
+	return f.EffectiveRecord(j.policy, j.records.Scope).State == lease.Blocked
 }
 
 // admitOnceReopened is Admit as it would decide after a check has passed.

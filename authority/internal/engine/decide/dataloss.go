@@ -29,7 +29,7 @@ func (s *txState) applyWitnesses(f lease.Facts, witnesses []Witness) error {
 	for _, w := range witnesses {
 		a := Action{Scope: w.Scope}
 		c := s.buildCase(a)
-		ch := f.Testify(s.policyOf(w.Scope), c, w.Witness)
+		ch := f.RecordWitness(s.policyOf(w.Scope), c, w.Witness)
 		after, err := lease.Validate(c, ch)
 		if err != nil {
 			return err
@@ -182,5 +182,5 @@ func EffectiveRecord(f lease.Facts, p lease.Policy, rec lease.Record) lease.Reco
 	if closed := f.CloseUnseen(p, rec).Scope; closed != nil && !device.IsQueue(rec.Scope) {
 		rec = *closed
 	}
-	return f.Seen(p, rec)
+	return f.EffectiveRecord(p, rec)
 }

@@ -386,7 +386,7 @@ func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.
 	if !s.decider.Devices.MayUse(w, d) {
 		return false
 	}
-	if barred := f.Barred(d.Scope.String(), request.Finishing); barred != nil {
+	if barred := f.CheckSiteMayGrant(d.Scope.String(), request.Finishing); barred != nil {
 		s.scheduleRecheckIfPaused(f, w, *barred)
 		return false
 	}
@@ -427,7 +427,7 @@ func (s *txState) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 		if !s.decider.Devices.MayUse(w, d) {
 			return false
 		}
-		refused := f.Elsewhere(d.Scope)
+		refused := f.CheckOwnedHere(d.Scope)
 		elsewhere = cmp.Or(elsewhere, refused)
 		return refused == nil
 	})
@@ -443,7 +443,7 @@ func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 	var closed *inventory.Device
 	encloses := newEnclosureTest(w)
 	choice := inventory.Match(w.Devices, s.currentInventory().OfferPool(w.Asks[0].Scope), func(d *inventory.Device) bool {
-		if !s.decider.Devices.MayUse(w, d) || f.Elsewhere(d.Scope) != nil || s.isFullOf(d, encloses) {
+		if !s.decider.Devices.MayUse(w, d) || f.CheckOwnedHere(d.Scope) != nil || s.isFullOf(d, encloses) {
 			return false
 		}
 		opens := s.opensWithoutOperator(f, waitqueue.Waiter{Asks: []waitqueue.Ask{{Scope: d.Scope}}})

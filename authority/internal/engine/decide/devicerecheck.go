@@ -82,8 +82,8 @@ func (s *txState) scheduleTimedRechecks(f lease.Facts, queue scope.Scope, d *inv
 	if len(reservations) == 0 {
 		return
 	}
-	rec.Queued++ // Turning ignores the freezes of a scope for which nobody waits
-	if at := f.Turning(p, lease.Case{Scope: rec, Promises: reservations}); !at.IsZero() {
+	rec.Queued++ // NextReservationChange ignores the freezes of a scope for which nobody waits
+	if at := f.NextReservationChange(p, lease.Case{Scope: rec, Promises: reservations}); !at.IsZero() {
 		s.scheduleQueueCheck(queue, at)
 	}
 }

@@ -88,7 +88,7 @@ func (s *txState) isInService(f lease.Facts, d *inventory.Device) bool {
 }
 
 func (s *txState) isClosedUntilOperator(f lease.Facts, d *inventory.Device) bool {
-	return f.Elsewhere(d.Scope) != nil || s.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope})
+	return f.CheckOwnedHere(d.Scope) != nil || s.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope})
 }
 
 // findOutage says why a locked device is out of service for a time that no operator has to end, or returns nil.

@@ -78,7 +78,7 @@ func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answe
 		return s.checkDevicesHere(f, w)
 	}
 	for _, a := range w.Asks {
-		if refused := f.Elsewhere(a.Scope); refused != nil {
+		if refused := f.CheckOwnedHere(a.Scope); refused != nil {
 			return refused
 		}
 		if barred := f.BarredForLong(a.Scope.String()); barred != nil && barred.Reason == lease.Handover {
@@ -197,7 +197,7 @@ func (s *txState) waitEndReason(f lease.Facts, w waitqueue.Waiter) (lease.Reason
 	switch {
 	case !ok || v.End != lease.SessionOpen:
 		return lease.SessionEnded, "its session has ended"
-	case f.Gone(v):
+	case f.HasExpired(v):
 		return lease.SessionExpired, "its session expired while it waited"
 	case v.TTL > f.MaxTTL && !f.Alive(v):
 		return lease.SessionExpired, fmt.Sprintf("its session expired, and cannot register again with a ttl above max_ttl %s", f.MaxTTL)

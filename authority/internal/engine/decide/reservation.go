@@ -134,5 +134,5 @@ func (s *txState) nextReservationChange(f lease.Facts, sc scope.Scope) time.Time
 	if len(reservations) == 0 {
 		return time.Time{}
 	}
-	return f.Turning(s.policyOf(sc), lease.Case{Scope: s.scopeRecord(sc), Promises: reservations})
+	return f.NextReservationChange(s.policyOf(sc), lease.Case{Scope: s.scopeRecord(sc), Promises: reservations})
 }

@@ -127,7 +127,7 @@ func (s *txState) needsOperatorToOpen(f lease.Facts, a waitqueue.Ask) bool {
 	if s.isDrainedOrFrozen(f, a) {
 		return true
 	}
-	isClosedWithoutRecord := f.Seen(policy, rec).State != rec.State // no hook is woken for it
+	isClosedWithoutRecord := f.EffectiveRecord(policy, rec).State != rec.State // no hook is woken for it
 	if isClosedWithoutRecord {
 		return true
 	}
@@ -201,7 +201,7 @@ func (s *txState) requireResetAfterTouch(f lease.Facts, a Action, applied lease.
 func (s *txState) mayRequireReset(f lease.Facts, sc scope.Scope) bool {
 	p := s.policyOf(sc)
 	mayBeMisspelt := s.scopeRecord(sc).Epoch == 0 && s.currentInventory().Omits(sc, p)
-	return p.ResetHook != lease.NoResetHook && !mayBeMisspelt && f.Barred(sc.String(), true) == nil
+	return p.ResetHook != lease.NoResetHook && !mayBeMisspelt && f.CheckSiteMayGrant(sc.String(), true) == nil
 }
 
 // closeIfUnitsAreLeft makes a pool wait for its reset hook, if a change has passed on a lease and its successor

@@ -33,8 +33,8 @@ type Submission struct {
 // place in the same order as those that wait already.
 func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 	w := r.Waiter
-	session, _ := s.lookupSession(w.Session) // Speaks authenticates the caller, and rejects an unknown session
-	if refused := f.Speaks(session, w.Session, r.Nonce); refused != nil {
+	session, _ := s.lookupSession(w.Session) // CheckSession authenticates the caller, and rejects an unknown session
+	if refused := f.CheckSession(session, w.Session, r.Nonce); refused != nil {
 		return *refused
 	}
 	if known, ok := s.lookupWaiter(w.ID); ok { // asked before, under another command id
@@ -248,7 +248,7 @@ func noWaitRefusal(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 // checkAdmissible refuses a request that could not be granted even if other holders released its scopes.
 func (s *txState) checkAdmissible(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	for _, a := range w.Asks {
-		if refused := f.Elsewhere(a.Scope); refused != nil {
+		if refused := f.CheckOwnedHere(a.Scope); refused != nil {
 			return refused
 		}
 		if refused := lease.Admissible(s.policyOf(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a)); refused != nil {

@@ -196,13 +196,13 @@ func (m Merger) settleLease(l lease.Lease) lease.Change {
 // raiseEpoch returns the record with at least that epoch. A receipt for it would close the scope, and no
 // longer does afterwards. So the scope is closed here.
 func (m Merger) raiseEpoch(e epoch.Epoch) lease.Record {
-	rec := m.Facts.Seen(m.Policy, m.Case.Scope)
+	rec := m.Facts.EffectiveRecord(m.Policy, m.Case.Scope)
 	if e <= rec.Epoch {
 		return rec
 	}
 	rec.Epoch = e
 	// A grant that is ahead of its domain shows that this site has lost that it was the owner, and may still be.
-	hasMovedOn := m.Facts.Elsewhere(rec.Scope) != nil && e.Generation() <= m.Facts.GenerationOf(rec.Scope)
+	hasMovedOn := m.Facts.CheckOwnedHere(rec.Scope) != nil && e.Generation() <= m.Facts.GenerationOf(rec.Scope)
 	if m.Imports || m.Policy.OnUncleanEnd == lease.FreeAfter || hasMovedOn {
 		return rec
 	}

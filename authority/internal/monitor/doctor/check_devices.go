@@ -13,7 +13,7 @@ func checkDeviceResets(f *facts) verdict {
 	closures := f.judgeClosedScopes()
 	for _, r := range f.Scopes {
 		c := closures[r.Scope]
-		if c == nil || f.rules.Elsewhere(r.Scope) != nil {
+		if c == nil || f.rules.CheckOwnedHere(r.Scope) != nil {
 			continue
 		}
 		if f.healsByItself(c) && c.Reset.IsOverdue && !c.Reset.IsDrained {

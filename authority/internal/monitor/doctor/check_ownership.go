@@ -77,7 +77,7 @@ func checkEpochs(f *facts) verdict {
 		}
 	}
 	for _, e := range f.regressedEpochs {
-		if f.rules.Elsewhere(e.Scope) != nil { // this site gets it back only with a higher generation
+		if f.rules.CheckOwnedHere(e.Scope) != nil { // this site gets it back only with a higher generation
 			continue
 		}
 		// Once the generation of its domain has risen, the next grant is above every epoch of before.
@@ -111,7 +111,7 @@ func checkUnreconciled(f *facts) verdict {
 		if c == nil || isBeingReset(f, c, since) || f.reopensByItself(c) {
 			continue
 		}
-		isOfOtherSite := f.rules.Elsewhere(r.Scope) != nil
+		isOfOtherSite := f.rules.CheckOwnedHere(r.Scope) != nil
 		if isOfOtherSite || f.hasContradictoryRecords(r) {
 			continue
 		}

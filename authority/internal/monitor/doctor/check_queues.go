@@ -82,7 +82,9 @@ func isQueueStuck(f *facts, s scope.Scope, queue []*waitqueue.Waiter) bool {
 }
 
 // isDomainBarred reports whether the site grants nothing in the domain of a scope.
-func isDomainBarred(f *facts, s scope.Scope) bool { return f.rules.Barred(s.String(), false) != nil }
+func isDomainBarred(f *facts, s scope.Scope) bool {
+	return f.rules.CheckSiteMayGrant(s.String(), false) != nil
+}
 
 // checkLongWaits leaves out parked requests, and those that wait for their domain. Their scope is
 // closed on purpose, or is a finding already. It also leaves out the standby of a controller.

@@ -106,7 +106,7 @@ func (g *blockedScopeGauge) updateFromFacts(f *facts) {
 	var closed []lease.Record
 	for s, c := range f.judgeClosedScopes() {
 		needsOperator := c.Cause != operator.CauseResetting && !f.reopensByItself(c)
-		if needsOperator && f.rules.Elsewhere(s) == nil {
+		if needsOperator && f.rules.CheckOwnedHere(s) == nil {
 			closed = append(closed, c.Record)
 		}
 	}

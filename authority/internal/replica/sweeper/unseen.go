@@ -50,7 +50,7 @@ func (c *Maintenance) vacateScopesOfOtherSites(ctx context.Context, closed []lea
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	var commands []decide.Command
 	for _, r := range closed {
-		if r.State == lease.Blocked && f.Elsewhere(r.Scope) != nil && !f.DataLoss.Awaits(r.Scope.Tenant()) {
+		if r.State == lease.Blocked && f.CheckOwnedHere(r.Scope) != nil && !f.DataLoss.Awaits(r.Scope.Tenant()) {
 			commands = append(commands, decide.Command{Action: decide.Vacate(r.Scope)})
 		}
 	}
