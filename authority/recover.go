@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -96,7 +97,7 @@ func newRecoveryEngine(s fullstore.Store, cfg Config, log *zap.Logger) *engine.E
 // finishRecovery writes the audit line, and counts what the data loss has changed.
 func finishRecovery(ctx context.Context, s fullstore.Store, st store.Standing, reason string) (Recovery, error) {
 	r := Recovery{Generation: st.Generation, Pause: st.Longest, NeedsOperator: st.DataLoss.IsManual()}
-	if err := auditAsHostUser(ctx, s, "authority-recovered", reason); err != nil {
+	if err := auditAsHostUser(ctx, s, auditaction.AuthorityRecovered, reason); err != nil {
 		return r, err
 	}
 	leases, err := s.Leases(ctx, store.LeaseFilter{})
@@ -128,9 +129,9 @@ func PrepareSwitchover(ctx context.Context, cfg Config, cancel bool) error {
 		return fmt.Errorf("open store: %w", err)
 	}
 	defer s.Close()
-	nonce, action := rand.Text(), "switchover-prepared"
+	nonce, action := rand.Text(), auditaction.SwitchoverPrepared
 	if cancel {
-		nonce, action = "", "switchover-cancelled"
+		nonce, action = "", auditaction.SwitchoverCancelled
 	}
 	if err := s.PrepareSwitchover(ctx, nonce); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -76,7 +77,7 @@ const (
 // What marks the lines of operators. The partial indexes of the SQL stores contain both texts.
 const (
 	PersonPrefix     = "person:"
-	FreezeOverridden = "freeze-overridden"
+	FreezeOverridden = auditaction.FreezeOverridden
 )
 
 // AuditFilter selects lines. Zero fields select everything.
@@ -130,8 +131,8 @@ func (f AuditFilter) Matches(a lease.Audit) bool {
 // isDecision reports whether People selects a. A user, a check or a controller that reopens a scope is named
 // with its node. A scope that reopens by itself has the authority or the node alone as its actor.
 func isDecision(a lease.Audit) bool {
-	isReopenedOnNode := a.Action == "scope-reopened" && strings.Contains(a.Actor, " on node ")
-	return strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == FreezeOverridden || isReopenedOnNode
+	isReopenedOnNode := a.Action == auditaction.ScopeReopened && strings.Contains(a.Actor, auditaction.ActorOnNode)
+	return strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == auditaction.FreezeOverridden || isReopenedOnNode
 }
 
 // Webhooks keeps, for each webhook, a cursor in the audit log. Every store of this module implements

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -57,7 +58,8 @@ func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 	next := newInProgressRecord(f, c, r.Caller, r.Attempt)
 	ch = Change{Record: &next}
 	if r.RetryFailed && rec.State != "" && !wasNeverExecuted(rec) {
-		ch.Audit = []lease.Audit{newAuditLine(f, next, nodeActor(next.Node), "retried", fmt.Sprintf("attempt %s follows attempt %s, which failed: %q", next.Attempt, rec.Attempt, rec.Ref))}
+		reason := fmt.Sprintf("attempt %s follows attempt %s, which failed: %q", next.Attempt, rec.Attempt, rec.Ref)
+		ch.Audit = []lease.Audit{newAuditLine(f, next, nodeActor(next.Node), auditaction.IdempotencyRetried, reason)}
 	}
 	return ch, Answer{Code: Begun, Record: &next}
 }

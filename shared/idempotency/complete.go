@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -48,7 +49,7 @@ func Complete(f lease.Facts, p Policy, c Case, r CompleteRequest) (Change, Answe
 	case rec.Attempt != r.Attempt || rec.Node != node:
 		if !r.Rerun { // it may have run twice
 			said := fmt.Sprintf("node %s reports its attempt %s as %s: %q, but the key belongs to attempt %s", node, r.Attempt, r.Outcome.State, r.Outcome.Ref, rec.Attempt)
-			ch.Audit = append(ch.Audit, newAuditLine(f, rec, nodeActor(node), "foreign", said))
+			ch.Audit = append(ch.Audit, newAuditLine(f, rec, nodeActor(node), auditaction.IdempotencyForeign, said))
 		}
 		return ch, Answer{Code: NotOwner, Detail: fmt.Sprintf("the key belongs to attempt %s on node %s", rec.Attempt, rec.Node)}
 	case r.Rerun && c.Record.State == InProgress:
@@ -58,7 +59,8 @@ func Complete(f lease.Facts, p Policy, c Case, r CompleteRequest) (Change, Answe
 	case rec.State == InProgress:
 		rec.setOutcome(f, p, r.Outcome)
 		if rec.State == Unknown {
-			ch.Audit = []lease.Audit{newAuditLine(f, rec, nodeActor(node), "unknown", fmt.Sprintf("attempt %s was lost on its node: %s", rec.Attempt, rec.Ref))}
+			reason := fmt.Sprintf("attempt %s was lost on its node: %s", rec.Attempt, rec.Ref)
+			ch.Audit = []lease.Audit{newAuditLine(f, rec, nodeActor(node), auditaction.IdempotencyUnknown, reason)}
 		}
 		return Change{Record: &rec, Audit: ch.Audit}, Answer{Code: Completed, Record: &rec}
 	case rec.outcome().Same(r.Outcome) && r.isRetryOfOwnReport(rec.Resolution):
@@ -90,7 +92,8 @@ func recordLateOutcome(f lease.Facts, noticed Change, rec Record, said Outcome) 
 	if rec.Late == nil && said.State.Terminal() {
 		rec.Late = &Late{Outcome: said, At: f.Stamp()}
 		noticed.Record = &rec
-		noticed.Audit = append(noticed.Audit, newAuditLine(f, rec, nodeActor(rec.Node), "late", fmt.Sprintf("attempt %s is %s: %q", rec.Attempt, said.State, said.Ref)))
+		reason := fmt.Sprintf("attempt %s is %s: %q", rec.Attempt, said.State, said.Ref)
+		noticed.Audit = append(noticed.Audit, newAuditLine(f, rec, nodeActor(rec.Node), auditaction.IdempotencyLate, reason))
 	}
 	return noticed, Answer{Code: Observed, Record: &rec, Detail: "the outcome had been recorded as unknown before; an operator must resolve it"}
 }

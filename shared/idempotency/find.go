@@ -3,6 +3,7 @@ package idempotency
 import (
 	"fmt"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
@@ -51,7 +52,7 @@ func markUnknownIfOwnerLost(f lease.Facts, c Case) (Change, Record) {
 	}
 	rec.State, rec.EndedAt = Unknown, f.Stamp()
 	why := fmt.Sprintf("session %s ended before attempt %s had an outcome", rec.Session, rec.Attempt)
-	return Change{Record: &rec, Audit: []lease.Audit{newAuditLine(f, rec, lease.Authority, "unknown", why)}}, rec
+	return Change{Record: &rec, Audit: []lease.Audit{newAuditLine(f, rec, lease.Authority, auditaction.IdempotencyUnknown, why)}}, rec
 }
 
 // isOwnerLost reports whether no execution of a session can continue. A paused command may resume for the
@@ -71,8 +72,8 @@ func At(f lease.Facts, rec Record, owner lease.Session) Record {
 	return rec
 }
 
-func newAuditLine(f lease.Facts, rec Record, actor, what, why string) lease.Audit {
-	return lease.Audit{At: f.Stamp(), Actor: actor, Action: "idempotency-" + what, Scope: rec.Name.String(), Node: rec.Node, Reason: why}
+func newAuditLine(f lease.Facts, rec Record, actor, action, why string) lease.Audit {
+	return lease.Audit{At: f.Stamp(), Actor: actor, Action: action, Scope: rec.Name.String(), Node: rec.Node, Reason: why}
 }
 
 // Inspect returns the state of a request, and begins nothing.

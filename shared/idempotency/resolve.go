@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -41,7 +42,8 @@ func Resolve(f lease.Facts, p Policy, c Case, r ResolveRequest) (Change, Answer)
 	}
 	rec.setOutcome(f, p, r.Outcome)
 	rec.Resolution = &Resolution{By: r.Actor, Seen: r.Seen, At: f.Stamp(), Rerun: r.Rerun}
-	line := newAuditLine(f, rec, r.Actor, "resolved", fmt.Sprintf("attempt %s is %s: %q: %s", rec.Attempt, rec.State, rec.Ref, r.Seen))
+	reason := fmt.Sprintf("attempt %s is %s: %q: %s", rec.Attempt, rec.State, rec.Ref, r.Seen)
+	line := newAuditLine(f, rec, r.Actor, auditaction.IdempotencyResolved, reason)
 	return Change{Record: &rec, Audit: append(ch.Audit, line)}, Answer{Code: Resolved, Record: &rec}
 }
 

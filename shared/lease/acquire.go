@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
@@ -488,7 +489,7 @@ func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 	s.SetVersion++
 	return Change{
 		Leases: []Lease{l}, Sessions: []Session{s},
-		Audit: []Audit{f.newAuditLine(Authority, "lease-superseded", l, "by "+HolderOf(by).String())},
+		Audit: []Audit{f.newAuditLine(Authority, auditaction.LeaseSuperseded, l, "by "+HolderOf(by).String())},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
@@ -44,7 +45,7 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 	}
 	rec := c.Scope
 	rec.Epoch = max(rec.Epoch, r.Epoch)
-	line := f.newAuditLine("node "+r.Node, "lease-restored", l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))
+	line := f.newAuditLine("node "+r.Node, auditaction.LeaseRestored, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))
 	ch := Change{Scope: &rec, Leases: []Lease{l}, Evidence: f.evidenceFromEffects(l, r.Left), Audit: []Audit{line}}
 	return ch, Answer{Code: Done, Lease: &l, Epoch: rec.Epoch}
 }
@@ -74,7 +75,7 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "its domain has not been opened since the takeover"}
 	}
 	const why = "every node has reported or was removed, and no effect is without an outcome"
-	opened := f.openScope(c, Authority, "scope-reopened", why)
+	opened := f.openScope(c, Authority, auditaction.ScopeReopened, why)
 	return ch.merge(opened), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
 
@@ -145,7 +146,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 		rec.ForgottenAt = f.Stamp()
 		return ch.merge(Change{Scope: &rec})
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why+mayStillRun))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, auditaction.HistoryCut, why+mayStillRun))
 }
 
 // forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on
@@ -212,13 +213,13 @@ func (f Facts) RecordWitness(p Policy, c Case, w Witness) Change {
 	rec := c.Scope
 	rec.Epoch = w.Epoch
 	why := fmt.Sprintf("node %s was granted epoch %d, of which the store has no record", w.Node, w.Epoch)
-	line := f.newAuditLine(Authority, "grant-forgotten", Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)
+	line := f.newAuditLine(Authority, auditaction.GrantForgotten, Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)
 	ch := Change{Scope: &rec, Audit: []Audit{line}}
 	hasMovedOn := f.CheckOwnedHere(rec.Scope) != nil && !f.isAheadOfDomain(rec)
 	if p.OnUncleanEnd == FreeAfter || hasMovedOn {
 		return ch
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why+mayStillRun))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, auditaction.ScopeBlocked, why+mayStillRun))
 }
 
 // describeWitnessConflict says how a witness contradicts a lease of another node, or returns "".
@@ -257,9 +258,6 @@ func (c Case) Contradiction() string {
 	return ""
 }
 
-// actionQuarantined is the audit action of a scope that goes to quarantine, for any cause.
-const actionQuarantined = "scope-quarantined"
-
 // Quarantine closes a scope whose records contradict each other: its leases
 // end early and only an operator with the right to administer may reconcile it. Its
 // epoch is put above every one that was seen.
@@ -272,5 +270,5 @@ func (f Facts) Quarantine(p Policy, c Case, why string) Change {
 	for _, l := range c.Leases {
 		ch = ch.merge(f.endOrDrainLease(p, c.Apply(ch), l, DoublyOwned, why))
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, actionQuarantined, why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, auditaction.ScopeQuarantined, why))
 }

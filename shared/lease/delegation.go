@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -130,7 +131,7 @@ func (f Facts) grantDelegation(p Policy, c Case, s Session, r DelegationRequest)
 	d.Holder = newDelegationHolder(first)
 	d.Epoch = last
 	ch.Scope.Epoch = last
-	line := f.newAuditLine("node "+s.Node, "scope-delegated", *d, fmt.Sprintf("from epoch %d to epoch %d", first, last-1))
+	line := f.newAuditLine("node "+s.Node, auditaction.ScopeDelegated, *d, fmt.Sprintf("from epoch %d to epoch %d", first, last-1))
 	ch.Audit = append(ch.Audit, line)
 	return ch, true
 }
@@ -142,7 +143,7 @@ func (f Facts) Recall(c Case, why string) Change {
 			s := c.Sessions[l.Session]
 			s.SetVersion++
 			l.setMark(markRecalled, Authority)
-			line := f.newAuditLine(Authority, "delegation-recalled", l, why)
+			line := f.newAuditLine(Authority, auditaction.DelegationRecalled, l, why)
 			return Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -191,7 +192,7 @@ func Vacate(f Facts, p Policy, c Case) (Change, Answer) {
 	}
 	other := f.CheckOwnedHere(c.Scope.Scope)
 	if other != nil && c.Scope.State == Blocked && len(c.Leases) == 0 {
-		ch = ch.merge(f.openScope(c, Authority, "scope-moved", other.Detail))
+		ch = ch.merge(f.openScope(c, Authority, auditaction.ScopeMoved, other.Detail))
 	}
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
@@ -324,7 +325,7 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 		}
 		r, err = r.Release(Authority, why+" without it", f.Stamp())
 		if err == nil {
-			ch, _ = f.recordReservation(ch, c, r, Authority, string(r.Kind)+"-released", r.EndDetail)
+			ch, _ = f.recordReservation(ch, c, r, Authority, auditaction.ReservationReleased(r.Kind), r.EndDetail)
 		} else {
 			// It has expired. Until that is stored, a step of the clock would put it in force again.
 			ch.Promises = append(ch.Promises, r)
@@ -334,7 +335,7 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 		if _, err := c.currentReservation(r); err == nil {
 			continue // it is stored already
 		}
-		ch, _ = f.recordReservation(ch, c, f.ToStore(r), Authority, string(r.Kind)+"-made", why+": "+r.String())
+		ch, _ = f.recordReservation(ch, c, f.ToStore(r), Authority, auditaction.ReservationMade(r.Kind), why+": "+r.String())
 	}
 	return ch.merge(f.importOrdinal(c, p, why)), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
@@ -349,7 +350,7 @@ func (f Facts) importOrdinal(c Case, p Parcel, why string) Change {
 	ch := Change{Scope: &rec}
 	if after.Ordinal != before.Ordinal {
 		reason := fmt.Sprintf("from %d to %d: %s", before.Ordinal, after.Ordinal, why)
-		ch.Audit = []Audit{f.newAuditLine(Authority, ActionOrdinalMoved, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, reason)}
+		ch.Audit = []Audit{f.newAuditLine(Authority, auditaction.OrdinalMoved, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, reason)}
 	}
 	return ch
 }

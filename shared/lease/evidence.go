@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
@@ -123,11 +124,11 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	if !leftSomething && hasHook {
 		l.setMark(markResetDue, "")
 	}
-	action := "lease-accounted"
+	action := auditaction.LeaseAccounted
 	isSettled := !leftSomething && !hasHook
 	if isSettled || closedOnlyBySurvivors {
 		l.Unsettled = false
-		action = "lease-settled"
+		action = auditaction.LeaseSettled
 	}
 
 	by := "node " + s.Node
@@ -173,7 +174,7 @@ func (f Facts) reopenIfSettled(c Case, by, why string) (Change, bool) {
 	if c.Scope.State != Blocked || c.Scope.Forgotten || len(c.Unsettled) > 0 {
 		return Change{}, false
 	}
-	return f.openScope(c, by, "scope-reopened", why), true
+	return f.openScope(c, by, auditaction.ScopeReopened, why), true
 }
 
 // openScope clears everything that keeps a scope closed.
@@ -268,7 +269,7 @@ func (f Facts) recordSurvivors(c Case, s Session, r ResultRequest) (Change, Answ
 	l.setMark(markSurvivors, r.Survivors)
 	var ch Change
 	if isFirstReport {
-		ch.Audit = []Audit{f.newAuditLine("node "+s.Node, "lease-outlived", l, l.describeSurvivors())}
+		ch.Audit = []Audit{f.newAuditLine("node "+s.Node, auditaction.LeaseOutlived, l, l.describeSurvivors())}
 	}
 	ch.Audit = append(ch.Audit, f.cancelTime(&l, l.describeSurvivors())...)
 	ch.Leases = []Lease{l}

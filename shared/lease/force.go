@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -186,7 +187,7 @@ func (f Facts) forceReopenScope(c Case, r ForceReleaseRequest) (Change, Answer) 
 		return Change{}, newRejection(EpochExhausted, err.Error())
 	}
 	c.Scope.Epoch = e
-	return f.openScope(c, r.Actor, "reopen-unreconciled", r.Reason), Answer{Code: Done, Epoch: e}
+	return f.openScope(c, r.Actor, auditaction.ReopenUnreconciled, r.Reason), Answer{Code: Done, Epoch: e}
 }
 
 func closedReason(r Record) Reason {
@@ -199,12 +200,6 @@ func closedReason(r Record) Reason {
 // SecondPersonNeeded is the reason of a force release that was recorded as a request, and has
 // ended nothing.
 const SecondPersonNeeded Reason = "second-person-needed"
-
-// The actions of the audit lines that record a request. These lines are its only record.
-const (
-	ForceRequested             = "force-release-requested"
-	ForceUnreconciledRequested = "force-release-unreconciled-requested"
-)
 
 // How long a request waits for the second operator.
 const (
@@ -271,7 +266,7 @@ func (f Facts) PendingForces(p Policy, c Case, lines []Audit) []PendingForce {
 	for _, line := range lines {
 		r := pendingForceFromAudit(p, c.Scope.Scope, line)
 		inTime := f.Now.Sub(r.At).Abs() < p.SecondPersonTime() // the clock may have been set back
-		isRequest := line.Action == ForceRequested || line.Action == ForceUnreconciledRequested
+		isRequest := line.Action == auditaction.ForceRequested || line.Action == auditaction.ForceUnreconciledRequested
 		if !isRequest || line.Scope != r.Scope.String() || !inTime {
 			continue
 		}
@@ -296,16 +291,16 @@ func (r PendingForce) Command() string {
 func pendingForceFromAudit(p Policy, s scope.Scope, line Audit) PendingForce {
 	request := ForceReleaseRequest{
 		Epoch: line.Epoch, Actor: line.Actor, Reason: line.Reason,
-		AcceptUnreconciled: line.Action == ForceUnreconciledRequested,
+		AcceptUnreconciled: line.Action == auditaction.ForceUnreconciledRequested,
 	}
 	return PendingForce{ForceReleaseRequest: request, Scope: s, At: line.At, Until: line.At.Add(p.SecondPersonTime())}
 }
 
 func (r ForceReleaseRequest) pendingAuditAction() string {
 	if r.AcceptUnreconciled {
-		return ForceUnreconciledRequested
+		return auditaction.ForceUnreconciledRequested
 	}
-	return ForceRequested
+	return auditaction.ForceRequested
 }
 
 // forceTarget returns the lease that r would end, and whether r would change anything. The lease

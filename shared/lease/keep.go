@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -28,9 +29,6 @@ const (
 // NotKept refuses a request that demands a keep and finds none. With Done it says that a
 // release has made no keep.
 const NotKept Reason = "not-kept"
-
-// ActionKept is the action of the audit line for a new keep.
-const ActionKept = "scope-kept"
 
 // DefaultMaxKeep bounds a keep where the policy sets neither MaxKeep nor MaxHold.
 const DefaultMaxKeep = 24 * time.Hour
@@ -91,7 +89,7 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 	rec := after.Scope
 	rec.Epoch = k.Epoch
 	reason := fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, moment.Format(k.MaxUntil.UTC()))
-	line := f.newAuditLine("node "+a.Lease.Node, ActionKept, k, reason)
+	line := f.newAuditLine("node "+a.Lease.Node, auditaction.ScopeKept, k, reason)
 	a.Epoch = k.Epoch
 	a.Holder = f.Summarize(k, Session{})
 	return ch.merge(Change{Scope: &rec, Leases: []Lease{k}, Audit: []Audit{line}}), a

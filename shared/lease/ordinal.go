@@ -6,13 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
-)
-
-// The actions in the audit log for a change of an ordinal by an operator, and by another site.
-const (
-	ActionOrdinalLowered = "ordinal-lowered"
-	ActionOrdinalMoved   = "ordinal-moved"
 )
 
 // LowerOrdinalRequest is the decision of an operator that the highest successful ordinal of a
@@ -48,7 +43,7 @@ func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 	}
 	rec = rec.WithOrdinalState(c.loweredState(r.To, next-1))
 	reason := fmt.Sprintf("from %d to %d: %s", r.From, r.To, r.Reason)
-	line := f.newAuditLine(r.Actor, ActionOrdinalLowered, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, reason)
+	line := f.newAuditLine(r.Actor, auditaction.OrdinalLowered, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, reason)
 	detail := fmt.Sprintf("requests with an ordinal below %d are outdated", r.To)
 	if r.To == 0 {
 		detail = "no ordinal is outdated"
@@ -67,10 +62,6 @@ func (f Facts) SettleAndLowerOrdinal(p Policy, c Case, r LowerOrdinalRequest) (C
 	return settled.merge(lowered), a
 }
 
-// ActionOrdinalPassed is the action in the audit log for a rollback that was granted although a
-// higher ordinal had succeeded.
-const ActionOrdinalPassed = "ordinal-passed"
-
 // isOutdated reports whether a request with a higher ordinal has succeeded on the scope (FC-38).
 func (r AcquireRequest) isOutdated(rec Record) bool { return r.Ordinal != 0 && r.Ordinal < rec.Ordinal }
 
@@ -80,14 +71,14 @@ func (f Facts) auditRollback(r AcquireRequest, rec Record, l Lease) []Audit {
 		return nil
 	}
 	reason := fmt.Sprintf("rollback to ordinal %d after %d had succeeded", r.Ordinal, rec.Ordinal)
-	return []Audit{f.newAuditLine(l.Holder.String(), ActionOrdinalPassed, l, reason)}
+	return []Audit{f.newAuditLine(l.Holder.String(), auditaction.OrdinalPassed, l, reason)}
 }
 
 // auditRecordedOrdinal returns the line for a success of l that no release has recorded. before is the
 // record without that success.
 func (f Facts) auditRecordedOrdinal(by string, before Record, l Lease) []Audit {
 	reason := fmt.Sprintf("ordinal %d has succeeded; the highest known was %d", l.Ordinal, before.Ordinal)
-	return []Audit{f.newAuditLine(by, ActionOrdinalRecorded, l, reason)}
+	return []Audit{f.newAuditLine(by, auditaction.OrdinalRecorded, l, reason)}
 }
 
 // Lowering records that an operator has lowered the ordinal of a scope. The zero value says that none has.

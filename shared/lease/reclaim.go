@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/forgeyard/concurrency/internal/auditaction"
 )
 
 // ByFailover is the EndedBy of a lease that drains because a failover could not be recovered. Its holder
@@ -57,7 +59,7 @@ func (f Facts) makeLiveAgain(l Lease, s Session) (Change, Answer) {
 	l.setMark(markReclaimed, "")
 	l.DrainUntil, l.DrainVersion = time.Time{}, SetVersion{}
 	reason := l.Holder.String() + " has held it without a gap; repeat a force release or a revocation that the failover has lost"
-	line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, reason)
+	line := f.newAuditLine("node "+l.Node, auditaction.LeaseReclaimed, l, reason)
 	ch := Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}}
 	return ch, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}
 }
@@ -111,7 +113,7 @@ func (f Facts) settlePredecessors(p Policy, c Case, held Lease) (ch Change) {
 	for _, l := range filter(c.Unsettled, held.conflictsWith) {
 		if l.Epoch < held.Epoch {
 			l.Unsettled = false
-			ch = ch.merge(Change{Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(Authority, "lease-settled", l, detail)}})
+			ch = ch.merge(Change{Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(Authority, auditaction.LeaseSettled, l, detail)}})
 		}
 	}
 	for _, l := range ch.Leases {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -76,7 +77,7 @@ func (f Facts) grantOperatorLease(p Policy, c Case, r ReconcileRequest) (Change,
 		Holder: Holder{Kind: HolderPerson, ID: r.Actor}, Epoch: e, Purpose: Reconcile,
 		State: Live, AcquiredAt: f.Now, ClaimBy: f.Now, MaxUntil: f.Now.Add(r.For),
 	}
-	line := f.newAuditLine(r.Actor, "reconcile-claimed", l, r.Reason)
+	line := f.newAuditLine(r.Actor, auditaction.ReconcileClaimed, l, r.Reason)
 	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{line}}, Answer{Code: Acquired, Lease: &l, Epoch: e}
 }
 
@@ -185,7 +186,7 @@ func (f Facts) reopenAfterCheck(p Policy, c Case, l Lease, by string, r ResolveR
 	if refused := cmp.Or(checkNoSurvivors(c), checkCanReopen(c, r)); refused != nil {
 		return Change{}, *refused
 	}
-	opened := f.openScope(c, by, "scope-reopened", r.auditReason())
+	opened := f.openScope(c, by, auditaction.ScopeReopened, r.auditReason())
 	return opened.merge(f.endOperatorLease(p, c.Apply(opened), &l, by)), a
 }
 
@@ -223,7 +224,7 @@ func (f Facts) checkCallerIsReconciler(c Case, r ResolveRequest) (Lease, string,
 	if !ok || l.Purpose != Reconcile || l.State != Live {
 		return Lease{}, "", f.notReconcilerAnswer(c)
 	}
-	actor := fmt.Sprintf("%s on node %s", l.Holder, s.Node)
+	actor := l.Holder.String() + auditaction.ActorOnNode + s.Node
 	if r.User != "" {
 		actor += " as user " + r.User
 	}
@@ -260,7 +261,7 @@ func (f Facts) recordResolutions(c Case, r ResolveRequest, by string) (Change, *
 		ch.Evidence = append(ch.Evidence, e)
 		subject := Lease{ID: e.Effect.Lease, Scope: c.Scope.Scope, Node: e.Node, Epoch: e.Effect.Epoch}
 		reason := fmt.Sprintf("effect %s %s: %s", e.Effect.ID, said.Outcome, said.Seen)
-		ch.Audit = append(ch.Audit, f.newAuditLine(by, "effect-resolved", subject, reason))
+		ch.Audit = append(ch.Audit, f.newAuditLine(by, auditaction.EffectResolved, subject, reason))
 		recorded := f.recordFoundOrdinal(c, e)
 		if recorded.Scope != nil {
 			ch = ch.merge(recorded)

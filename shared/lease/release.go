@@ -137,9 +137,6 @@ func joinDetail(a, b string) string {
 	return a + "; " + b
 }
 
-// ActionOrdinalRecorded is the action in the audit log for an ordinal that no release has recorded.
-const ActionOrdinalRecorded = "ordinal-recorded"
-
 // ResultRequest repeats what the release of a lease had to say. That release came after the end of the
 // lease, was never sent, or was lost with a part of the store. Session is the present one of the node.
 type ResultRequest struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -93,7 +94,7 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)
 	}
-	ch, a := f.recordReservation(ch, c, got, r.Actor, string(got.Kind)+"-made", got.String())
+	ch, a := f.recordReservation(ch, c, got, r.Actor, auditaction.ReservationMade(got.Kind), got.String())
 	a.Detail = note
 	return ch, a
 }
@@ -127,7 +128,7 @@ func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)
 	}
-	ch, a := f.recordReservation(ch, c, got, r.Actor, string(got.Kind)+"-prolonged", got.String())
+	ch, a := f.recordReservation(ch, c, got, r.Actor, auditaction.ReservationProlonged(got.Kind), got.String())
 	a.Detail = note
 	return ch, a
 }
@@ -148,7 +149,7 @@ func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)
 	}
-	ch, a := f.recordReservation(ch, c, got, r.Actor, string(got.Kind)+"-released", r.Why)
+	ch, a := f.recordReservation(ch, c, got, r.Actor, auditaction.ReservationReleased(got.Kind), r.Why)
 	a.Detail = f.liftedLocallyNote(got)
 	return ch, a
 }
@@ -353,7 +354,7 @@ func (f Facts) applyReservationsToLease(p Policy, c Case, r AcquireRequest, l Le
 		if r.Override != "" && freeze.Kind == reservation.Freeze && f.IsInForce(freeze) {
 			actor := string(l.Holder.Kind) + ":" + l.Holder.ID
 			reason := joinDetail(r.Override, freeze.String())
-			ch.Audit = append(ch.Audit, f.newAuditLine(actor, "freeze-overridden", l, reason))
+			ch.Audit = append(ch.Audit, f.newAuditLine(actor, auditaction.FreezeOverridden, l, reason))
 		}
 	}
 	room := f.roomForRequest(p, c, r)

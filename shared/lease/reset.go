@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -88,7 +89,7 @@ func (f Facts) openAfterReset(c Case, by string) Change {
 			why += " after " + last.Holder.String()
 		}
 	}
-	return f.openScope(c, by, "scope-cleaned", why)
+	return f.openScope(c, by, auditaction.ScopeCleaned, why)
 }
 
 // findLastEnded needs at least one lease.
@@ -132,7 +133,7 @@ func (f Facts) quarantineAfterFailedReset(c Case, by, why string) Change {
 	rec := c.Scope
 	rec.State = Quarantined
 	rec.Reason = fmt.Sprintf("the reset hook on %s failed: %s", by, strings.TrimSpace(why))
-	line := f.newAuditLine(by, actionQuarantined, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)
+	line := f.newAuditLine(by, auditaction.ScopeQuarantined, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)
 	return Change{Scope: &rec, Audit: []Audit{line}}
 }
 
@@ -162,7 +163,7 @@ func postponeReset(release Change, l Lease) Change {
 	l.Marks = l.Marks.without(markResetDue)
 	rec := *release.Scope
 	rec.State, rec.Reason = Open, ""
-	release.Audit = filter(release.Audit, func(line Audit) bool { return line.Action != ActionResetDue })
+	release.Audit = filter(release.Audit, func(line Audit) bool { return line.Action != auditaction.ResetDue })
 	return release.merge(Change{Scope: &rec, Leases: []Lease{l}})
 }
 
@@ -204,7 +205,7 @@ func OpenWithoutHook(f Facts, p Policy, c Case) (Change, Answer) {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope does not wait for a hook that is gone"}
 	}
 	c.Scope.Reason = "" // the audit line would repeat that it waits
-	ch := f.openScope(c, Authority, "scope-reopened", "no node has a reset hook for it any more")
+	ch := f.openScope(c, Authority, auditaction.ScopeReopened, "no node has a reset hook for it any more")
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
 
@@ -225,13 +226,6 @@ const markResetFailed Mark = "reset-failed"
 
 // markResetAttempt counts the failed resets in a row, up to the one under its lease.
 const markResetAttempt Mark = "reset-attempt"
-
-const (
-	// ActionResetFailed is the audit action of a failed reset that is retried.
-	ActionResetFailed = "reset-failed"
-	// ActionResetOverdue is the audit action of a scope that its reset hook should have opened by now.
-	ActionResetOverdue = "reset-overdue"
-)
 
 // ResetAttemptsUntilOverdue is the number of failures in a row at which an operator is told. The retries go on.
 // The pauses before it take seven minutes.
@@ -288,9 +282,9 @@ func (f Facts) recordFailedReset(p Policy, c Case, l Lease, why string) Change {
 		rec.State, rec.Reason = Blocked, failure
 	}
 	ch := Change{Scope: &rec, Leases: append(c.settleFormerRetries(), l)}
-	ch.Audit = []Audit{f.newAuditLine(by, ActionResetFailed, l, failure)}
+	ch.Audit = []Audit{f.newAuditLine(by, auditaction.ResetFailed, l, failure)}
 	if attempt == ResetAttemptsUntilOverdue && attempt > earlier {
-		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, ActionResetOverdue, l, failure))
+		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, auditaction.ResetOverdue, l, failure))
 	}
 	return ch
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -21,9 +22,6 @@ const (
 	// does not count, because it may have begun earlier.
 	markTouched Mark = "touched"
 )
-
-// ActionResetDue is the audit action of a scope that is closed only until its reset hook has run.
-const ActionResetDue = "reset-due"
 
 // hookResult says what the reset hook has done under a lease.
 type hookResult int
@@ -116,7 +114,7 @@ func (f Facts) closeUntilReset(rec Record, l Lease) Change {
 
 func (f Facts) blockUntilReset(rec Record, l Lease, reason string) Change {
 	rec.State, rec.Reason = Blocked, reason
-	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, ActionResetDue, l, rec.Reason)}}
+	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, auditaction.ResetDue, l, rec.Reason)}}
 }
 
 // CloseForMissedReset blocks a scope whose last use has left no lease that waits for a reset. An ended
@@ -127,7 +125,7 @@ func (f Facts) CloseForMissedReset(p Policy, rec Record, id, why string) (Change
 		return Change{}, err
 	}
 	l := Lease{
-		ID: id, Scope: rec.Scope, Epoch: rec.Epoch, Purpose: Clean, Holder: Holder{Kind: HolderRun, ID: ActionResetDue},
+		ID: id, Scope: rec.Scope, Epoch: rec.Epoch, Purpose: Clean, Holder: Holder{Kind: HolderRun, ID: "reset-due"},
 		State: Ended, AcquiredAt: f.Stamp(), ClaimBy: f.Stamp(), EndedAt: f.Stamp(), Unsettled: true, Accounted: true,
 	}
 	l.setEnd(Released, Authority, why)
@@ -164,7 +162,7 @@ func (p Policy) leavesEffectsToHook(c Case) bool {
 
 // returnToHook lifts a quarantine, and leaves the scope blocked with its evidence. l is the operator's lease.
 func (f Facts) returnToHook(p Policy, c Case, l *Lease, by, seen string) Change {
-	ch := Change{Audit: []Audit{f.newAuditLine(by, "scope-reopened", *l, joinDetail(seen, c.Scope.Reason))}}
+	ch := Change{Audit: []Audit{f.newAuditLine(by, auditaction.ScopeReopened, *l, joinDetail(seen, c.Scope.Reason))}}
 	ch = ch.merge(f.endOperatorLease(p, c, l, by))
 	return ch.merge(f.closeUntilReset(c.Scope, *l))
 }

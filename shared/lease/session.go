@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/forgeyard/concurrency/internal/auditaction"
 )
 
 // RegisterRequest opens or resumes the session of a node. Session is a fresh
@@ -63,7 +65,7 @@ func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 		s.End, s.EndedAt = SessionReplaced, f.Now
 		fresh := f.newSession(r)
 		reason := "session " + s.ID + " by " + fresh.ID
-		line := Audit{At: f.Stamp(), Actor: "node " + s.Node, Action: "session-replaced", Node: s.Node, Reason: reason}
+		line := Audit{At: f.Stamp(), Actor: "node " + s.Node, Action: auditaction.SessionReplaced, Node: s.Node, Reason: reason}
 		return Change{Sessions: []Session{s, fresh}, Audit: []Audit{line}}, f.sessionAnswer(Registered, fresh)
 	}
 	if r.provesPredecessorDead(s) {
@@ -174,7 +176,7 @@ func Outdate(f Facts, s Session, nonce string) (Change, Answer) {
 	}
 	s.End, s.EndedAt = SessionReplaced, f.Now
 	reason := "session " + s.ID + " is from data that the database has lost"
-	line := Audit{At: f.Stamp(), Actor: Authority, Action: "session-replaced", Node: s.Node, Reason: reason}
+	line := Audit{At: f.Stamp(), Actor: Authority, Action: auditaction.SessionReplaced, Node: s.Node, Reason: reason}
 	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done}
 }
 
@@ -221,7 +223,7 @@ func Revoke(f Facts, open *Session, r RevokeRequest) (Change, Answer) {
 	s.End, s.EndedAt = SessionRevoked, f.Now
 	s.SetVersion++ // no set that it has applied is current any more
 	reason := joinDetail("session "+s.ID, r.Reason)
-	line := Audit{At: f.Stamp(), Actor: r.Actor, Action: "session-revoked", Node: s.Node, Reason: reason}
+	line := Audit{At: f.Stamp(), Actor: r.Actor, Action: auditaction.SessionRevoked, Node: s.Node, Reason: reason}
 	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done, Session: &s, RetryAfter: left}
 }
 

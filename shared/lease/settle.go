@@ -3,6 +3,7 @@ package lease
 import (
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -123,10 +124,6 @@ func (f Facts) hasDrainTimePassed(p Policy, l Lease, s Session) bool {
 	return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 
-// ActionBlockedByLease is the audit action of a scope that the end of a lease has blocked. Its line names the lease,
-// and follows the line of that end in the same transaction.
-const ActionBlockedByLease = "scope-blocked-by-lease"
-
 type endDetails struct {
 	by, detail string
 	receipt    Quiescence // zero: its node has sent none
@@ -176,7 +173,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		s.SetVersion++
 		ch.Sessions = []Session{s}
 	}
-	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(l.ShownEndReason()), l, how.detail)}
+	ch.Audit = []Audit{f.newAuditLine(how.by, auditaction.LeaseEnded(l.ShownEndReason()), l, how.detail)}
 	wasOpen := c.Scope.State == Open
 	awaitsOperator := c.Scope.State == Blocked && !c.Scope.Forgotten && p.OnUncleanEnd != CleanAfter
 	switch {
@@ -187,7 +184,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		rec.State = Blocked
 		rec.Reason = describeBlockAtEnd(l, s, how)
 		ch.Scope = &rec
-		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, ActionBlockedByLease, l, rec.Reason))
+		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, auditaction.ScopeBlockedByLease, l, rec.Reason))
 	case awaitsOperator && leftWork:
 		ch = ch.merge(extendBlockReason(c.Scope, l, how.receipt))
 	}
@@ -210,7 +207,7 @@ func (f Facts) startDrain(l Lease, s Session, why EndReason, by, detail string) 
 	l.DrainVersion = s.Version(f.Generation)
 	l.setEnd(why, by, detail)
 	ch.Leases = []Lease{l}
-	ch.Audit = []Audit{f.newAuditLine(by, "lease-draining", l, joinDetail(string(why), detail))}
+	ch.Audit = []Audit{f.newAuditLine(by, auditaction.LeaseDraining, l, joinDetail(string(why), detail))}
 	return ch
 }
 

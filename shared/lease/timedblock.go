@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
@@ -26,16 +27,6 @@ const (
 	markReopensAt Mark = "reopens-at"
 	// markFollowsUncheckedEnd is the Record.UncheckedEnd that the grant has taken.
 	markFollowsUncheckedEnd Mark = "follows-unchecked-end"
-)
-
-// The audit actions of a timed block.
-const (
-	// ActionReopenScheduled says that the time has begun for a lease.
-	ActionReopenScheduled = "reopen-scheduled"
-	// ActionReopenCancelled says that a timed block has come to need an operator.
-	ActionReopenCancelled = "reopen-cancelled"
-	// ActionReportedLate says that a lost runner has reported unknown outcomes after its scope had reopened.
-	ActionReportedLate = "reported-late"
 )
 
 // TimedBlock is a block that ends by itself.
@@ -122,7 +113,7 @@ func ReopenAfterTime(f Facts, p Policy, c Case, watched string, waited time.Dura
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope has no block whose time is over"}
 	}
 	why := fmt.Sprintf("the time of reopen_after, %s, has passed, and nobody has checked the provider", p.ReopenAfter)
-	opened := f.openScope(c, Authority, "scope-reopened", why)
+	opened := f.openScope(c, Authority, auditaction.ScopeReopened, why)
 	opened.Scope.UncheckedEnd = fmt.Sprintf("%s was reopened without a check, %s after an unclean end: %s",
 		c.Scope.Scope, block.After, c.Scope.Reason)
 	for _, e := range c.Evidence {
@@ -168,7 +159,7 @@ func (f Facts) scheduleReopen(p Policy, l *Lease, q Quiescence) []Audit {
 func (f Facts) beginTime(l *Lease, d time.Duration, why string) []Audit {
 	l.setTimeMark(markReopensAt, f.Stamp().Add(d))
 	reason := fmt.Sprintf("%s, so the lease blocks the scope for %s (reopen_after)", why, d)
-	return []Audit{f.newAuditLine(Authority, ActionReopenScheduled, *l, reason)}
+	return []Audit{f.newAuditLine(Authority, auditaction.ReopenScheduled, *l, reason)}
 }
 
 // cancelTime leaves the block by l to a check. It returns the audit line, if the time had begun.
@@ -177,7 +168,7 @@ func (f Facts) cancelTime(l *Lease, why string) []Audit {
 		return nil
 	}
 	l.clearTime()
-	return []Audit{f.newAuditLine(Authority, ActionReopenCancelled, *l, "it no longer reopens by itself: "+why)}
+	return []Audit{f.newAuditLine(Authority, auditaction.ReopenCancelled, *l, "it no longer reopens by itself: "+why)}
 }
 
 func (l *Lease) clearTime() { l.Marks = l.Marks.without(markReopensAt, markLostRunner) }

@@ -306,6 +306,3 @@ func (c *Core) MaintainRestrictions(ctx context.Context) error {
 	_, unrecalled := c.recallDelegations(ctx, "*", "restrictions were restored after a data loss")
 	return errors.Join(err, unrecalled, c.cfg.Store.Rouse(ctx))
 }
-
-// ActionWriteRejected is the audit line for the first stale write of a lease.
-const ActionWriteRejected = "write-rejected"

@@ -9,17 +9,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
-	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -177,7 +176,7 @@ func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
 		if isRedundantLine(a, decided) {
 			continue
 		}
-		if seen, ok := decided[auditStepOf(a, "reconcile-claimed")]; ok && a.Action == "scope-reopened" {
+		if seen, ok := decided[auditStepOf(a, auditaction.ReconcileClaimed)]; ok && a.Action == auditaction.ScopeReopened {
 			a.Reason = seen // without the reason for which the scope was closed
 		}
 		if n := len(rows) - 1; n >= 0 && rows[n].isContinuedBy(a) {
@@ -186,7 +185,7 @@ func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
 		}
 		a.Reason = reasonWithoutActor(a)
 		row := auditRow{Audit: a, Verb: cmp.Or(actionPhrase(a.Action), a.Action)}
-		if strings.HasPrefix(a.Action, "idempotency-") {
+		if strings.HasPrefix(a.Action, auditaction.IdempotencyPrefix) {
 			row.Key = a.Scope
 		} else if a.Scope != "" {
 			row.Scopes = []string{a.Scope}
@@ -206,11 +205,13 @@ func reasonWithoutActor(a lease.Audit) string {
 
 // isReopeningOnNode reports whether a decision is a reopening that no operator has signed in for.
 func (row auditRow) isReopeningOnNode() bool {
-	return row.Action == "scope-reopened" && !strings.HasPrefix(row.Actor, store.PersonPrefix)
+	return row.Action == auditaction.ScopeReopened && !strings.HasPrefix(row.Actor, store.PersonPrefix)
 }
 
 func (row auditRow) isContinuedBy(a lease.Audit) bool {
-	return a.Action == "scope-reopened" && row.Action == a.Action && row.Actor == a.Actor && row.Reason == a.Reason && row.At.Sub(a.At) < maxDecisionGap
+	areReopenings := a.Action == auditaction.ScopeReopened && row.Action == a.Action
+	isSameDecision := row.Actor == a.Actor && row.Reason == a.Reason && row.At.Sub(a.At) < maxDecisionGap
+	return areReopenings && isSameDecision
 }
 
 // auditStep is one action of one transaction on one scope.
@@ -237,8 +238,9 @@ func isRedundantLine(a lease.Audit, decided map[auditStep]string) bool {
 	if !strings.HasPrefix(a.Actor, store.PersonPrefix) {
 		return false
 	}
-	_, reopened := decided[auditStepOf(a, "scope-reopened")]
-	return strings.HasPrefix(a.Action, "lease-") || a.Action == "session-revoked" || a.Action == "reconcile-claimed" && reopened
+	_, reopened := decided[auditStepOf(a, auditaction.ScopeReopened)]
+	isClaimOfReopening := a.Action == auditaction.ReconcileClaimed && reopened
+	return strings.HasPrefix(a.Action, auditaction.LeasePrefix) || a.Action == auditaction.SessionRevoked || isClaimOfReopening
 }
 
 const (
@@ -256,41 +258,66 @@ func allAuditTopics() []auditTopic {
 	return []auditTopic{
 		{forceReleaseTopic, [][2]string{
 			{string(lease.ForceReleased), "force-released"}, {string(lease.ForcedUnreconciled), "force-released, without a check,"},
-			{"reopen-unreconciled", "opened, without a check,"}, {lease.ForceRequested, "asked for a force release of"},
-			{lease.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
+			{auditaction.ReopenUnreconciled, "opened, without a check,"},
+			{auditaction.ForceRequested, "asked for a force release of"},
+			{auditaction.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
 		}},
-		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a write in"}, {"idempotency-resolved", "set the outcome of"}}},
+		{"outcome set", [][2]string{
+			{auditaction.EffectResolved, "set the outcome of a write in"},
+			{auditaction.IdempotencyResolved, "set the outcome of"},
+		}},
 		{"blocked", [][2]string{
-			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
-			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},
-			{lease.ActionReopenScheduled, "began the time until the reopening of"}, {lease.ActionReopenCancelled, "reported that only a check can reopen"},
-			{lease.ActionReportedLate, "reported an unknown outcome after the reopening of"},
+			{auditaction.ScopeBlockedByLease, "blocked, after an unclean end,"},
+			{auditaction.ScopeBlocked, "blocked, for a lost grant,"},
+			{auditaction.HistoryCut, "blocked, after a data loss,"},
+			{auditaction.ScopeQuarantined, "quarantined"},
+			{auditaction.ReopenScheduled, "began the time until the reopening of"},
+			{auditaction.ReopenCancelled, "reported that only a check can reopen"},
+			{auditaction.ReportedLate, "reported an unknown outcome after the reopening of"},
 		}},
 		{"resets", [][2]string{
-			{lease.ActionResetDue, "closed, until its reset,"}, {lease.ActionResetFailed, "failed to reset, and will retry,"},
-			{webhook.ActionResetAwaited, "left to its reset hook"}, {lease.ActionResetOverdue, "reported the overdue reset of"},
-			{"scope-cleaned", "reset"},
+			{auditaction.ResetDue, "closed, until its reset,"},
+			{auditaction.ResetFailed, "failed to reset, and will retry,"},
+			{auditaction.ResetAwaited, "left to its reset hook"},
+			{auditaction.ResetOverdue, "reported the overdue reset of"},
+			{auditaction.ScopeCleaned, "reset"},
 		}},
 		{"data loss", [][2]string{
-			{restriction.ActionRestored, "restored a restriction of"}, {restriction.ActionLifted, "lifted again a restriction of"},
-			{"quarantine-lifted", "lifted again the quarantine of"},
+			{auditaction.RestrictionRestored, "restored a restriction of"},
+			{auditaction.RestrictionLifted, "lifted again a restriction of"},
+			{auditaction.QuarantineLifted, "lifted again the quarantine of"},
 		}},
-		{"reopened", [][2]string{{"scope-reopened", "reopened"}, {"reconcile-claimed", "began to reconcile"}}},
+		{"reopened", [][2]string{
+			{auditaction.ScopeReopened, "reopened"},
+			{auditaction.ReconcileClaimed, "began to reconcile"},
+		}},
 		{"freeze and override", [][2]string{
-			{"freeze-made", "froze"}, {"freeze-prolonged", "extended the freeze of"}, {"freeze-released", "lifted the freeze of"},
-			{store.FreezeOverridden, "overrode the freeze of"}, {"drain-made", "drained"}, {"drain-released", "lifted the drain of"},
+			{auditaction.ReservationMade(reservation.Freeze), "froze"},
+			{auditaction.ReservationProlonged(reservation.Freeze), "extended the freeze of"},
+			{auditaction.ReservationReleased(reservation.Freeze), "lifted the freeze of"},
+			{auditaction.FreezeOverridden, "overrode the freeze of"},
+			{auditaction.ReservationMade(reservation.Drain), "drained"},
+			{auditaction.ReservationReleased(reservation.Drain), "lifted the drain of"},
 		}},
 		{"reservations and queues", [][2]string{
-			{"units-made", "reserved"}, {"units-prolonged", "extended the reservation of"}, {"units-released", "cancelled the reservation of"},
-			{"priority-changed", "changed a priority in"}, {"ordinal-lowered", "lowered the ordinal of"},
-			{"ordinal-passed", "rolled back past a higher ordinal of"}, {"ordinal-recorded", "reported a successful ordinal of"},
-			{"ordinal-not-recorded", "could not record a successful ordinal of"},
+			{auditaction.ReservationMade(reservation.Units), "reserved"},
+			{auditaction.ReservationProlonged(reservation.Units), "extended the reservation of"},
+			{auditaction.ReservationReleased(reservation.Units), "cancelled the reservation of"},
+			{auditaction.PriorityChanged, "changed a priority in"},
+			{auditaction.OrdinalLowered, "lowered the ordinal of"},
+			{auditaction.OrdinalPassed, "rolled back past a higher ordinal of"},
+			{auditaction.OrdinalRecorded, "reported a successful ordinal of"},
+			{auditaction.OrdinalNotRecorded, "could not record a successful ordinal of"},
 		}},
 		{nodesTopic, [][2]string{
-			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
-			{"node-enrolled", "enrolled the node"}, {"join-token-made", "made a join token"}, {"join-token-revoked", "revoked a join token"},
+			{auditaction.NodeChanged(store.NodeRevoked), "revoked the node"},
+			{auditaction.NodeChanged(store.NodeRemoved), "removed the node"},
+			{auditaction.NodeChanged(store.NodeAdmitted), "restored the node"},
+			{auditaction.NodeEnrolled, "enrolled the node"},
+			{auditaction.JoinTokenMade, "made a join token"},
+			{auditaction.JoinTokenRevoked, "revoked a join token"},
 		}},
-		{"rejected writes", [][2]string{{coordinator.ActionWriteRejected, "rejected a stale write to"}}},
+		{"rejected writes", [][2]string{{auditaction.WriteRejected, "rejected a stale write to"}}},
 		{"sites and domains", siteActionPhrases()},
 	}
 }

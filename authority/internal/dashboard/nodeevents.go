@@ -4,9 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
@@ -39,7 +38,7 @@ func (d *Dashboard) showNodePage(r *request) (view, error) {
 
 // listNodeEventActions leaves out the ordinary ends of leases, which the table of jobs has.
 func listNodeEventActions() []string {
-	failures := []string{lease.ActionBlockedByLease, lease.ActionResetFailed, coordinator.ActionWriteRejected}
+	failures := []string{auditaction.ScopeBlockedByLease, auditaction.ResetFailed, auditaction.WriteRejected}
 	return slices.Concat(failures, actionsOfTopic(forceReleaseTopic), actionsOfTopic(nodesTopic))
 }
 

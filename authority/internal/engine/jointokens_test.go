@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 )
 
 func (c *cluster) createJoinToken(secret string, uses int) store.JoinToken {
@@ -91,7 +91,7 @@ func TestJoinToken_IsMergedAfterARestoreByAReplicaThatHasOnlyReadIt(t *testing.T
 
 	c.maintainRestrictions(second)
 	c.requireUsesLeft(0, 5)
-	lines, err := c.reader.FindAudit(t.Context(), store.AuditFilter{Actions: []string{restriction.ActionRestored}}, nil, 10)
+	lines, err := c.reader.FindAudit(t.Context(), store.AuditFilter{Actions: []string{auditaction.RestrictionRestored}}, nil, 10)
 	require.NoError(t, err)
 	require.Len(t, lines, 2)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -110,7 +111,7 @@ func (k *Restrictions) replayRemoval(ctx context.Context, d recovery.NodeDecisio
 	}
 	removedAt := moment.Format(d.At.UTC())
 	reason := fmt.Sprintf("the node was removed by %s on %s, so its earlier certificates stay rejected", d.By, removedAt)
-	line := lease.Audit{Actor: lease.Authority, Action: restriction.ActionRestored, Node: d.Name, Reason: reason}
+	line := lease.Audit{Actor: lease.Authority, Action: auditaction.RestrictionRestored, Node: d.Name, Reason: reason}
 	return k.store.PutNodeDecision(ctx, before, after, line)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -165,7 +166,7 @@ func (s *Service) listDomainOrdinals(ctx context.Context, m *domain.Map, p domai
 // addLoweredOrdinals lists the ordinals that an operator has lowered to none, as far as the audit log has that.
 // The other site may still have the mistake from an earlier time.
 func (s *Service) addLoweredOrdinals(ctx context.Context, m *domain.Map, l *Luggage) error {
-	f := store.AuditFilter{By: store.People, Actions: []string{"ordinal-lowered"}, Within: patternToSelection(l.Pattern)}
+	f := store.AuditFilter{By: store.People, Actions: []string{auditaction.OrdinalLowered}, Within: patternToSelection(l.Pattern)}
 	lines, err := s.replica.Store.FindAudit(ctx, f, nil, MaxOrdinals)
 	if err != nil {
 		return fmt.Errorf("list the lowered ordinals of %s: %w", l.Pattern, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -114,7 +115,7 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 			n.AdmitFrom = now
 		}
 		c.nodes.put(n)
-		c.audit.add(lease.Audit{At: now, Actor: ch.By, Action: "node-" + string(ch.To), Node: ch.Name, Reason: ch.Reason})
+		c.audit.add(lease.Audit{At: now, Actor: ch.By, Action: auditaction.NodeChanged(ch.To), Node: ch.Name, Reason: ch.Reason})
 		return nil
 	})
 }

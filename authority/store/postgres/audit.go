@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/listsql"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -32,8 +33,8 @@ func boundTime(_ int, c sqlread.Column[sqlread.AuditRow]) string {
 }
 
 // isDecision is the predicate of the index audit_decisions.
-const isDecision = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + store.FreezeOverridden + `'
-	OR (action = 'scope-reopened' AND strpos(actor, ' on node ') > 0))`
+const isDecision = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + auditaction.FreezeOverridden + `'
+	OR (action = '` + auditaction.ScopeReopened + `' AND strpos(actor, '` + auditaction.ActorOnNode + `') > 0))`
 
 // auditSearch is the condition of a query, with its arguments.
 type auditSearch struct {

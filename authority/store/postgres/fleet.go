@@ -7,6 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -63,7 +64,7 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 // audit line; a second decision finds another state.
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	const line = `INSERT INTO audit (at, actor, action, scope, lease, node, epoch, reason)
-		SELECT clock_timestamp(), $3::text, 'node-' || $2::text, '', '', $1::text, 0, $4::text FROM changed`
+		SELECT clock_timestamp(), $3::text, '` + auditaction.NodePrefix + `' || $2::text, '', '', $1::text, 0, $4::text FROM changed`
 	// Replicas know a decision by its time. While the clock is behind, a fixed step would give a new decision the
 	// time of one that the database has lost.
 	const randomStep = `interval '1 microsecond' + random() * interval '1 second'`

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -20,8 +21,8 @@ const lineColumns = sqlread.AuditColumns + `, seq`
 
 // isDecision is the predicate of the index audit_decisions. SQLite uses a partial index for a query
 // that repeats its predicate (https://www.sqlite.org/partialindex.html).
-const isDecision = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + store.FreezeOverridden + `'
-	OR (action = 'scope-reopened' AND instr(actor, ' on node ') > 0))`
+const isDecision = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + auditaction.FreezeOverridden + `'
+	OR (action = '` + auditaction.ScopeReopened + `' AND instr(actor, '` + auditaction.ActorOnNode + `') > 0))`
 
 // auditSearch is the end of a query from its FROM on, with its arguments.
 type auditSearch struct {

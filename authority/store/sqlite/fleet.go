@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -85,7 +86,7 @@ func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 		if n, err := done.RowsAffected(); err != nil || n == 0 {
 			return fmt.Errorf("%w: node %s is not %q any more", store.ErrConflict, c.Name, c.From)
 		}
-		return s.recordAuditLine(ctx, tx, lease.Audit{Actor: c.By, Action: "node-" + string(c.To), Node: c.Name, Reason: c.Reason})
+		return s.recordAuditLine(ctx, tx, lease.Audit{Actor: c.By, Action: auditaction.NodeChanged(c.To), Node: c.Name, Reason: c.Reason})
 	})
 }
 

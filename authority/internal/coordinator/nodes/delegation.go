@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -64,7 +65,7 @@ func (c *Coordinator) PlanReport(caller Caller, r Request, uses []lease.Use) Pla
 		}
 		began := ulid.MustParse(u.Lease).Timestamp().UTC()
 		lines = append(lines, lease.Audit{
-			Actor: "node " + caller.Node, Action: "delegation-used", Scope: u.Scope.String(), Lease: u.Lease, Node: caller.Node, Epoch: u.Epoch,
+			Actor: "node " + caller.Node, Action: auditaction.DelegationUsed, Scope: u.Scope.String(), Lease: u.Lease, Node: caller.Node, Epoch: u.Epoch,
 			Reason: fmt.Sprintf("by %s at %s for %s", u.Holder, began.Format(time.RFC3339Nano), u.Held.Truncate(time.Millisecond)),
 		})
 	}

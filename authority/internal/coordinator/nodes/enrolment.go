@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -154,7 +155,7 @@ func (c *Coordinator) recordEnrolment(ctx context.Context, a admission) error {
 	if end := a.before.Certificate.ExpiresAt; end.After(c.cfg.Clock.Now()) {
 		detail += "; it has a certificate until " + moment.Format(end.UTC())
 	}
-	err := c.cfg.Store.Record(ctx, lease.Audit{Actor: a.actor, Action: "node-enrolled", Node: a.node.Name, Reason: detail})
+	err := c.cfg.Store.Record(ctx, lease.Audit{Actor: a.actor, Action: auditaction.NodeEnrolled, Node: a.node.Name, Reason: detail})
 	if err != nil {
 		return fmt.Errorf("record enrolment: %w", err)
 	}

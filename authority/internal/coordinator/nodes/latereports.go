@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -50,7 +51,7 @@ func (c *Coordinator) auditLateReport(ctx context.Context, caller Caller, id str
 		}
 		err := c.cfg.Store.Record(ctx, lease.Audit{
 			Actor:  "node " + l.Node,
-			Action: lease.ActionReportedLate,
+			Action: auditaction.ReportedLate,
 			Scope:  l.Scope.String(),
 			Lease:  l.ID,
 			Node:   l.Node,

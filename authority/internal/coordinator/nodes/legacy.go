@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -41,11 +42,11 @@ func (c *Coordinator) isTakenBackInAuditLog(ctx context.Context, rec lease.Recor
 // unless the record has one.
 func (c *Coordinator) findLastLowerings(ctx context.Context, rec lease.Record) ([]store.AuditLine, error) {
 	on := rec.Scope.String()
-	lines, err := c.cfg.Store.FindAudit(ctx, store.AuditFilter{On: &on, Actions: []string{lease.ActionOrdinalLowered}}, nil, 1)
+	lines, err := c.cfg.Store.FindAudit(ctx, store.AuditFilter{On: &on, Actions: []string{auditaction.OrdinalLowered}}, nil, 1)
 	if err != nil || rec.Lowering != (lease.Lowering{}) {
 		return lines, err
 	}
-	moves, err := c.cfg.Store.FindAudit(ctx, store.AuditFilter{On: &on, Actions: []string{lease.ActionOrdinalMoved}}, nil, recentOrdinalMoves)
+	moves, err := c.cfg.Store.FindAudit(ctx, store.AuditFilter{On: &on, Actions: []string{auditaction.OrdinalMoved}}, nil, recentOrdinalMoves)
 	if i := slices.IndexFunc(moves, movesOrdinalDown); i >= 0 {
 		lines = append(lines, moves[i])
 	}

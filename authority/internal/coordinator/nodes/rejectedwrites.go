@@ -7,9 +7,9 @@ import (
 	"math"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -99,7 +99,7 @@ func (r RejectedWrites) markLease(ctx context.Context, db store.LeaseMarks, l le
 
 func (r RejectedWrites) toAuditLine(l lease.Lease) lease.Audit {
 	return lease.Audit{
-		Actor: "node " + l.Node, Action: coordinator.ActionWriteRejected, Scope: l.Scope.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
+		Actor: "node " + l.Node, Action: auditaction.WriteRejected, Scope: l.Scope.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
 		Reason: fmt.Sprintf("%s was not sent: the lease of %s ended at %s (%s)",
 			plaintext.Visible(r.First), l.Holder, moment.Format(l.EndedAt.UTC()), l.EndReason),
 	}

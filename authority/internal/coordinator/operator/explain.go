@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -367,7 +368,7 @@ func (c *Coordinator) addRejections(ctx context.Context, v View, s *Situation) e
 	if marked == 0 {
 		return nil
 	}
-	filter := store.AuditFilter{On: new(s.Record.Scope.String()), Actions: []string{coordinator.ActionWriteRejected}}
+	filter := store.AuditFilter{On: new(s.Record.Scope.String()), Actions: []string{auditaction.WriteRejected}}
 	lines, err := c.cfg.Store.FindAudit(ctx, filter, nil, min(marked, maxShownRejections))
 	for _, line := range lines {
 		s.Rejections = append(s.Rejections, v.Audit(line.Audit))

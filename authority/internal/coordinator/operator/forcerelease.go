@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -167,7 +168,7 @@ func (c *Coordinator) readScopeForceRequests(ctx context.Context, s scope.Scope)
 // readForceRequests reads the audit lines of the requests that may not have lapsed yet.
 func (c *Coordinator) readForceRequests(ctx context.Context, f store.AuditFilter) ([]lease.Audit, error) {
 	f.By, f.Since = store.People, c.StoreNow().Add(-lease.MaxSecondPersonWithin)
-	f.Actions = []string{lease.ForceRequested, lease.ForceUnreconciledRequested}
+	f.Actions = []string{auditaction.ForceRequested, auditaction.ForceUnreconciledRequested}
 	found, err := c.cfg.Store.FindAudit(ctx, f, nil, maxForceRequests)
 	if err != nil {
 		return nil, fmt.Errorf("read requests for a force release: %w", err)

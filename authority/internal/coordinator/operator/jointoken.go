@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -62,7 +63,7 @@ func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Pers
 	if len(nodes) > 0 {
 		detail += ", for the nodes " + strings.Join(nodes, ", ")
 	}
-	return text, t.Fingerprint(), c.auditJoinToken(ctx, p, "join-token-made", detail)
+	return text, t.Fingerprint(), c.auditJoinToken(ctx, p, auditaction.JoinTokenMade, detail)
 }
 
 func (c *Coordinator) auditJoinToken(ctx context.Context, p access.Person, action, detail string) error {
@@ -99,13 +100,10 @@ func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fing
 		if err := c.cfg.Engine.Restrictions().RevokeJoinToken(ctx, t); err != nil {
 			return err
 		}
-		return c.auditJoinToken(ctx, p, tokenRevoked, "token "+fingerprint)
+		return c.auditJoinToken(ctx, p, auditaction.JoinTokenRevoked, "token "+fingerprint)
 	}
 	return c.checkTokenRevokedBefore(ctx, p, fingerprint)
 }
-
-// tokenRevoked is the action of a revocation in the audit log.
-const tokenRevoked = "join-token-revoked"
 
 // maxRetriedRevocations is how many of an operator's latest revocations can be retried.
 const maxRetriedRevocations = 100
@@ -113,7 +111,7 @@ const maxRetriedRevocations = 100
 // checkTokenRevokedBefore lets the retry of a revocation succeed. Only the audit log knows the token
 // by then, and only the operator who has revoked it may learn that it existed.
 func (c *Coordinator) checkTokenRevokedBefore(ctx context.Context, p access.Person, fingerprint string) error {
-	own := store.AuditFilter{On: new(""), Actor: p.Principal(), Actions: []string{tokenRevoked}}
+	own := store.AuditFilter{On: new(""), Actor: p.Principal(), Actions: []string{auditaction.JoinTokenRevoked}}
 	lines, err := c.cfg.Store.FindAudit(ctx, own, nil, maxRetriedRevocations)
 	if err != nil || slices.ContainsFunc(lines, func(l store.AuditLine) bool { return l.Reason == "token "+fingerprint }) {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -114,7 +115,7 @@ func (c *Coordinator) findFirstRejection(ctx context.Context, v View, l lease.Le
 	}
 	filter := store.AuditFilter{
 		Since: l.EndedAt, Until: l.EndedAt.Add(rejectionWindow),
-		Actions: []string{coordinator.ActionWriteRejected}, Within: [][]string{{l.Scope.String()}},
+		Actions: []string{auditaction.WriteRejected}, Within: [][]string{{l.Scope.String()}},
 	}
 	lines, err := c.cfg.Store.FindAudit(ctx, filter, nil, maxRejectionLines)
 	if err != nil {

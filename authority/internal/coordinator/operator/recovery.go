@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -131,7 +132,7 @@ func (c *Coordinator) EndRecovery(ctx context.Context, p access.Person, r Reopen
 		return err
 	}
 	c.cfg.Log.Warn("decided by an operator", zap.String("action", "end-recovery"), zap.String("actor", p.Principal()), zap.String("reason", seen))
-	if err := c.cfg.Store.Record(ctx, lease.Audit{Actor: p.Principal(), Action: "recovery-ended", Reason: seen}); err != nil {
+	if err := c.cfg.Store.Record(ctx, lease.Audit{Actor: p.Principal(), Action: auditaction.RecoveryEnded, Reason: seen}); err != nil {
 		return fmt.Errorf("the recovery has ended, but its line is missing from the audit log: %w", err)
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -191,7 +191,7 @@ func (c Check) auditOverride(f lease.Facts, j jobScope, l lease.Lease) []lease.A
 	return []lease.Audit{{
 		At:     f.Stamp(),
 		Actor:  l.Holder.String(),
-		Action: store.FreezeOverridden,
+		Action: auditaction.FreezeOverridden,
 		Scope:  l.Scope.String(),
 		Lease:  l.ID,
 		Node:   l.Node,

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -75,7 +76,7 @@ func EventsOf(cmds []Command, loaded store.Loaded, changes store.Changes, out Ou
 func isClosedOnlyForReset(r lease.Record, changes store.Changes) bool {
 	name := r.Scope.String()
 	isDue := slices.ContainsFunc(changes.Audit, func(line lease.Audit) bool {
-		return line.Action == lease.ActionResetDue && line.Scope == name
+		return line.Action == auditaction.ResetDue && line.Scope == name
 	})
 	if !isDue || r.State != lease.Blocked {
 		return false
@@ -128,10 +129,6 @@ func closedAndReopenedScopes(loaded store.Loaded, written []lease.Record) (close
 	return closed, reopened
 }
 
-// ordinalNotRecorded is the reason of a response, and the action in the audit log, for a killed command that
-// was resolved as succeeded without its ordinal.
-const ordinalNotRecorded = "ordinal-not-recorded"
-
 // reportUnrecordedOrdinals tells the caller and the audit log of each success in a resolution whose ordinal
 // the scope may lack afterwards (FC-38). c is the case before ch.
 func reportUnrecordedOrdinals(c lease.Case, ch lease.Change, a lease.Answer) (lease.Change, lease.Answer) {
@@ -149,10 +146,10 @@ func reportUnrecordedOrdinals(c lease.Case, ch lease.Change, a lease.Answer) (le
 			continue
 		}
 		ch.Audit = append(ch.Audit, lease.Audit{
-			At: e.Observation.At, Actor: e.Observation.By, Action: ordinalNotRecorded, Scope: c.Scope.Scope.String(),
+			At: e.Observation.At, Actor: e.Observation.By, Action: auditaction.OrdinalNotRecorded, Scope: c.Scope.Scope.String(),
 			Lease: e.Effect.Lease, Node: e.Node, Epoch: e.Effect.Epoch, Reason: why,
 		})
-		a.Reason = ordinalNotRecorded
+		a.Reason = auditaction.OrdinalNotRecorded // the response has the same word as the audit log
 		a.Detail += "; " + why + ". An older build can still run. To prevent that, run `true` on the scope with that --ordinal"
 	}
 	return ch, a

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -383,9 +384,6 @@ func (s *txState) recordPassedSet(w waitqueue.Waiter) {
 // VerbPrioritize is an operator's decision about the order of a queue.
 const VerbPrioritize Verb = "prioritize"
 
-// ActionPriorityChanged is the action of its lines in the audit log.
-const ActionPriorityChanged = "priority-changed"
-
 // NewPriority is an operator's decision to give a waiting request another priority.
 type NewPriority struct {
 	Request  string
@@ -432,7 +430,7 @@ func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 	change := fmt.Sprintf("request %s of %s from priority %d to %d", w.ID, w.Holder, w.Priority, r.Priority)
 	for _, a := range w.Asks {
 		s.audit = append(s.audit, lease.Audit{
-			At: f.Stamp(), Actor: r.Actor, Action: ActionPriorityChanged, Scope: a.Scope.String(), Node: w.Node,
+			At: f.Stamp(), Actor: r.Actor, Action: auditaction.PriorityChanged, Scope: a.Scope.String(), Node: w.Node,
 			Epoch: s.scopeRecord(a.Scope).Epoch, Reason: change + ": " + r.Reason,
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -16,9 +17,6 @@ import (
 
 // ErrGap says that somebody has seen a commit that neither the database nor any log has.
 var ErrGap = errors.New("a commit that had no response is lost")
-
-// ActionRecovered is the action in the audit log for a failover that was recovered.
-const ActionRecovered = "failover-recovered"
 
 // Replay is the transaction that writes what the replicas have checked in. It runs once for a generation.
 type Replay struct {
@@ -115,7 +113,7 @@ func (p *Replay) Decide(l store.Loaded) (store.Changes, error) {
 		s.applyEvidence(lost.Effects)
 	}
 	s.audit = append(s.audit, lease.Audit{
-		At: lease.Facts{Now: l.Now}.Stamp(), Actor: lease.Authority, Action: ActionRecovered,
+		At: lease.Facts{Now: l.Now}.Stamp(), Actor: lease.Authority, Action: auditaction.FailoverRecovered,
 		Reason: fmt.Sprintf("from timeline %s to %s; replicas that checked in: %d; lost transactions that were written again: %d",
 			p.roster.Registered.Timeline, p.roster.Identity.Timeline, len(p.lost), commits),
 	})

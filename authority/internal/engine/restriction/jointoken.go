@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -39,7 +40,7 @@ func (t JoinToken) NewAuditLine() lease.Audit {
 		state = "was revoked"
 	}
 	reason := fmt.Sprintf("join token %s %s", store.JoinToken{Hash: t.Hash}.Fingerprint(), state)
-	return lease.Audit{Actor: lease.Authority, Action: ActionRestored, Reason: reason}
+	return lease.Audit{Actor: lease.Authority, Action: auditaction.RestrictionRestored, Reason: reason}
 }
 
 func newJoinTokenKey(hash [32]byte) key { return key{kind: OfJoinToken, name: string(hash[:])} }

@@ -4,28 +4,23 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// The actions in the audit log. A quarantine has actions of its own, by which a merge finds it again.
-const (
-	ActionRestored         = "restriction-restored"
-	ActionLifted           = "restriction-lifted"
-	ActionQuarantined      = "scope-quarantined" // package lease writes it too
-	actionQuarantineLifted = "quarantine-lifted"
-)
-
 // QuarantineActions returns the actions of the lines which show that a database has had a quarantine.
-func QuarantineActions() []string { return []string{ActionQuarantined, actionQuarantineLifted} }
+func QuarantineActions() []string {
+	return []string{auditaction.ScopeQuarantined, auditaction.QuarantineLifted}
+}
 
 func chooseAction(isInForce bool) string {
 	if isInForce {
-		return ActionRestored
+		return auditaction.RestrictionRestored
 	}
-	return ActionLifted
+	return auditaction.RestrictionLifted
 }
 
 // Merger applies facts to one scope, to freezes or to a session. The case needs its evidence.
@@ -112,8 +107,8 @@ func (m Merger) mergeQuarantine(q Quarantine, lastLine *epoch.Epoch) lease.Chang
 	rec = m.raiseEpoch(q.Epoch)
 	rec.State, rec.Reason = lease.Quarantined, q.Reason
 	lines := slices.Concat(
-		m.newAuditLines(ActionRestored, q.Epoch, "the quarantine"),
-		m.newAuditLines(ActionQuarantined, q.Epoch, q.Reason),
+		m.newAuditLines(auditaction.RestrictionRestored, q.Epoch, "the quarantine"),
+		m.newAuditLines(auditaction.ScopeQuarantined, q.Epoch, q.Reason),
 	)
 	return lease.Change{Scope: &rec, Audit: lines}
 }
@@ -122,7 +117,7 @@ func (m Merger) mergeQuarantine(q Quarantine, lastLine *epoch.Epoch) lease.Chang
 func (m Merger) liftQuarantine(q Quarantine, isRecorded bool) lease.Change {
 	const reason = "its quarantine was lifted before the database lost data"
 	rec := m.Case.Scope
-	lines := m.newAuditLines(actionQuarantineLifted, q.Epoch, reason)
+	lines := m.newAuditLines(auditaction.QuarantineLifted, q.Epoch, reason)
 	switch {
 	case rec.State == lease.Quarantined && rec.Epoch <= q.Epoch:
 		rec.State, rec.Reason = lease.Blocked, reason

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -73,6 +74,6 @@ func (m Merger) mergeSession(s Session) lease.Change {
 		return lease.Change{Sessions: []lease.Session{row}}
 	}
 	reason := fmt.Sprintf("the database had lost session %s, so the authority waits for the report of this node", s.ID)
-	line := lease.Audit{At: m.Facts.Stamp(), Actor: lease.Authority, Action: ActionRestored, Node: s.Node, Reason: reason}
+	line := lease.Audit{At: m.Facts.Stamp(), Actor: lease.Authority, Action: auditaction.RestrictionRestored, Node: s.Node, Reason: reason}
 	return lease.Change{Sessions: []lease.Session{row}, Audit: []lease.Audit{line}}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -124,9 +125,9 @@ func (l *Log) recordTailLoss(ctx context.Context, seen, head store.AuditLink) er
 	if err := l.cfg.Engine.Renew(ctx); err != nil {
 		return err
 	}
-	action, level := chain.ActionTailRemoved, zap.ErrorLevel
+	action, level := auditaction.TailRemoved, zap.ErrorLevel
 	if l.cfg.Engine.History().Generation > l.generation {
-		action, level = chain.ActionTailLost, zap.WarnLevel
+		action, level = auditaction.TailLost, zap.WarnLevel
 	}
 	reason := fmt.Sprintf("link %s, which covered the lines up to %d, is gone; the chain now ends with link %d and line %d",
 		chain.HeadOf(seen), seen.Through, head.Number, head.Through)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 )
 
 type metrics struct {
@@ -40,7 +41,7 @@ func newMetrics(reg prometheus.Registerer, head func() store.AuditLink) *metrics
 		problems:   gauge("forgeyard_audit_problems", "Places at which the audit log differed from its chain in the last verification."),
 		verifiedAt: gauge("forgeyard_audit_verified_timestamp_seconds", "Time of the last verification of the audit log."),
 		tails: counters("forgeyard_audit_tails_total", "Times that the last links of the audit chain were gone, by the action of the line that records it.",
-			"action", chain.ActionTailLost, chain.ActionTailRemoved),
+			"action", auditaction.TailLost, auditaction.TailRemoved),
 		failures: counters("forgeyard_audit_chain_failures_total", "Rounds of work on the audit chain that failed.", "work", "extend", "verify", "prune"),
 	}
 }

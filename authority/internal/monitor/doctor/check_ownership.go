@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -230,7 +230,7 @@ func (d *Doctor) readQuarantines(ctx context.Context, f *facts) {
 		if !mayHaveContradictoryRecords(r) {
 			continue
 		}
-		filter := store.AuditFilter{On: new(r.Scope.String()), Actions: []string{restriction.ActionQuarantined}}
+		filter := store.AuditFilter{On: new(r.Scope.String()), Actions: []string{auditaction.ScopeQuarantined}}
 		latest, err := d.core.Store.FindAudit(ctx, filter, nil, 1)
 		if err != nil {
 			return

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
@@ -20,7 +21,7 @@ func checkDataLoss(f *facts) verdict {
 		const lost = "The database lost data at %s. Possibly lost: revocations, uses of join tokens, freezes, drains, blocks, quarantines and ordinals that only a replica knew " +
 			"which has not come back with its files. Reservations and new join tokens from after the copy are lost."
 		v.addFinding(Warning, lost, moment.Format(loss.At.UTC())).
-			setAdvice("Compare what the replicas have restored with what operators decided, and repeat what is missing.", cliPrefix+"audit --action restriction-restored")
+			setAdvice("Compare what the replicas have restored with what operators decided, and repeat what is missing.", cliPrefix+"audit --action "+auditaction.RestrictionRestored)
 	}
 	if err := f.restrictions.MarkerErr; err != nil {
 		v.addFinding(Warning, "Replica %s cannot write its file of restrictions. After its restart, a data loss may lose revocations and freezes.", f.peers[0].Name).withCause(err).

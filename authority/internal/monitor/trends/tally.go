@@ -3,17 +3,17 @@ package trends
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // listBlockActions returns the actions of the audit lines that begin or end a block.
 func listBlockActions() []string {
 	return []string{
-		lease.ActionBlockedByLease, lease.ActionResetFailed, restriction.ActionQuarantined,
-		"scope-reopened", "scope-cleaned", "scope-moved", "reopen-unreconciled",
+		auditaction.ScopeBlockedByLease, auditaction.ResetFailed, auditaction.ScopeQuarantined,
+		auditaction.ScopeReopened, auditaction.ScopeCleaned, auditaction.ScopeMoved, auditaction.ReopenUnreconciled,
 	}
 }
 
@@ -92,9 +92,9 @@ func (t *tally) addBlock(scope string, from, until time.Time) {
 func (t *tally) addAuditLine(line lease.Audit, blockedSince map[string]time.Time) {
 	since, isBlocked := blockedSince[line.Scope]
 	switch line.Action {
-	case lease.ActionBlockedByLease: // the scope was open, whatever the earlier lines say
+	case auditaction.ScopeBlockedByLease: // the scope was open, whatever the earlier lines say
 		blockedSince[line.Scope] = line.At
-	case lease.ActionResetFailed, restriction.ActionQuarantined:
+	case auditaction.ResetFailed, auditaction.ScopeQuarantined:
 		if !isBlocked {
 			blockedSince[line.Scope] = line.At
 		}

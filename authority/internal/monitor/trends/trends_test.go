@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -134,8 +134,8 @@ func TestRead_CountsBlocksAndFailedResets(t *testing.T) {
 	s.addLine(3*day, "person:kim", "scope-reopened")
 	s.addLine(2*day, "node a", "scope-cleaned") // after an ordinary reset
 	s.addLine(50*time.Minute, "node a", lease.ActionResetFailed)
-	s.addLine(40*time.Minute, "node a", restriction.ActionQuarantined)
-	s.addLine(30*time.Minute, lease.Authority, restriction.ActionQuarantined)
+	s.addLine(40*time.Minute, "node a", auditaction.ScopeQuarantined)
+	s.addLine(30*time.Minute, lease.Authority, auditaction.ScopeQuarantined)
 	s.closed = []lease.Record{{Scope: s.ended[0].Scope}}
 	s.sumAll()
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -23,10 +23,7 @@ const (
 	eventApprovalNeeded = "approval-needed"
 )
 
-const (
-	leaseEndPrefix   = "lease-"
-	recentScopeLines = 100
-)
+const recentScopeLines = 100
 
 func allEvents() []string {
 	return []string{eventBlocked, eventReopened, eventQuarantined, eventOverdue, eventForceReleased, eventApprovalNeeded}
@@ -42,22 +39,22 @@ type event struct {
 }
 
 func reopenActions() []string {
-	return []string{"scope-reopened", "scope-cleaned", "reopen-unreconciled"}
+	return []string{auditaction.ScopeReopened, auditaction.ScopeCleaned, auditaction.ReopenUnreconciled}
 }
 
 // classifyLine returns the event that a line can be, or "". The end of a lease is the event blocked
 // only if hasBlockedScope confirms it.
 func classifyLine(line lease.Audit) string {
 	switch line.Action {
-	case "scope-blocked", lease.ActionResetOverdue, lease.ActionReopenCancelled, string(lease.HistoryWasCut), string(domain.TakenOver):
+	case auditaction.ScopeBlocked, auditaction.ResetOverdue, auditaction.ReopenCancelled, auditaction.HistoryCut, string(domain.TakenOver):
 		return eventBlocked
-	case restriction.ActionQuarantined:
+	case auditaction.ScopeQuarantined:
 		return eventQuarantined
-	case actionOverdue:
+	case auditaction.LeaseOverdue:
 		return eventOverdue
 	case string(lease.ForceReleased), string(lease.ForcedUnreconciled):
 		return eventForceReleased
-	case lease.ForceRequested, lease.ForceUnreconciledRequested:
+	case auditaction.ForceRequested, auditaction.ForceUnreconciledRequested:
 		return eventApprovalNeeded
 	}
 	opensDomain := line.Action == string(domain.Opened) && !isLineAboutKeys(line)
@@ -65,7 +62,7 @@ func classifyLine(line lease.Audit) string {
 		return eventReopened
 	}
 	// Nearly all lines are clean releases, and these must cost no query.
-	why, ofLease := strings.CutPrefix(line.Action, leaseEndPrefix)
+	why, ofLease := strings.CutPrefix(line.Action, auditaction.LeasePrefix)
 	isCleanRelease := line.Reason == "" && (why == string(lease.Released) || why == string(lease.HandedOff))
 	if ofLease && !isCleanRelease {
 		return eventBlocked
@@ -114,11 +111,11 @@ func (s *Sender) concernsOperator(ctx context.Context, ev *event) (bool, error) 
 
 // isFailingReset reports whether a reset is overdue because its hook has failed too often. Only that line names a lease.
 func (ev *event) isFailingReset() bool {
-	return ev.line.Action == lease.ActionResetOverdue && ev.line.Lease != ""
+	return ev.line.Action == auditaction.ResetOverdue && ev.line.Lease != ""
 }
 
 func (ev *event) isLeaseEnd() bool {
-	return ev.kind == eventBlocked && strings.HasPrefix(ev.line.Action, leaseEndPrefix)
+	return ev.kind == eventBlocked && strings.HasPrefix(ev.line.Action, auditaction.LeasePrefix)
 }
 
 // readLease returns the lease with the epoch of an event, or the zero lease.
@@ -138,14 +135,14 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	end := ev.line
 	blocks := store.AuditFilter{
-		Actions: []string{lease.ActionBlockedByLease, lease.ActionResetDue, lease.ActionResetFailed}, Since: end.At, Until: end.At.Add(time.Microsecond),
+		Actions: []string{auditaction.ScopeBlockedByLease, auditaction.ResetDue, auditaction.ResetFailed}, Since: end.At, Until: end.At.Add(time.Microsecond),
 	}
 	later, err := s.readLaterLines(ctx, end, blocks)
 	if err != nil {
 		return false, err
 	}
 	isBlock := func(line store.AuditLine) bool {
-		return line.Action == lease.ActionBlockedByLease && line.Lease == end.Lease
+		return line.Action == auditaction.ScopeBlockedByLease && line.Lease == end.Lease
 	}
 	at := slices.IndexFunc(later, isBlock)
 	if at < 0 {

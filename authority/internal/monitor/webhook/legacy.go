@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -24,7 +25,7 @@ func (s *Sender) hasBlockedScopeWithoutLine(ctx context.Context, ev *event) (boo
 	if err != nil {
 		return false, err
 	}
-	isItsEnd := ev.line.Action == leaseEndPrefix+string(l.EndReason) && ev.line.At.Equal(l.EndedAt.Truncate(time.Microsecond))
+	isItsEnd := ev.line.Action == auditaction.LeaseEnded(l.EndReason) && ev.line.At.Equal(l.EndedAt.Truncate(time.Microsecond))
 	if !isItsEnd || l.IsKeep() {
 		return false, nil
 	}

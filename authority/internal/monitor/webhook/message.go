@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -77,7 +78,7 @@ func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) 
 		return m, nil
 	}
 	if ev.isLeaseEnd() {
-		m.Cause = strings.TrimSuffix(fmt.Sprintf("the lease ended (%s): %s", strings.TrimPrefix(line.Action, leaseEndPrefix), line.Reason), ": ")
+		m.Cause = strings.TrimSuffix(fmt.Sprintf("the lease ended (%s): %s", strings.TrimPrefix(line.Action, auditaction.LeasePrefix), line.Reason), ": ")
 		m.Cause = cmp.Or(ev.blockReason, m.Cause)
 	}
 	view, err := s.cfg.Core.Scope(ctx, ev.scope)

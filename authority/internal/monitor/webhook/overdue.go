@@ -9,13 +9,12 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 const (
-	actionOverdue = "lease-overdue"
-
 	// overdueClaim names the cursor whose claim admits one scan at a time. No webhook can have this name.
 	overdueClaim = "/overdue"
 	overdueEvery = 15 * time.Second // above storeTimeout, so scans do not overlap
@@ -117,13 +116,13 @@ func (s *Sender) updateWatchedLeases(ctx context.Context, held []lease.Lease) er
 
 // recordOverdueLease writes the line, unless another replica or an earlier process has.
 func (s *Sender) recordOverdueLease(ctx context.Context, l lease.Lease, usual coordinator.Usual, now time.Time) error {
-	filter := store.AuditFilter{On: new(l.Scope.String()), Actions: []string{actionOverdue}, Since: l.AcquiredAt}
+	filter := store.AuditFilter{On: new(l.Scope.String()), Actions: []string{auditaction.LeaseOverdue}, Since: l.AcquiredAt}
 	lines, err := s.core.Store.FindAudit(ctx, filter, nil, maxScannedLeases)
 	if err != nil || slices.ContainsFunc(lines, func(line store.AuditLine) bool { return line.Lease == l.ID }) {
 		return err
 	}
 	return s.core.Store.Record(ctx, lease.Audit{
-		Actor: lease.Authority, Action: actionOverdue, Scope: l.Scope.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
+		Actor: lease.Authority, Action: auditaction.LeaseOverdue, Scope: l.Scope.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
 		Reason: fmt.Sprintf("held for %s; the usual duration is %s", now.Sub(l.AcquiredAt).Round(time.Second), usual.Median.Round(time.Second)),
 	})
 }

@@ -9,17 +9,17 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // A block that a reset hook takes is silent: neither it nor its end is sent. So is a block that is timed from its
 // start. The hooks of a scope change, and replicas know different ones, so the audit log records which blocks
-// were silent. If a timed block comes to need an operator, lease.ActionReopenCancelled is the event blocked.
+// were silent. If a timed block comes to need an operator, the line ReopenCancelled is the event blocked.
 //
-// ActionResetAwaited says that the block by a lease was left to the reset hook, and not sent. If no hook ends
-// that block, lease.ActionResetOverdue follows, which is the event blocked.
-const ActionResetAwaited = "reset-awaited"
+// The line ResetAwaited marks a block that was left to the reset hook, and not sent. If no hook ends
+// that block, the line ResetOverdue follows, which is the event blocked.
 
 // alarmDelay is how long a silent block must need an operator before it is sent. After an outage or a
 // drain a reset is overdue at once, and the nodes need a moment to begin it.
@@ -34,7 +34,7 @@ const firstClosureLines = 16
 
 // isSilentBlock reports whether a line closes a scope only for its reset hook.
 func isSilentBlock(line store.AuditLine) bool {
-	return line.Action == lease.ActionResetDue || line.Action == lease.ActionResetFailed
+	return line.Action == auditaction.ResetDue || line.Action == auditaction.ResetFailed
 }
 
 // keepSilent reports whether the block by the end of a lease is silent. If a reset hook takes the scope, it
@@ -52,7 +52,7 @@ func (s *Sender) keepSilent(ctx context.Context, ev *event) (bool, error) {
 		return false, err
 	}
 	return true, s.core.Store.Record(ctx, lease.Audit{
-		Actor: lease.Authority, Action: ActionResetAwaited, Scope: end.Scope, Lease: end.Lease, Node: end.Node, Epoch: end.Epoch,
+		Actor: lease.Authority, Action: auditaction.ResetAwaited, Scope: end.Scope, Lease: end.Lease, Node: end.Node, Epoch: end.Epoch,
 		Reason: "a node has a reset hook for it, so no webhook is sent",
 	})
 }
@@ -60,11 +60,11 @@ func (s *Sender) keepSilent(ctx context.Context, ev *event) (bool, error) {
 // wasKeptSilent takes a line of the transaction that has ended a lease. It reports whether that lease was left
 // to a hook, or its time began at once. A time that a later report begins does not count: its block was sent.
 func (s *Sender) wasKeptSilent(ctx context.Context, of store.AuditLine) (bool, error) {
-	actions := []string{ActionResetAwaited, lease.ActionReopenScheduled}
+	actions := []string{auditaction.ResetAwaited, auditaction.ReopenScheduled}
 	later, err := s.readLaterLines(ctx, of, store.AuditFilter{Actions: actions, Since: of.At})
 	return slices.ContainsFunc(later, func(line store.AuditLine) bool {
-		isTimedAtOnce := line.Action == lease.ActionReopenScheduled && line.At.Equal(of.At)
-		return line.Lease == of.Lease && (line.Action == ActionResetAwaited || isTimedAtOnce)
+		isTimedAtOnce := line.Action == auditaction.ReopenScheduled && line.At.Equal(of.At)
+		return line.Lease == of.Lease && (line.Action == auditaction.ResetAwaited || isTimedAtOnce)
 	}), err
 }
 
@@ -84,11 +84,11 @@ func (s *Sender) isClosedSilently(ctx context.Context, sc scope.Scope, before *s
 			return isSilent, nil
 		case ev.kind == eventQuarantined, ev.kind == eventBlocked && !ev.isLeaseEnd():
 			return false, nil
-		case line.Action == lease.ActionBlockedByLease:
+		case line.Action == auditaction.ScopeBlockedByLease:
 			return s.wasKeptSilent(ctx, line)
-		case line.Action == lease.ActionResetDue:
+		case line.Action == auditaction.ResetDue:
 			return true, nil
-		case line.Action == lease.ActionResetFailed: // an earlier line may have closed the scope
+		case line.Action == auditaction.ResetFailed: // an earlier line may have closed the scope
 			isSilent = true
 		}
 	}
@@ -178,11 +178,11 @@ func (s *Sender) recordStuckBlock(ctx context.Context, c operator.Closure, now t
 		return err == nil && isFinal, err
 	}
 	line := lease.Audit{
-		Actor: lease.Authority, Action: lease.ActionResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
+		Actor: lease.Authority, Action: auditaction.ResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
 		Reason: fmt.Sprintf("no reset hook has opened it for %s: %s", now.Sub(c.Since).Round(time.Second), c.Record.Reason),
 	}
 	if c.Cause != operator.CauseReset {
-		line.Action = lease.ActionReopenCancelled
+		line.Action = auditaction.ReopenCancelled
 		line.Reason = "it no longer reopens by itself: " + c.Record.Reason
 	}
 	err = s.core.Store.Record(ctx, line)

@@ -7,13 +7,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/moment"
-)
-
-// The actions of the lines that a replica writes when links are gone that it has seen.
-const (
-	ActionTailRemoved = "audit-tail-removed" // the database shows no restore: a problem
-	ActionTailLost    = "audit-tail-lost"    // with a restore or a failover
 )
 
 // MaxProblems is how many problems a report names. It counts all.
@@ -171,9 +166,9 @@ func (w *Walk) countIntactLine(line store.AuditLine, head header) {
 		w.Late, w.LateAt = w.Late+1, sealed
 	}
 	switch line.Action {
-	case ActionTailLost:
+	case auditaction.TailLost:
 		w.LostTail = line.Seq
-	case ActionTailRemoved:
+	case auditaction.TailRemoved:
 		w.Report(TailRemoved, line.Seq, "the end of the log was removed before line %d of %s", line.Seq, moment.Format(line.At.UTC()))
 	}
 }

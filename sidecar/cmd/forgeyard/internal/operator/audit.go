@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/forgeyard/concurrency/internal/auditaction"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -204,6 +205,6 @@ func writeVerifyResult(g *show.Grid, v *pb.VerifyAuditResponse) {
 			v.GetLateLines(), show.When(v.GetLateUntil()))
 	}
 	if line := v.GetLostBeforeLine(); line > 0 {
-		g.Line("note: a restore or a failover has lost the lines before line %d; see `forgeyard audit --action audit-tail-lost`", line)
+		g.Line("note: a restore or a failover has lost the lines before line %d; see `forgeyard audit --action %s`", line, auditaction.TailLost)
 	}
 }
