@@ -8,7 +8,6 @@ import (
 
 	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -133,55 +132,4 @@ func (f AuditFilter) Matches(a lease.Audit) bool {
 func isDecision(a lease.Audit) bool {
 	isReopenedOnNode := a.Action == auditaction.ScopeReopened && strings.Contains(a.Actor, auditaction.ActorOnNode)
 	return strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == auditaction.FreezeOverridden || isReopenedOnNode
-}
-
-// Webhooks keeps, for each webhook, a cursor in the audit log. Every store of this module implements
-// it. Without it, an authority rejects a configuration that has webhooks. No method takes a lock
-// that Transact needs, except the one writer of an embedded store.
-type Webhooks interface {
-	// ReadWebhookCursor returns the cursor with this name. It creates a missing one at the end of
-	// the audit log.
-	ReadWebhookCursor(ctx context.Context, name string) (WebhookCursor, error)
-	// SwapWebhookCursor stores c with the next version, and reports whether it did. It stores
-	// nothing unless the stored version is c.Version. It also stores nothing if the cursor moves and
-	// the log has no line with c.Through and c.ThroughAt: a failover has lost that line, and its
-	// number will be used again.
-	SwapWebhookCursor(ctx context.Context, c WebhookCursor) (bool, error)
-}
-
-// WebhookCursor says how far one webhook has read the audit log.
-type WebhookCursor struct {
-	Name    string
-	Version int64
-	Through int64  // the last Seq that needs no more work
-	State   string // a store does not parse it; empty in a new cursor
-
-	ThroughAt time.Time // the time of the line Through (SwapWebhookCursor only)
-	Now       time.Time // the store's clock (ReadWebhookCursor only)
-}
-
-// RefusalsOfNode is how many refusals a store keeps for one scope and one node. A job that polls
-// a busy scope replaces only the records of its own node.
-const RefusalsOfNode = 256
-
-// Refusals is the part of the contract that keeps requests which ended without a grant. No
-// decision depends on them.
-type Refusals interface {
-	// PutRefusals stores the records whose ids are new, and counts those of them that were turned
-	// away. It deletes the oldest records beyond RefusalsOfNode, and keeps their count.
-	PutRefusals(ctx context.Context, records []refusal.Record) error
-	// Refusal returns the record with an id, or nil.
-	Refusal(ctx context.Context, id string) (*refusal.Record, error)
-	// TurnedAway lists the records of a scope that were turned away at or after a time, newest first.
-	TurnedAway(ctx context.Context, s scope.Scope, since time.Time, limit int) ([]refusal.Record, error)
-	// CountTurnedAway counts for each scope the requests that were turned away at or after its time.
-	// Counts are kept for each minute and reason, and one that reaches past that time counts whole.
-	// The result has no entry for a count of 0.
-	CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error)
-	// PruneRefusals deletes records and counts that are older than a time or not among the keep
-	// newest, at most limit of each. It reports whether it has reached that limit.
-	PruneRefusals(ctx context.Context, before time.Time, keep, limit int) (bool, error)
-
-	// Lease returns the lease with an id, also if it has ended, or nil.
-	Lease(ctx context.Context, id string) (*lease.Lease, error)
 }

@@ -170,3 +170,12 @@ func (r *records) hasWaitersFor(s scope.Scope) bool {
 func (r *records) isWaiterDue(h dueClock, w *waitqueue.Waiter) bool {
 	return !w.WaitUntil.After(h.now) || h.isSessionOverdue(r.sessions.rows[w.Session], 0)
 }
+
+func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
+	return runRead(ctx, s, "Lease", func(db *Database) *lease.Lease {
+		if l, ok := db.leases.get(id); ok {
+			return &l
+		}
+		return nil
+	})
+}

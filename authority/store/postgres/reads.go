@@ -100,3 +100,7 @@ func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit,
 	return queryRows(ctx, s.views, sqlread.ScanAudit, `SELECT `+sqlread.AuditColumns+` FROM audit
 		WHERE scope = $1 ORDER BY seq DESC LIMIT $2`, of, limit)
 }
+
+func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
+	return sqlread.FirstOrNil(queryRows(ctx, s.pool, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = $1`, id))
+}

@@ -159,3 +159,7 @@ func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit,
 	return queryRows(ctx, s.read, sqlread.ScanAudit, `SELECT `+sqlread.AuditColumns+` FROM audit
 		WHERE scope = ? ORDER BY seq DESC LIMIT ?`, of, limit)
 }
+
+func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
+	return sqlread.FirstOrNil(queryRows(ctx, s.read, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ?`, id))
+}

@@ -312,3 +312,19 @@ type querier interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
+
+// execWrite runs one statement as a transaction, and returns how many rows it has changed.
+func (s *Store) execWrite(ctx context.Context, query string, args ...any) (int, error) {
+	var n int64
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		done, err := tx.ExecContext(ctx, query, args...)
+		if err == nil {
+			n, err = done.RowsAffected()
+		}
+		return translateError(err)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return int(n), nil
+}
