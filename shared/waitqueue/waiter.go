@@ -26,7 +26,7 @@ type Waiter struct {
 	Holder  lease.Holder  `json:"holder"`
 	Origin  lease.Origin  `json:"origin,omitzero"`
 	Purpose lease.Purpose `json:"purpose"`
-	// Lineage names the operation that it belongs to, over several holders. Empty: none.
+	// Lineage names the operation that the request belongs to, over several holders. It is empty if there is none.
 	Lineage string `json:"lineage,omitempty"`
 	// Asks has at least one scope, and each only once. All are granted in one transaction, or none is.
 	Asks []Ask `json:"asks"`
@@ -37,7 +37,7 @@ type Waiter struct {
 	// Priority is 0 to MaxPriority, and a higher one goes first. An operator can change it. Use Prioritize,
 	// which also moves OrderAt.
 	Priority int `json:"priority,omitempty"`
-	// Ordinal orders the runs of a scope: the request is refused once a higher one has succeeded. 0: none.
+	// Ordinal orders the runs of a scope: the request is refused once a higher one has succeeded. 0 means none.
 	Ordinal uint64 `json:"ordinal,omitempty"`
 	// Supersedable says that a newer request may take its place, in the queue and later as the holder. The
 	// policies of all its scopes allow that, and so does its operation.
@@ -63,7 +63,8 @@ type Waiter struct {
 	// Covered is lease.AcquireRequest.Covered. It is cleared when the request joins a queue, and so is never
 	// stored: the node may be dead when its turn comes, and a live grant would then block the scope.
 	Covered bool `json:"-"`
-	// Options are as the job has sent them, and go to the rules with each Request. Zero: it has sent none.
+	// Options are as the job has sent them, and go to the rules with each Request. They are zero if it has sent
+	// none.
 	Options lease.RequestOptions `json:"options,omitzero"`
 	// Confined says that its job has no network but the sidecar, which the policy of a device can require.
 	Confined bool `json:"confined,omitempty"`
@@ -80,14 +81,14 @@ type Waiter struct {
 	Nested bool `json:"nested,omitempty"`
 	// HeldDevices are the devices that its process held, as its sidecar knows. They count with or without a lineage.
 	HeldDevices []scope.Scope `json:"held_devices,omitempty"`
-	// SessionTTL is the ttl of Session, which the policy of a device must allow. Zero: it is not checked yet.
+	// SessionTTL is the ttl of Session, which the policy of a device must allow. It is zero until that is checked.
 	SessionTTL time.Duration `json:"session_ttl,omitempty"`
 
 	// All times are by the clock of the store.
 
 	// EnqueuedAt is when the authority received this attempt. Enqueue sets it.
 	EnqueuedAt time.Time `json:"enqueued_at"`
-	// AskedAt is when its job first asked, by the wait that the sidecar reports. Zero: it reports none. It
+	// AskedAt is when its job first asked, by the wait that the sidecar reports, or zero if it reports none. It
 	// decides which of two requests without ordinals is older, and gives no position.
 	AskedAt time.Time `json:"asked_at,omitzero"`
 	// PlacedAt is before EnqueuedAt, if the request has a position from its job's earlier wait or from a

@@ -93,63 +93,93 @@ type SessionRecord struct {
 
 // HoldRecord is one hold as it survives a restart of the sidecar.
 type HoldRecord struct {
-	Key       string        `json:"key"` // secret
-	Scope     scope.Scope   `json:"scope"`
-	Holder    lease.Holder  `json:"holder"`
-	Purpose   lease.Purpose `json:"purpose,omitempty"`
-	Lease     string        `json:"lease"`
-	Epoch     epoch.Epoch   `json:"epoch"`
-	Confirm   bool          `json:"confirm,omitempty"`  // of its lease
-	Fence     string        `json:"fence,omitempty"`    // of its lease; empty: a token
-	Slots     string        `json:"slots,omitempty"`    // of its lease
-	Labels    device.Labels `json:"labels,omitempty"`   // of its lease
-	Settling  bool          `json:"settling,omitempty"` // no effect starts any more
-	UID       uint32        `json:"uid"`
-	Binding   Binding       `json:"binding"`
-	CommandID string        `json:"command_id"`
-	Asked     string        `json:"asked,omitempty"` // digest of the request. Data 0.1: it is empty
-	End       string        `json:"end,omitempty"`   // why it has ended, once it has; its release is still owed
-	EndDetail string        `json:"end_detail,omitempty"`
-	Succeeded bool          `json:"succeeded,omitempty"`  // sent with its release
-	HandOnTo  string        `json:"hand_on_to,omitempty"` // sent with its release
-	Keeps     bool          `json:"keeps,omitempty"`      // sent with its release
-	KeepFor   time.Duration `json:"keep_for,omitempty"`   // of its request
+	// Key is the key of the hold, which is a secret.
+	Key     string        `json:"key"`
+	Scope   scope.Scope   `json:"scope"`
+	Holder  lease.Holder  `json:"holder"`
+	Purpose lease.Purpose `json:"purpose,omitempty"`
+	Lease   string        `json:"lease"`
+	Epoch   epoch.Epoch   `json:"epoch"`
+	// Confirm is true if the authority must record each effect of the lease before it is sent.
+	Confirm bool `json:"confirm,omitempty"`
+	// Fence, Slots and Labels are those of the lease's ownership.Grant. An empty Fence means a token.
+	Fence  string        `json:"fence,omitempty"`
+	Slots  string        `json:"slots,omitempty"`
+	Labels device.Labels `json:"labels,omitempty"`
+	// Settling is true if no effect may start any more.
+	Settling  bool    `json:"settling,omitempty"`
+	UID       uint32  `json:"uid"`
+	Binding   Binding `json:"binding"`
+	CommandID string  `json:"command_id"`
+	// Asked is the digest of the request. Data 0.1: it is empty.
+	Asked string `json:"asked,omitempty"`
+	// End says why the hold has ended. It is empty until then. The node still owes the release of such a hold.
+	End       string `json:"end,omitempty"`
+	EndDetail string `json:"end_detail,omitempty"`
+	// Succeeded, HandOnTo and Keeps are sent with the release. They are set together with End.
+	Succeeded bool   `json:"succeeded,omitempty"`
+	HandOnTo  string `json:"hand_on_to,omitempty"`
+	Keeps     bool   `json:"keeps,omitempty"`
+	// KeepFor is the time for which the request has asked to keep the scope after a success.
+	KeepFor time.Duration `json:"keep_for,omitempty"`
 
-	Warning    string `json:"warning,omitempty"`     // of its lease
-	SkipsReset bool   `json:"skips_reset,omitempty"` // of its lease
+	// Warning and SkipsReset are those of the lease's ownership.Grant.
+	Warning    string `json:"warning,omitempty"`
+	SkipsReset bool   `json:"skips_reset,omitempty"`
 
-	Set     string `json:"set,omitempty"`     // the same for all holds of one request
-	Place   int    `json:"place,omitempty"`   // its index in that request; the first stands for all
-	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before
-	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to
-	Family  string `json:"family,omitempty"`  // Data 0.2: it shares a lease by this name; later ones only store it
-	Trace   string `json:"trace,omitempty"`   // of its term
+	// Set is the same for all holds of one request. It is empty if the request has only one.
+	Set string `json:"set,omitempty"`
+	// Place is the index of the hold in its request. The first hold stands for all.
+	Place int `json:"place,omitempty"`
+	// Shares is true if the lease was another hold's before.
+	Shares bool `json:"shares,omitempty"`
+	// Lineage names the operation that the hold belongs to.
+	Lineage string `json:"lineage,omitempty"`
+	// Family is a copy of Lineage. Data 0.2: it shares a lease by this name, and later releases only store it.
+	Family string `json:"family,omitempty"`
+	// Trace is the W3C traceparent of the acquisition.
+	Trace string `json:"trace,omitempty"`
 
-	Enclosing       string       `json:"enclosing,omitempty"`        // secret: the keys of the holds in which it is nested, between spaces
-	Caller          Binding      `json:"caller,omitzero"`            // the process that has asked
-	Ordinal         uint64       `json:"ordinal,omitempty"`          // of its request
-	Link            string       `json:"link,omitempty"`             // the link in the request's Origin
-	Options         LeaseOptions `json:"options,omitzero"`           // of its lease
-	SharerSucceeded bool         `json:"sharer_succeeded,omitempty"` // a hold that has left its lease has succeeded
+	// Enclosing has the secret keys of the holds in which this one is nested, between spaces.
+	Enclosing string `json:"enclosing,omitempty"`
+	// Caller is the process that has asked for the hold.
+	Caller  Binding `json:"caller,omitzero"`
+	Ordinal uint64  `json:"ordinal,omitempty"`
+	// Link is the link in the request's Origin.
+	Link string `json:"link,omitempty"`
+	// Options are those with which the lease was requested.
+	Options LeaseOptions `json:"options,omitzero"`
+	// SharerSucceeded is true if another hold of the lease has succeeded, and has ended before this one.
+	SharerSucceeded bool `json:"sharer_succeeded,omitempty"`
 
-	Job     ownership.Job `json:"job,omitempty"`
-	Grace   bool          `json:"grace,omitempty"`   // its request has asked for the grace
-	Callers string        `json:"callers,omitempty"` // with a grace: the process that has asked and its ancestors, as in Binding.Ancestors
+	Job ownership.Job `json:"job,omitempty"`
+	// Grace is true if the request has asked for the grace.
+	Grace bool `json:"grace,omitempty"`
+	// Callers names the process that has asked and its ancestors, in the form of Binding.Ancestors. Only a hold with
+	// a grace needs it.
+	Callers string `json:"callers,omitempty"`
 
-	Delegation      string      `json:"delegation,omitempty"` // the lease under which this node has granted it
+	// Delegation is the lease under which this node has granted the hold by itself, or empty.
+	Delegation      string      `json:"delegation,omitempty"`
 	DelegationEpoch epoch.Epoch `json:"delegation_epoch,omitempty"`
 
-	WaitingRelease *Ending `json:"waiting_release,omitempty"` // it waits for the verdict on the suspended hold
+	// WaitingRelease is a release that waits for the verdict on the suspended hold, or nil.
+	WaitingRelease *Ending `json:"waiting_release,omitempty"`
 
-	StoredJob *StoredJob `json:"job_leases,omitempty"` // nil: it is alone in its job. Data 0.4: it is always nil
+	// StoredJob is nil if the request is alone in its job. Data 0.4: it is always nil.
+	StoredJob *StoredJob `json:"job_leases,omitempty"`
 
-	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none. Data 0.3: it is always nil
+	// Processes is nil if the node knows no processes of the hold. Data 0.3: it is always nil.
+	Processes *StoredProcesses `json:"processes,omitempty"`
 
-	WorkEnded bool `json:"work_ended,omitempty"` // the node has seen the end of its caller's work
+	// WorkEnded is true if the node has seen the end of the caller's work.
+	WorkEnded bool `json:"work_ended,omitempty"`
 
-	IsController bool `json:"controller,omitempty"` // of its request. Data 0.6: it is always false
+	// IsController is true if the caller has declared itself a controller. Data 0.6: it is always false.
+	IsController bool `json:"controller,omitempty"`
 
-	Ticket string `json:"ticket,omitempty"` // of its request, until it is returned. Data 0.6: it is always empty
+	// Ticket is the ticket of the request, until the caller returns it. Data 0.6: it is always empty.
+	Ticket string `json:"ticket,omitempty"`
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.

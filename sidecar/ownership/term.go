@@ -114,56 +114,73 @@ type Term struct {
 	Key    Key
 	Scope  scope.Scope
 	Holder lease.Holder
-	UID    uint32 // of the holder's process
-	// Purpose: work, or to reconcile what others left behind.
+	// UID is the user of the holder's process.
+	UID uint32
+	// Purpose says whether the hold is for work, for reconciling what others left behind, or for a reset.
 	Purpose lease.Purpose
 	Lease   string
 	Epoch   epoch.Epoch
 	State   State
 	Reason  Reason
-	Detail  string // for users
-	// Cause is the authority's own word, which Reason only classifies: the lease.Reason of a request
-	// that was not granted, or the lease.EndReason of a lost hold. Empty: it gave none.
+	// Detail explains Reason to users.
+	Detail string
+	// Cause is the authority's own word, which Reason only classifies: the lease.Reason of a request that was not
+	// granted, or the lease.EndReason of a lost hold. It is empty if the authority gave none.
 	Cause string
 	// BlockNotice tells users that the release has blocked the scope, why, and what to do next.
 	BlockNotice string
 	// Unfenced is set by the release, if the job is known to have had no fence, and no other part of it has
 	// been told so. It is only shown to users.
 	Unfenced bool
-	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
+	// Confirm is true if the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool
-	// Cleaning: nothing runs under the hold any more but the reset hook, or a process that has a
-	// port of the device open. The caller need not wait for either.
+	// Cleaning is true if nothing runs under the hold any more but the reset hook, or a process that has a port of
+	// the device open. The caller need not wait for either.
 	Cleaning bool
-	// Settling: no effect starts any more although the scope is owned; its holder
-	// brings a cancelled operation to its end.
+	// Settling is true if no effect starts any more although the scope is owned. The holder then brings a cancelled
+	// operation to its end.
 	Settling bool
 	// SupersededBy is the newer holder that replaces this one. No new effect starts, current
 	// ones may settle, and the holder has to release.
 	SupersededBy string
-	// MayCleanUp: the policy lets a superseded holder start effects until it releases.
+	// MayCleanUp is true if the policy lets a superseded holder start effects until it releases.
 	MayCleanUp bool
 	Grant      Grant
-	Trace      string // the W3C traceparent of its acquisition; empty: it is not traced
+	// Trace is the W3C traceparent of the acquisition. It is empty if that is not traced.
+	Trace string
 
-	UncertainAt boottime.Instant // no new effect starts from here on
-	KillAt      boottime.Instant // TERM to supervised groups
-	Deadline    boottime.Instant // everything is cut
-	EndsAt      boottime.Instant // the lease's own end, whatever is confirmed; zero: none
-	EndsWhy     string           // when known
+	// UncertainAt is the time from which no new effect starts, unless the lease is renewed.
+	UncertainAt boottime.Instant
+	// KillAt is when supervised groups get TERM, unless the lease is renewed.
+	KillAt boottime.Instant
+	// Deadline is when everything is cut, unless the lease is renewed.
+	Deadline boottime.Instant
+	// EndsAt is the lease's own end, which no heartbeat moves. It is zero if the lease has none.
+	EndsAt boottime.Instant
+	// EndsWhy says why the lease ends at EndsAt, if that is known.
+	EndsWhy string
 
-	// Of a hold that can be suspended (DESIGN 4.9):
-	GraceUntil     boottime.Instant // it may wait for a confirmation until then; zero: not beyond Deadline
-	UncertainSince boottime.Instant // names the present period of uncertainty; zero: none
-	PausedCommand  string           // identifies the command that its caller pauses; empty: only the gate stops it
-	// OnUncleanEnd is the policy that the authority has named last. Empty: it has named none.
+	// The next four fields are for a hold that can be suspended (DESIGN 4.9).
+
+	// GraceUntil is the time until which the hold may wait for a confirmation. If it is zero, the hold does not wait
+	// beyond Deadline.
+	GraceUntil boottime.Instant
+	// UncertainSince identifies the present period of uncertainty by its start. It is zero if there is none.
+	UncertainSince boottime.Instant
+	// PausedCommand identifies the command that the caller pauses. It is empty if only the gate stops the work.
+	PausedCommand string
+	// OnUncleanEnd is the policy that the authority has named last. It is empty if the authority has named none.
 	OnUncleanEnd lease.OnUncleanEnd
 
-	RetryAt boottime.Instant // of a request that a quota or a rate limit has rejected: an earlier retry is useless
-	Site    string           // with OtherSite: the one to ask
+	// RetryAt is set when a quota or a rate limit has rejected the request. An earlier retry is useless.
+	RetryAt boottime.Instant
+	// Site is the site to ask instead, if Reason is OtherSite.
+	Site string
 
-	Successor *lease.Summary // the current holder, if it is another one and known
-	Place     *Place         // of a request that waits; immutable
+	// Successor is the current holder, if that is another one and is known.
+	Successor *lease.Summary
+	// Place is the queue position of a request that waits. It is never changed in place.
+	Place *Place
 
 	// StoreFailure tells the user of a request that waits, or was not granted, why the store of the authority fails.
 	StoreFailure string

@@ -33,44 +33,69 @@ const (
 
 // Explanation is the state of a scope, with advice for the operator (FC-85).
 type Explanation struct {
-	Scope      scope.Scope
-	Now        time.Time // by the clock of the store
-	State      string    // derived: free, owned, granted, draining, or the stored one
-	Epoch      epoch.Epoch
-	Ordinal    uint64 // the highest that has succeeded; 0: none
-	Reason     string
-	LostData   bool     // a data loss has closed the scope
-	Manual     bool     // and only an operator can open it
-	Silent     []string // the nodes whose reports it waits for
-	Holder     *lease.Summary
-	HeldUntil  time.Time     // the limit of the holder's lease; zero: none
-	PlannedEnd time.Time     // of the holder's lease: that limit, or the end of a loan; zero: none
-	EndsIn     time.Duration // until the holder's lease ends if it is not renewed again
-	GraceLeft  time.Duration // until the grace of the holder's lease is over; zero: it has none
-	Drain      *Drain
-	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
-	Reached    bool                      // the holder's sidecar answered
-	Via        string                    // otherwise, the other replica that it is connected to; empty: none is known
-	Queued     int                       // requests that wait for it
-	Queue      []coordinator.Place       // the first of them
-	First      *coordinator.Place        // who is served before any new request; nil: nobody
-	Promises   []reservation.Reservation // alive, with the freezes that cover it
-	Usual      coordinator.Usual
-	Recent     []lease.Lease // ended, newest first
-	Unsettled  []lease.Lease // the ended ones that keep it closed
+	Scope scope.Scope
+	// Now is the time by the clock of the store.
+	Now time.Time
+	// State is one of the derived states, such as StateOwned, or else the stored state of a closed scope.
+	State string
+	Epoch epoch.Epoch
+	// Ordinal is the highest ordinal that has succeeded, or 0.
+	Ordinal uint64
+	Reason  string
+	// LostData is true if a data loss has closed the scope.
+	LostData bool
+	// Manual is true if only an operator can open the scope after that data loss.
+	Manual bool
+	// Silent names the nodes for whose reports the closed scope waits.
+	Silent []string
+	Holder *lease.Summary
+	// HeldUntil is the limit of the holder's lease. It is zero if the lease has none.
+	HeldUntil time.Time
+	// PlannedEnd is that limit, or the end of a loan. It is zero if there is neither.
+	PlannedEnd time.Time
+	// EndsIn is the time until the holder's lease ends, if it is not renewed again.
+	EndsIn time.Duration
+	// GraceLeft is what is left of the grace of the holder's lease. It is zero without a grace.
+	GraceLeft time.Duration
+	Drain     *Drain
+	// Holds are the holds under the holder's lease, as its sidecar has just reported them.
+	Holds []connections.Hold
+	// Reached is true if the holder's sidecar has responded.
+	Reached bool
+	// Via names the other replica that the holder's sidecar is connected to, if that replica has not responded.
+	Via string
+	// Queued counts the requests that wait for the scope.
+	Queued int
+	// Queue has the first of the waiting requests.
+	Queue []coordinator.Place
+	// First is the waiting request that is served before any new one, or nil.
+	First *coordinator.Place
+	// Promises are the scope's reservations that are alive, and the freezes that cover it.
+	Promises []reservation.Reservation
+	Usual    coordinator.Usual
+	// Recent has the leases that have ended last, the newest first.
+	Recent []lease.Lease
+	// Unsettled has the ended leases that keep the scope closed.
+	Unsettled  []lease.Lease
 	Audit      []lease.Audit
 	Policy     lease.Policy
 	PolicyFrom string
 	TimePause  time.Duration
-	Cleaners   []string             // connected nodes that have a reset hook for it, where the policy wants one
-	HookNodes  []string             // the nodes that have declared such a hook, to whichever replica
-	Reset      *Reset               // nil unless it is blocked until a reset
-	IsChecked  bool                 // its holder is a health check
-	Device     *Device              // nil: it is not in the inventory
-	Forces     []lease.PendingForce // force releases that wait for a second operator
-	Site       SiteState
-	Advice     []string
-	Brief      Brief
+	// Cleaners names the connected nodes that have a reset hook for the scope, if its policy wants one.
+	Cleaners []string
+	// HookNodes names all nodes that have declared such a hook, to any replica.
+	HookNodes []string
+	// Reset is nil unless the scope is blocked until a reset.
+	Reset *Reset
+	// IsChecked is true if the holder is a health check.
+	IsChecked bool
+	// Device is nil if the scope is not in the inventory.
+	Device *Device
+	// Forces are the force releases that wait for a second operator.
+	Forces []lease.PendingForce
+	Site   SiteState
+	Advice []string
+	Brief  Brief
 
 	// NotRenewedFor is zero unless the node of the holder has missed its renewals.
 	NotRenewedFor time.Duration
@@ -80,14 +105,19 @@ type Explanation struct {
 	// PolicyValues has the keys that the configuration sets for the scope.
 	PolicyValues []policy.Value
 
-	// Of a blocked or quarantined scope:
-	OpenEffects []effect.Effect // without an outcome
-	MayReopen   bool            // the reader has the role for it
-	Checklist   lease.Checklist
-	Finished    []lease.Evidence // the effects of Unsettled that have succeeded or failed
-	ReopensIn   time.Duration    // until it reopens by itself under reopen_after; zero: it does not
+	// The following fields are set only for a blocked or quarantined scope.
 
-	closure *Closure // nil: it is open
+	// OpenEffects are the effects without a known outcome.
+	OpenEffects []effect.Effect
+	// MayReopen is true if the reader has the role to reopen the scope.
+	MayReopen bool
+	Checklist lease.Checklist
+	// Finished has the effects of the Unsettled leases that have succeeded or failed.
+	Finished []lease.Evidence
+	// ReopensIn is the time until the scope reopens by itself under reopen_after. It is zero if it will not.
+	ReopensIn time.Duration
+
+	closure *Closure
 }
 
 // Drain says why a lease is ending and when it must have ended.

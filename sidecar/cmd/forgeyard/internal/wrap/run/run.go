@@ -67,35 +67,52 @@ func hasMisplacedConfine(command []string) bool {
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app            *cli.App
-	flags          runFlags
-	request        scopeRequest
-	args           []string
-	clock          clock.Clock
-	secrets        redact.Process
-	network        *confine.Network // of the command; nil without a namespace of its own
-	sshFolder      sshmux.Folder
-	mayShareSSH    bool // ssh may share connections with the confined job around this run
-	status         Status
-	job            ownership.Job   // that it asks for; empty: it has inherited none
-	parent         string          // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket    string          // see wrap.OuterSocket
-	killed         bool            // the command, because the hold had ended
-	cancelled      bool            // the last command was told to end while it ran
-	hasTimedOut    bool            // only a timeout inside the command has done that
-	crashed        bool            // it has exited by itself as if killed, and could only act through the sidecar
-	hasBypassed    bool            // it has not succeeded, and may have acted beside the sidecar
-	wasUnconfirmed bool            // it was told to end, because its lease was about to
-	cancelTimes    []time.Time     // at which it, or a part of it, was told to end
-	killedAt       time.Time       // at which somebody else has killed it; zero: nobody has
-	result         lease.JobResult // for the history of the scope
+	app     *cli.App
+	flags   runFlags
+	request scopeRequest
+	args    []string
+	clock   clock.Clock
+	secrets redact.Process
+	// network is the network namespace of the command. It is nil if the command has none of its own.
+	network   *confine.Network
+	sshFolder sshmux.Folder
+	// mayShareSSH is true if the command's ssh may share connections with the confined job around this run.
+	mayShareSSH bool
+	status      Status
+	// job is the job for which the run asks. It is empty if the run has inherited none.
+	job ownership.Job
+	// parent is the secret key of the hold in which the run is nested, or empty.
+	parent string
+	// outerSocket leads to the sidecar of the holds around this process.
+	outerSocket string
+	// killed is true if the run killed the command because the hold had ended.
+	killed bool
+	// cancelled is true if the last command was told to end while it ran.
+	cancelled bool
+	// hasTimedOut is true if the only cancel was a timeout inside the command.
+	hasTimedOut bool
+	// crashed is true if the command exited by itself as if killed, and could only act through the sidecar.
+	crashed bool
+	// hasBypassed is true if the command has not succeeded, and may have bypassed the sidecar.
+	hasBypassed bool
+	// wasUnconfirmed is true if the run stopped the command because the lease was not renewed in time.
+	wasUnconfirmed bool
+	// cancelTimes are the times at which the command, or a part of it, was told to end.
+	cancelTimes []time.Time
+	// killedAt is when the command exited with the code of a killed process. It is zero after any other end.
+	killedAt time.Time
+	// result is how the command has ended. The release sends it for the history of the scope.
+	result lease.JobResult
 	// printedStoreFailure is the cause that the wait has printed, which the release does not repeat.
 	printedStoreFailure string
-	unkept              error                   // why the release has made no keep, if the sidecar has said so
-	releaseErr          error                   // of the release
-	releaseFile         atomic.Pointer[os.File] // for a release that no sidecar takes; nil: there is none
-	checker             checker
-	grace               wrap.GraceWait // before the start of the command
+	// unkept says why the release has made no keep, if the sidecar has said so.
+	unkept     error
+	releaseErr error
+	// releaseFile stores a release that no sidecar takes, for the next sidecar. It is nil if there is no such file.
+	releaseFile atomic.Pointer[os.File]
+	checker     checker
+	// grace lets the run wait for the authority before it starts the command.
+	grace wrap.GraceWait
 }
 
 // newRun checks everything that can be checked without the sidecar.
