@@ -48,18 +48,28 @@ type Effect struct {
 	Provider  string      `json:"provider"`
 	Operation string      `json:"operation"`
 	Safety    Safety      `json:"safety"`
-	Key       string      `json:"key,omitempty"` // the caller's Idempotency-Key
-	Digest    [32]byte    `json:"digest"`        // of the request
-	State     State       `json:"state"`
-	Reason    string      `json:"reason,omitempty"`   // refusal code, or why the outcome is unknown
-	Status    int         `json:"status,omitempty"`   // of the provider's response; 0: it never began
-	Refused   bool        `json:"refused,omitempty"`  // an attempt that never had an intent: no execution of its key
-	Declared  bool        `json:"declared,omitempty"` // its caller executes it, and reports how it ended
-	Stream    bool        `json:"stream,omitempty"`   // a raw connection or a tunnel, whose end tells little of the work behind it
-	Observed  State       `json:"observed,omitempty"` // of a Reconciled one: succeeded or failed, as somebody saw
-	StartedAt time.Time   `json:"started_at"`         // wall clock, for users
-	SettledAt time.Time   `json:"settled_at"`
-	Repeats   int         `json:"repeats,omitempty"` // attempts after the first, which nobody saw the outcome of
+	// Key is the caller's Idempotency-Key.
+	Key string `json:"key,omitempty"`
+	// Digest is the hash of the request.
+	Digest [32]byte `json:"digest"`
+	State  State    `json:"state"`
+	// Reason is the code of a refusal, or says why the outcome is unknown.
+	Reason string `json:"reason,omitempty"`
+	// Status is the status of the provider's response. It is 0 if no response has begun.
+	Status int `json:"status,omitempty"`
+	// Refused marks an attempt that never had an intent. It does not count as an execution of its Key.
+	Refused bool `json:"refused,omitempty"`
+	// Declared marks an effect that its caller executes. The caller also reports how it has ended.
+	Declared bool `json:"declared,omitempty"`
+	// Stream marks a raw connection or a tunnel, whose end tells little of the work behind it.
+	Stream bool `json:"stream,omitempty"`
+	// Observed is the outcome that somebody has seen of a Reconciled effect: Succeeded or Failed.
+	Observed State `json:"observed,omitempty"`
+	// StartedAt and SettledAt are by the wall clock, for users.
+	StartedAt time.Time `json:"started_at"`
+	SettledAt time.Time `json:"settled_at"`
+	// Repeats counts the attempts that followed a first one whose outcome nobody saw.
+	Repeats int `json:"repeats,omitempty"`
 	// Incomplete marks an open upload of which a part leaves nothing. Its last byte is sent only after the mark
 	// was removed on disk, so it has failed if the sidecar ends first.
 	Incomplete bool `json:"incomplete,omitempty"`

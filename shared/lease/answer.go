@@ -82,28 +82,38 @@ const (
 // of the request that it answers; it is never stored, so that a replayed
 // response extends nothing (DESIGN 3, Session 5-6; FC-92).
 type Answer struct {
-	Code    Code          `json:"code"`
-	Reason  Reason        `json:"reason,omitempty"`
-	Detail  string        `json:"detail,omitempty"` // human-readable; names the values
-	Site    string        `json:"site,omitempty"`   // with OtherSite: the one to ask
-	Lease   *Lease        `json:"lease,omitempty"`
-	More    []Lease       `json:"more,omitempty"` // granted with Lease, for a set of scopes; to a release: the new delegation
-	Session *Session      `json:"session,omitempty"`
-	Version SetVersion    `json:"version"` // the version of the session's set of leases after this command
-	Holder  *Summary      `json:"holder,omitempty"`
-	Epoch   epoch.Epoch   `json:"epoch,omitempty"`   // the scope's, after this
-	Receipt epoch.Receipt `json:"receipt,omitempty"` // of Lease
+	Code   Code   `json:"code"`
+	Reason Reason `json:"reason,omitempty"`
+	// Detail explains the response to users, and names the values.
+	Detail string `json:"detail,omitempty"`
+	// Site is the site to ask instead, if Reason is OtherSite.
+	Site  string `json:"site,omitempty"`
+	Lease *Lease `json:"lease,omitempty"`
+	// More has the leases that were granted with Lease, for a set of scopes. In the response to a release it has the
+	// new delegation.
+	More    []Lease  `json:"more,omitempty"`
+	Session *Session `json:"session,omitempty"`
+	// Version is the version of the session's set of leases after this command.
+	Version SetVersion `json:"version"`
+	Holder  *Summary   `json:"holder,omitempty"`
+	// Epoch is the epoch of the scope after this command.
+	Epoch epoch.Epoch `json:"epoch,omitempty"`
+	// Receipt is the receipt of Lease.
+	Receipt epoch.Receipt `json:"receipt,omitempty"`
 	// Receipts are the receipts of the leases in More.
 	Receipts []epoch.Receipt `json:"receipts,omitempty"`
 
 	// Reservation is the one that was made, changed or consumed, or that is in the way. In a grant,
 	// it is the one before which the lease must end.
 	Reservation *reservation.Reservation `json:"reservation,omitempty"`
-	Taken       []reservation.Taker      `json:"taken,omitempty"` // what leaves no room for a reservation
+	// Taken says what leaves no room for a reservation.
+	Taken []reservation.Taker `json:"taken,omitempty"`
 
-	Remaining  time.Duration `json:"-"`
-	RetryAfter time.Duration `json:"retry_after,omitempty"` // when a retry may help
-	Delegate   time.Duration `json:"delegate,omitempty"`    // after a release: the policy's Delegate, if it allows a delegation
+	Remaining time.Duration `json:"-"`
+	// RetryAfter is the time after which a retry may help.
+	RetryAfter time.Duration `json:"retry_after,omitempty"`
+	// Delegate is the policy's Delegate. It is set after a release, if the policy allows a delegation.
+	Delegate time.Duration `json:"delegate,omitempty"`
 }
 
 // Summary describes the holder of a scope, and whether it is alive, for a caller whose

@@ -65,18 +65,24 @@ func ModeNames() string {
 // Policy is the settings for one scope: per kind, overridable per name pattern,
 // in the authority's configuration.
 type Policy struct {
-	Version      uint64        `json:"version"` // of the configuration it came from
-	Requirement  Requirement   `json:"requirement"`
-	MinTTL       time.Duration `json:"min_ttl"`
-	MaxTTL       time.Duration `json:"max_ttl"`
-	LockDelay    time.Duration `json:"lock_delay"`         // waited after expiry; waived by a quiescence receipt
-	ClaimTimeout time.Duration `json:"claim_timeout"`      // an unclaimed grant goes back after it
-	MaxHold      time.Duration `json:"max_hold"`           // zero: none
-	MaxKeep      time.Duration `json:"max_keep,omitempty"` // zero: see LongestKeep
+	// Version is the version of the configuration that the policy came from.
+	Version     uint64        `json:"version"`
+	Requirement Requirement   `json:"requirement"`
+	MinTTL      time.Duration `json:"min_ttl"`
+	MaxTTL      time.Duration `json:"max_ttl"`
+	// LockDelay is the time that passes between the expiry of a lease and the next grant. A quiescence receipt
+	// waives it.
+	LockDelay time.Duration `json:"lock_delay"`
+	// ClaimTimeout is the time after which a grant that nobody has claimed ends.
+	ClaimTimeout time.Duration `json:"claim_timeout"`
+	// MaxHold limits how long one lease holds the scope. Zero means no limit.
+	MaxHold time.Duration `json:"max_hold"`
+	// MaxKeep limits one keep. It may be zero, so read it through LongestKeep.
+	MaxKeep      time.Duration `json:"max_keep,omitempty"`
 	OnUncleanEnd OnUncleanEnd  `json:"on_unclean_end"`
 	Supersedable bool          `json:"supersedable"`
-	// ConfirmEach: a sidecar sends an effect only after the authority has
-	// recorded it under a live lease (DESIGN 2, "confirm: per-effect").
+	// ConfirmEach lets a sidecar send an effect only after the authority has recorded it under a live lease (DESIGN
+	// 2, "confirm: per-effect").
 	ConfirmEach bool `json:"confirm_each"`
 	// ConfinedOnly refuses work whose job is not confined to its sidecar.
 	ConfinedOnly bool `json:"confined_only,omitempty"`
@@ -88,25 +94,37 @@ type Policy struct {
 	SupersedeCleanup bool `json:"supersede_cleanup,omitempty"`
 	// ResetHook comes from the nodes, not from the configuration. It is set only under CleanAfter.
 	ResetHook ResetHook `json:"-"`
-	// Delegate is how long a node keeps an unused delegation; zero: it gets none. See AllowsDelegation.
+	// Delegate is how long a node keeps an unused delegation. If it is zero, a node gets none. See AllowsDelegation.
 	Delegate time.Duration `json:"delegate,omitempty"`
 
-	Capacity         int           `json:"capacity"`           // units of requirement capacity, else zero: see Slots
-	Mode             Mode          `json:"mode"`               // the default mode of a request
-	SupersedeTimeout time.Duration `json:"supersede_timeout"`  // a superseded lease is ended early after it
-	QueueLimit       int           `json:"queue_limit"`        // waiters; one more is refused
-	WaitTimeout      time.Duration `json:"wait_timeout"`       // the default wait of a request, and also its maximum
-	MaxPriority      int           `json:"max_priority"`       // the highest that a request may name
-	PassFor          time.Duration `json:"pass_for,omitempty"` // how long requests for this scope alone may pass a waiting set
+	// Capacity is the number of units under the requirement capacity, and otherwise zero. Read it through Slots.
+	Capacity int `json:"capacity"`
+	// Mode is the default mode of a request.
+	Mode Mode `json:"mode"`
+	// SupersedeTimeout is the time after which a superseded lease is ended early.
+	SupersedeTimeout time.Duration `json:"supersede_timeout"`
+	// QueueLimit is the number of requests that may wait. A further one is refused.
+	QueueLimit int `json:"queue_limit"`
+	// WaitTimeout is the default wait of a request, and also its maximum.
+	WaitTimeout time.Duration `json:"wait_timeout"`
+	// MaxPriority is the highest priority that a request may name.
+	MaxPriority int `json:"max_priority"`
+	// PassFor is how long requests for this scope alone may pass a waiting request for several scopes.
+	PassFor time.Duration `json:"pass_for,omitempty"`
 
-	HardReservations bool          `json:"hard_reservations"` // a reservation closes its time to leases
-	Overbook         int           `json:"overbook"`          // units that may be reserved above the slots
-	MaxReservation   time.Duration `json:"max_reservation"`   // the longest time that one reservation may take
+	// HardReservations makes a reservation close its time to other leases.
+	HardReservations bool `json:"hard_reservations"`
+	// Overbook is the number of units that may be reserved above the slots.
+	Overbook int `json:"overbook"`
+	// MaxReservation is the longest time that one reservation may take.
+	MaxReservation time.Duration `json:"max_reservation"`
 
-	ForceReleasePeople int           `json:"force_release_people,omitempty"` // operators that a force release needs; zero: one
-	SecondPersonWithin time.Duration `json:"second_person_within,omitempty"` // zero: DefaultSecondPersonWithin
+	// ForceReleasePeople is the number of operators that a force release needs. Zero means one.
+	ForceReleasePeople int `json:"force_release_people,omitempty"`
+	// SecondPersonWithin is the time that the second operator has to agree. Zero means DefaultSecondPersonWithin.
+	SecondPersonWithin time.Duration `json:"second_person_within,omitempty"`
 
-	// ReopenAfter is how long remote work can outlast its job; zero: unknown. See AllowsTimedBlocks.
+	// ReopenAfter is how long remote work can outlast its job. Zero means unknown. See AllowsTimedBlocks.
 	ReopenAfter time.Duration `json:"reopen_after,omitempty"`
 	// CoversInterruptions gives the time of ReopenAfter to each cancel, crash and lost runner.
 	CoversInterruptions bool `json:"covers_interruptions,omitempty"`

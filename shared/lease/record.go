@@ -344,20 +344,23 @@ const (
 
 // Session is the liveness record of one sidecar process.
 type Session struct {
-	ID         string        `json:"id"`
-	Node       string        `json:"node"`
-	Tenants    []string      `json:"tenants"`
-	Nonce      string        `json:"nonce"` // new in every process
-	BootID     string        `json:"boot_id"`
-	LockFile   LockFile      `json:"lock_file"`
-	TTL        time.Duration `json:"ttl"`
-	LockDelay  time.Duration `json:"lock_delay"` // the longest that was sent to its sidecar, whose budget depends on it
+	ID      string   `json:"id"`
+	Node    string   `json:"node"`
+	Tenants []string `json:"tenants"`
+	// Nonce identifies the process of the sidecar. A process that resumes the session replaces it.
+	Nonce    string        `json:"nonce"`
+	BootID   string        `json:"boot_id"`
+	LockFile LockFile      `json:"lock_file"`
+	TTL      time.Duration `json:"ttl"`
+	// LockDelay is the longest lock delay that was sent to the sidecar, whose budget depends on it.
+	LockDelay  time.Duration `json:"lock_delay"`
 	Registered time.Time     `json:"registered_at"`
 	ExpiresAt  time.Time     `json:"expires_at"`
 	SetVersion uint64        `json:"set_version"`
-	Applied    SetVersion    `json:"applied"` // gates closed and connections cut up to here
-	EndedAt    time.Time     `json:"ended_at"`
-	End        SessionEnd    `json:"end"`
+	// Applied is the set version up to which the sidecar has closed its gates and cut its connections.
+	Applied SetVersion `json:"applied"`
+	EndedAt time.Time  `json:"ended_at"`
+	End     SessionEnd `json:"end"`
 	// Grace is how long after their expiry its leases are ended only to grant their scopes.
 	Grace time.Duration `json:"grace,omitempty"`
 }

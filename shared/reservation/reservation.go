@@ -49,24 +49,28 @@ func (s State) Alive() bool { return s == Pending || s == Active }
 type Reservation struct {
 	ID   string `json:"id"`
 	Kind Kind   `json:"kind"`
-	// On is the scope; of a freeze it is a pattern of scopes of one tenant.
+	// On is the scope. For a freeze it is a pattern of scopes of one tenant.
 	On string `json:"on"`
 	// Except has the patterns in which a freeze does not apply, with spaces between them. Only a
 	// freeze that came with a domain, or was lifted in one, has any. It never changes.
 	Except string `json:"except,omitempty"`
-	// Owner is whom the units are for; of freezes and drains, who closes.
+	// Owner is whom the units are for. For a freeze or a drain it is who has made it.
 	Owner string `json:"owner"`
-	Why   string `json:"why,omitempty"` // for users; of a drain its health note
+	// Why is a text for users. For a drain it is the health note.
+	Why   string `json:"why,omitempty"`
 	Cause Cause  `json:"cause,omitempty"`
 	Units int    `json:"units,omitempty"`
 	// Hard bounds every lease that could reach into the time.
-	Hard      bool      `json:"hard,omitempty"`
-	StartsAt  time.Time `json:"starts_at"`
-	ExpiresAt time.Time `json:"expires_at"` // zero: when it is lifted
+	Hard     bool      `json:"hard,omitempty"`
+	StartsAt time.Time `json:"starts_at"`
+	// ExpiresAt is zero for one that lasts until it is lifted.
+	ExpiresAt time.Time `json:"expires_at"`
 	State     State     `json:"state"`
 
-	// What became of it.
-	Lease     string    `json:"lease,omitempty"` // that consumed it
+	// The following fields say what has become of the reservation.
+
+	// Lease is the id of the lease that has consumed it.
+	Lease     string    `json:"lease,omitempty"`
 	EndedAt   time.Time `json:"ended_at"`
 	EndedBy   string    `json:"ended_by,omitempty"`
 	EndDetail string    `json:"end_detail,omitempty"`

@@ -16,27 +16,38 @@ import (
 // Request asks for a hold, or for several that are granted together.
 type Request struct {
 	Ask
-	More      []Ask // granted together with the first, or nothing is
-	Holder    lease.Holder
-	Purpose   lease.Purpose // empty: lease.Work
-	Wait      time.Duration // 0: answer at once when busy
-	CommandID string        // ULID; a retry attaches to the same hold
-	UID       uint32        // of the caller
-	Binding   Binding
-	Parent    ownership.Key // a hold in which it is nested; zero: none
-	Job       ownership.Job // of the caller; empty: unknown
-	Callers   []Binding     // PID and StartTime of the calling process, then of its ancestors; empty: unknown
-	Claims    bool          // the caller responds to a grant with Claim; otherwise the grant is released
+	// More has the further scopes. They are granted together with the first, or none is.
+	More   []Ask
+	Holder lease.Holder
+	// Purpose is lease.Work if it is empty.
+	Purpose lease.Purpose
+	// Wait is how long the request may wait. With 0 it gets its response at once if the scope is busy.
+	Wait time.Duration
+	// CommandID is a ULID. A retry with the same id attaches to the same hold.
+	CommandID string
+	// UID is the user of the caller.
+	UID     uint32
+	Binding Binding
+	// Parent is a hold in which the request is nested, or zero.
+	Parent ownership.Key
+	// Job is the job of the caller. It is empty if that is unknown.
+	Job ownership.Job
+	// Callers has the PID and StartTime of the calling process, and then of its ancestors. It is empty if they are
+	// unknown.
+	Callers []Binding
+	// Claims says that the caller responds to a grant with Claim. A grant that it does not claim is released.
+	Claims bool
 	// Grace asks for a suspension in which only the gate stops the caller (DESIGN 4.9). It does not count
 	// while the Binding has Work.
 	Grace bool
-	// ConfinedBy is a hold of the confined run in whose job the caller works; zero: none.
+	// ConfinedBy is a hold of the confined run in whose job the caller works, or zero.
 	ConfinedBy ownership.Key
 	Manner
 	// IsController says that the caller has declared itself a controller. The kind of Holder does not show that,
 	// because the default holder has it too.
 	IsController bool
-	// Ticket is the id that the caller sends with ReturnTicket if it gives up. Empty: it has not promised that.
+	// Ticket is the id that the caller sends with ReturnTicket if it gives up. It is empty if the caller has not
+	// promised that.
 	Ticket string
 }
 
@@ -55,42 +66,60 @@ type Ask struct {
 
 // Manner holds the options of a request: how it waits, and what it belongs to.
 type Manner struct {
-	Patient   bool            // it waits for a closed scope too, until somebody opens it
-	Mode      lease.Mode      // empty: the policy's
-	Priority  int             // higher goes first
-	Ordinal   uint64          // refused when a higher one has succeeded; 0: none
-	Lineage   string          // the operation that it belongs to, over several holders
-	Operation lease.Operation // some are never superseded
-	Heir      bool            // its own operation holds the scope and will hand it on
-	Confined  bool            // its job has no network but the sidecar
+	// Patient lets the request wait for a closed scope too, until somebody opens it.
+	Patient bool
+	// Mode is that of the policy if it is empty.
+	Mode lease.Mode
+	// Priority lets the request go before those with a lower one.
+	Priority int
+	// Ordinal makes the authority refuse the request if a higher one has succeeded. 0 means none.
+	Ordinal uint64
+	// Lineage names the operation that the request belongs to, over several holders.
+	Lineage string
+	// Operation is the kind of the work. Some kinds are never superseded.
+	Operation lease.Operation
+	// Heir says that the request's own operation holds the scope, and will hand it on.
+	Heir bool
+	// Confined says that the job has no network but the sidecar.
+	Confined bool
 
-	KeepFor time.Duration // a release that has succeeded keeps the scopes for the lineage; 0: it does not
-	IfKept  bool          // refused unless each scope is kept for the lineage
+	// KeepFor is how long a release after a success keeps the scopes for the lineage. With 0 it keeps nothing.
+	KeepFor time.Duration
+	// IfKept makes the authority refuse the request unless each scope is kept for the lineage.
+	IfKept bool
 
-	// CheckFor goes with lease.Reconcile: the scope is granted only if its block is the only obstacle
-	// to the request CheckFor. Nil: it is granted whenever it is blocked.
+	// CheckFor goes with lease.Reconcile: the scope is granted only if its block is the only obstacle to the request
+	// CheckFor. If it is nil, the scope is granted whenever it is blocked.
 	CheckFor *Request
 
-	Waited        time.Duration // for a retry: the time since the caller first asked
-	FormerRequest string        // for a retry: the id of the request that was queued before; empty: none
+	// Waited is set in a retry, to the time since the caller first asked.
+	Waited time.Duration
+	// FormerRequest is set in a retry, to the id of the request that was queued before, if there was one.
+	FormerRequest string
 
-	Override string       // why the request may bypass a freeze; empty: it may not
-	Origin   lease.Origin // shown to operators; a retry may have another one
-	Trace    string       // a W3C traceparent, which the node only passes on
+	// Override says why the request may bypass a freeze. If it is empty, the request may not.
+	Override string
+	// Origin is shown to operators. A retry may have another one.
+	Origin lease.Origin
+	// Trace is a W3C traceparent, which the node only passes on.
+	Trace string
 
-	Options lease.RequestOptions // all later options; add no field to Manner for one
+	// Options has all later options. Add no field to Manner for one.
+	Options lease.RequestOptions
 }
 
 // Binding is what a hold is bound to: a process, a stream or a time. With a stream, the process is
 // the caller that does Work.
 type Binding struct {
-	PID       int           `json:"pid,omitempty"`
-	StartTime uint64        `json:"start_time,omitempty"` // of the process, in clock ticks since boot
+	PID int `json:"pid,omitempty"`
+	// StartTime is when the process has started, in clock ticks since boot.
+	StartTime uint64        `json:"start_time,omitempty"`
 	Stream    bool          `json:"stream,omitempty"`
 	Detach    time.Duration `json:"detach,omitempty"`
 	// Until is when Detach expires. The node sets it, so that a restart does not prolong the hold.
 	Until boottime.Instant `json:"until,omitempty"`
-	Work  string           `json:"work,omitempty"` // work that bypasses the proxy; its outcome is unknown if the caller dies
+	// Work names work that bypasses the proxy. Its outcome is unknown if the caller dies.
+	Work string `json:"work,omitempty"`
 	// Supervised says that the descendants of the process do the work, and may be killed. Spared names
 	// the children that it had before.
 	Supervised bool   `json:"supervised,omitempty"`
@@ -105,8 +134,8 @@ type Binding struct {
 	WatchedStart uint64 `json:"watched_start,omitempty"`
 	// Elected says that the process is a Kubernetes controller that has led under this hold.
 	Elected bool `json:"elected,omitempty"`
-	// Client is the id under which the caller sends KeepAlive. The hold is lost if it falls silent. Empty: it
-	// sends none.
+	// Client is the id under which the caller sends KeepAlive. The hold is lost if the caller falls silent. It is
+	// empty if the caller sends none.
 	Client string `json:"client,omitempty"`
 	// SilenceNeedsFree says that the Client can be silent while it works. The hold is then lost only if all its
 	// scopes have the policy free.

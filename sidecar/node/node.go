@@ -18,23 +18,34 @@ import (
 
 // Config is what a node knows when its process starts.
 type Config struct {
-	Node          string
-	BootID        string
-	LockFile      lease.LockFile
-	Nonce         string       // a new nonce; the previous process's nonce is kept instead if it was never used
-	Seed          [32]byte     // of ids and jitter
-	Budget        lease.Budget // LockDelay is the authority's, told at registration
+	Node     string
+	BootID   string
+	LockFile lease.LockFile
+	// Nonce is a new nonce. The node keeps that of the previous process instead, if it was never used.
+	Nonce string
+	// Seed makes the ids and the jitter.
+	Seed [32]byte
+	// Budget has the times of the session. Its LockDelay is the authority's, which the node learns when it
+	// registers.
+	Budget        lease.Budget
 	SettleTimeout time.Duration
 	// FetchCost is how long a fetch of the set is put off for each hold, in whole milliseconds of the
 	// sum. Meanwhile the responses to the node's own commands may make it needless.
-	FetchCost     time.Duration
-	FetchPause    time.Duration          // the shortest delay of a fetch after a hint: a response may be just behind it
-	Journal       string                 // names the journal: only the same one knows every effect of a lease
-	JournalBefore bool                   // the journal is older than its name
-	Resets        func(scope.Scope) bool // whether a scope has a reset hook; nil: none has
-	Grace         time.Duration          // how long a hold with paused work outlasts its hard deadline
-	CacheLostAt   time.Time              // when a damaged cache was last replaced; zero: never
-	OneJob        bool                   // the sidecar ends with its job
+	FetchCost time.Duration
+	// FetchPause is the shortest delay of a fetch after a hint, because a response may be just behind the hint.
+	FetchPause time.Duration
+	// Journal names the journal. Only the same journal knows every effect of a lease.
+	Journal string
+	// JournalBefore is true if the journal is older than its name.
+	JournalBefore bool
+	// Resets reports whether a scope has a reset hook. It may be nil if no scope has one.
+	Resets func(scope.Scope) bool
+	// Grace is how long a hold with paused work outlasts its hard deadline.
+	Grace time.Duration
+	// CacheLostAt is when a damaged cache was last replaced. It is zero if that has never happened.
+	CacheLostAt time.Time
+	// OneJob says that the sidecar ends with its job.
+	OneJob bool
 	// SearchesProcesses says that Work.Search is answered. Without it, the work of a caller counts as
 	// stopped when the authority would grant its scope to others.
 	SearchesProcesses bool

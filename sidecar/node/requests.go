@@ -20,19 +20,29 @@ import (
 // request is a Request with its holds. They are granted together or not at all.
 type request struct {
 	Request
-	holds        []*hold
-	startedAt    boottime.Instant
-	storedDigest string           // what it asks for; empty: it has no command id. Data 0.1: it stores none
-	enclosing    []ownership.Key  // the holds in which it is known to be nested
-	workers      []Binding        // after a restart: what its caller had started, until all of that has exited
-	wasSent      bool             // an attempt has begun
-	missedTurn   bool             // its caller has left a grant unclaimed (FC-15)
-	hasRecalled  bool             // it has waited for a delegation to go back
-	pausedFor    boottime.Instant // the period of uncertainty for which its caller has paused its work
-	waitCause    lease.Reason     // why the authority did not grant it, as it said last
-	client       *client          // under which clients lists it; nil: its caller sends no keep-alives
+	holds     []*hold
+	startedAt boottime.Instant
+	// storedDigest stands for what the request asks for. It is empty without a command id. Data 0.1: it stores none.
+	storedDigest string
+	// enclosing has the holds in which the request is known to be nested.
+	enclosing []ownership.Key
+	// workers are the processes that the caller had started before a restart, until all of them have exited.
+	workers []Binding
+	// wasSent is true once an attempt has begun.
+	wasSent bool
+	// missedTurn is true if the caller has left a grant unclaimed (FC-15).
+	missedTurn bool
+	// hasRecalled is true if the request has waited for a delegation to go back.
+	hasRecalled bool
+	// pausedFor is the period of uncertainty for which the caller has paused its work.
+	pausedFor boottime.Instant
+	// waitCause is the last reason that the authority gave for not granting the request.
+	waitCause lease.Reason
+	// client is the entry of clients that lists the request. It is nil if the caller sends no keep-alives.
+	client *client
 
-	isCallerAlive bool // after a restart: its process was found, and no probe has missed it since
+	// isCallerAlive is true if the caller's process was found after a restart, and no probe has missed it since.
+	isCallerAlive bool
 
 	tieState
 	jobState

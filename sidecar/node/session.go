@@ -14,24 +14,34 @@ import (
 // session begins and ends the session with the authority, and sends under it.
 type session struct {
 	*Node
-	phase          phase
-	nonce          string
-	id             string        // empty: none
-	record         SessionRecord // of this session, or of the one to resume
-	lockDelay      time.Duration // of the authority
-	connected      bool
-	detail         string // what is wrong with it
-	siteWaitReason string // why its site serves no node, as the authority said last
+	phase phase
+	nonce string
+	// id is empty while the node has no session.
+	id string
+	// record belongs to this session, or to the one that the node will resume.
+	record SessionRecord
+	// lockDelay is the longest lock delay that the authority has named.
+	lockDelay time.Duration
+	connected bool
+	// detail tells users what is wrong with the session.
+	detail string
+	// siteWaitReason says why the site serves no node, as the authority said last.
+	siteWaitReason string
 
 	// storeFailure is why the store of the authority fails, as it said at storeFailedAt. It changes no decision.
 	storeFailure  string
 	storeFailedAt boottime.Instant
 
-	joining  *SessionRecord // the record of a new registration, while it is being stored
-	attempts uint64         // counts the registrations, so that a late Written is ignored
-	sent     uint64         // the number of the last message
-	endedAt  uint64         // the number of the last message of the previous session
-	deferred []Command      // are sent before the next message
+	// joining is the record of a new registration, while it is being stored.
+	joining *SessionRecord
+	// attempts counts the registrations, so that a late Written is ignored.
+	attempts uint64
+	// sent is the number of the last message.
+	sent uint64
+	// endedAt is the number of the last message of the previous session.
+	endedAt uint64
+	// deferred has the commands that are sent before the next message.
+	deferred []Command
 }
 
 // phase says whether a process may register.

@@ -16,46 +16,79 @@ type JobSuccess struct {
 // Work is what a step asks for. Do it in the order of the fields. The parts for the gate and the
 // journal must be complete before the next part begins, and nothing else is waited for.
 type Work struct {
-	// For the gate.
-	Publish []Entry         // holds that have changed
-	Trust   *Trust          // nil: unchanged. Otherwise callers need Node.Renewal
-	Cut     []ownership.Key // end everything in flight, for good
-	Suspend []ownership.Key // end everything in flight; the hold may be owned again
-	Drain   []ownership.Key // ask open-ended calls to end; answered by Drained
-	Forget  []ownership.Key
+	// The first part is for the gate.
 
-	// For the journal.
-	Retell    []string           // set only by New: leases whose settled effects the authority may not know
-	Leave     []effect.Effect    // killed work: record it as unknown, unless its id is known. Sync before the next Write
-	Undo      []string           // leases whose unknown effects a reset has undone
-	Resolve   []lease.Resolution // what others have seen of unknown effects
-	Succeeded []JobSuccess       // settle their raw connections, unless the sidecar has cut them
-	Failed    []string           // leases whose job has failed: make the ssh sessions unknown that an outage has stalled
-	Crashed   []string           // leases: settle their killed command, if the sidecar has read all else
-	Count     []Count            // answered by Counted
+	// Publish has the holds that have changed.
+	Publish []Entry
+	// Trust is nil if it has not changed. Otherwise callers need Node.Renewal.
+	Trust *Trust
+	// Cut has the holds under which everything in flight must end, for good.
+	Cut []ownership.Key
+	// Suspend has the holds under which everything in flight must end, but which may be owned again.
+	Suspend []ownership.Key
+	// Drain has the holds whose open-ended calls must be asked to end. Drained is the response.
+	Drain  []ownership.Key
+	Forget []ownership.Key
 
-	// For processes.
-	Reset     []ownership.Term // run the reset hook; answered by ResetEnded
-	Interrupt []ownership.Key  // end the reset hook
-	Probe     []Probe          // answered by Exited, or not at all
-	Kill      []Held           // kill the command of a supervising caller, which has not ended it in time
-	Search    []Search         // answered by Searched
+	// The next part is for the journal.
 
-	Ended []EndedHold // to keep for retries; store them in one transaction with Write
-	Write Write       // if it has changes; answered by Written
+	// Retell has the leases whose settled effects the authority may not know. Only New sets it.
+	Retell []string
+	// Leave has killed work. Record each effect as unknown, unless its id is known. Sync before the next Write.
+	Leave []effect.Effect
+	// Undo has the leases whose unknown effects a reset has undone.
+	Undo []string
+	// Resolve has what others have seen of unknown effects.
+	Resolve []lease.Resolution
+	// Succeeded has the jobs that have succeeded. Settle their raw connections, unless the sidecar has cut them.
+	Succeeded []JobSuccess
+	// Failed has the leases whose job has failed. Make their ssh sessions unknown that an outage has stalled.
+	Failed []string
+	// Crashed has the leases whose command has crashed. Settle that command, if the sidecar has read all else.
+	Crashed []string
+	// Count has the leases whose effects must be counted. Counted is the response.
+	Count []Count
 
-	// For the connection.
-	SessionEnded bool      // earlier messages need no response, and are not sent again
-	Reregister   bool      // end the connection, and register on a new one
-	Joined       *Result   // the result of Registered: without an error the connection may be used
-	Closed       *Result   // the result of Close
-	Send         []Message // answered by Reply
+	// The next part is for processes.
 
-	Answer  Answer   // to the event of a caller
-	Tell    []Notice // to the callers of these holds
-	Reports []Report // for the log and the metrics
+	// Reset has the holds whose reset hook must run. ResetEnded is the response.
+	Reset []ownership.Term
+	// Interrupt has the holds whose reset hook must end.
+	Interrupt []ownership.Key
+	// Probe asks whether processes still run. Exited is the response if none does, and otherwise there is none.
+	Probe []Probe
+	// Kill has the holds whose command must be killed, because the supervising caller has not ended it in time.
+	Kill []Held
+	// Search asks what is left of the processes of an ended hold. Searched is the response.
+	Search []Search
 
-	Wake boottime.Instant // when to call Tick next; it replaces any earlier Wake; zero: none
+	// Ended has the holds that are kept for retries. Store them in one transaction with Write.
+	Ended []EndedHold
+	// Write must be stored if it has changes. Written is the response.
+	Write Write
+
+	// The next part is for the connection.
+
+	// SessionEnded says that earlier messages need no response, and are not sent again.
+	SessionEnded bool
+	// Reregister asks to end the connection, and to register on a new one.
+	Reregister bool
+	// Joined is the result of Registered. If it has no error, the connection may be used.
+	Joined *Result
+	// Closed is the result of Close.
+	Closed *Result
+	// Send has the messages for the authority. Reply is the response to each.
+	Send []Message
+
+	// Answer is the response to the event of a caller.
+	Answer Answer
+	// Tell has the notices for the callers of holds.
+	Tell []Notice
+	// Reports are for the log and the metrics.
+	Reports []Report
+
+	// Wake is when to call Tick next. It replaces any earlier Wake. If it is zero, no Tick is needed.
+	Wake boottime.Instant
 }
 
 // Result ends something that took more than one step.
