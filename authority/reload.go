@@ -166,10 +166,12 @@ type rights struct {
 	reloads *prometheus.CounterVec
 	stale   *prometheus.GaugeVec
 
-	replaceDevices func(context.Context, []*inventory.Device) // set when the replica is assembled
-	webhooks       *webhook.Sender                            // likewise
+	// replaceDevices and webhooks are set when the replica is assembled.
+	replaceDevices func(context.Context, []*inventory.Device)
+	webhooks       *webhook.Sender
 
-	roles     roles // in force
+	// roles and the following fields are what is in force.
+	roles     roles
 	quotas    quota.Config
 	joinRules []join.Rule
 	devices   []inventory.Entry

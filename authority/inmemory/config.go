@@ -19,20 +19,23 @@ import (
 // Config of a Replica. Only Database and Clock are needed.
 type Config struct {
 	Database *Database
-	Clock    clock.Clock // of the replica's machine; its NewTimer is never called
-	Timing   Timing      // zero: DefaultTiming
-	Policy   policy.Config
-	Quotas   Quotas
-	Nodes    []NodeGrant // the section nodes of a configuration
-	Devices  []Device    // the section devices
+	// Clock is the clock of the replica's machine. Its NewTimer is never called.
+	Clock clock.Clock
+	// Timing is DefaultTiming if it is zero.
+	Timing Timing
+	Policy policy.Config
+	Quotas Quotas
+	// Nodes and Devices are the sections nodes and devices of a configuration.
+	Nodes   []NodeGrant
+	Devices []Device
 
-	// Outside is the restore marker. Pass the same one when the replica restarts. nil: none.
+	// Outside is the restore marker, or nil. Pass the same one when the replica restarts.
 	Outside *memory.Outside
-	// Restrictions is the file beside it, which only a replica with Recovers uses. nil: none.
+	// Restrictions is the file beside that marker, or nil. Only a replica with Recovers uses it.
 	Restrictions *RestrictionMemory
-	// Hook suspends or fails the calls of the database. nil: they run straight through.
+	// Hook suspends or fails the calls of the database. If it is nil, they run straight through.
 	Hook memory.Hook
-	// Scheduler suspends a call that waits for another one or for a retry. nil: no call waits.
+	// Scheduler suspends a call that waits for another one or for a retry. If it is nil, no call waits.
 	Scheduler Scheduler
 
 	// Recovers makes the replicas admit each other and recover from a failover, as those of the program do.
@@ -47,10 +50,10 @@ type Config struct {
 	Committed func(Outcome)
 	Log       *zap.Logger
 
-	// Site is the name of the site; empty: the authority is none. Link reaches the other sites.
+	// Site is the name of the site. It is empty if the authority is no site. Link reaches the other sites.
 	Site string
 	Link Link
-	// Domains is the restore marker of the domains. Pass the same one when the replica restarts. nil: none.
+	// Domains is the restore marker of the domains, or nil. Pass the same one when the replica restarts.
 	Domains *DomainMemory
 }
 

@@ -35,21 +35,29 @@ type Certificate struct {
 // Node is what the authority knows of a node beside its sessions. A node that has never connected
 // and has no decision of an operator has an empty Name. A name with other tenants is another node.
 type Node struct {
-	Name        string
-	Tenants     []string // none: a decision about any node with that name
-	State       NodeState
-	Reason      string
-	ChangedBy   string
-	ChangedAt   time.Time // zero: never. It rises with each decision, even if the clock was set back.
-	AdmitFrom   time.Time // certificates issued earlier are rejected
+	Name string
+	// Tenants is empty in a decision about any node with that name.
+	Tenants   []string
+	State     NodeState
+	Reason    string
+	ChangedBy string
+	// ChangedAt is zero until the first decision. It rises with each decision, even if the clock was set back.
+	ChangedAt time.Time
+	// AdmitFrom rejects the certificates that were issued before it.
+	AdmitFrom   time.Time
 	Certificate Certificate
 	SeenAt      time.Time
-	ReportedAt  time.Time // when it last reported which of its effects have no outcome; zero: never
-	Via         string    // the replica that it last connected to
-	Software    string    // program and build at its last connection
-	Health      nodehealth.Health
-	OneJob      bool        // its sidecar ends with its job, as reported at its last connection
-	ResetHooks  []ResetHook // as declared at its last registration; see the interface ResetHooks
+	// ReportedAt is when the node last reported which of its effects have no outcome. It is zero if it never has.
+	ReportedAt time.Time
+	// Via is the replica that the node last connected to.
+	Via string
+	// Software names the program and the build at the last connection.
+	Software string
+	Health   nodehealth.Health
+	// OneJob says that the sidecar ends with its job, as it reported at its last connection.
+	OneJob bool
+	// ResetHooks are those that the node declared at its last registration. See the interface ResetHooks.
+	ResetHooks []ResetHook
 }
 
 // Visit is a connection or an enrolment of a node, with its certificate.

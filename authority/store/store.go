@@ -28,21 +28,34 @@ type Stored struct {
 
 // Batch says what one transaction needs locked.
 type Batch struct {
-	Commands []Command     // (principal, id) pairwise distinct
-	Scopes   []scope.Scope // created when missing
-	Sessions []string      // by id
-	Nodes    []string      // the session of the node that has not ended
-	Evidence bool          // load the unsettled leases of Scopes, and their evidence
-	Freezes  []string      // by id, to be changed; those that cover Scopes are loaded anyway
-	Calendar bool          // load every reservation on Scopes
-	Ahead    time.Duration // how far a lease that is granted now may reach; 0: without bound
-	Keys     []idempotency.Name
+	// Commands all differ in their pair of principal and id.
+	Commands []Command
+	// Scopes are created if they are missing.
+	Scopes []scope.Scope
+	// Sessions has ids of sessions.
+	Sessions []string
+	// Nodes has names of nodes. Each stands for that node's session that has not ended.
+	Nodes []string
+	// Evidence asks for the unsettled leases of Scopes, and for their evidence.
+	Evidence bool
+	// Freezes has the ids of the freezes that will be changed. Those that cover Scopes are loaded anyway.
+	Freezes []string
+	// Calendar asks for every reservation on Scopes.
+	Calendar bool
+	// Ahead is how far a lease that is granted now may reach. 0 means no bound.
+	Ahead time.Duration
+	Keys  []idempotency.Name
 
-	Waiters  []string      // by id, beside the first of the Scopes' queues
-	Lineages []string      // operations whose requests could close a deadlock cycle
-	Rings    bool          // any request could close one, because the order changes
-	Whole    []scope.Scope // those of Scopes whose queues are wanted as a whole
-	Overdue  bool          // also load the waiters whose wait or session has expired
+	// Waiters has the ids of waiters to load, besides the first ones in the queues of Scopes.
+	Waiters []string
+	// Lineages has the operations whose requests could close a deadlock cycle.
+	Lineages []string
+	// Rings says that any request could close such a cycle, because the order of a queue changes.
+	Rings bool
+	// Whole has those of Scopes whose whole queue is needed.
+	Whole []scope.Scope
+	// Overdue also asks for the waiters whose wait or session has expired.
+	Overdue bool
 
 	// Earliest is a time that the store's clock has reached, as far as the caller knows. With it a
 	// store may load from its record cache. It then commits only if its records are still the same, and
@@ -65,21 +78,28 @@ type Queue struct {
 
 // Loaded is what the transaction found, under its locks.
 type Loaded struct {
-	Now        time.Time // the store's clock, read last
+	// Now is the time of the store's clock, which is read last.
+	Now        time.Time
 	Generation epoch.Generation
-	Domains    string // the version of the sites and domains, read with Generation; empty: there are none
-	Identity   Identity
-	ClockSteps int64 // see ClockSteps
-	Remembered bool  // from the record cache: nothing was read, not even the clock (Batch.Earliest)
+	// Domains is the version of the sites and domains, and is read with Generation. It is empty if there are none.
+	Domains  string
+	Identity Identity
+	// ClockSteps is described by the interface of that name.
+	ClockSteps int64
+	// Remembered says that the records are from the record cache. Nothing was read, not even the clock
+	// (Batch.Earliest).
+	Remembered bool
 	// Replayed holds, by index into Batch.Commands, what is stored for ids that
 	// were there before. decide must write nothing for those.
 	Replayed map[int]Stored
 	Scopes   map[scope.ID]lease.Record
-	Leases   map[scope.ID][]lease.Lease // not ended
-	Sessions map[string]lease.Session   // asked for, plus the holders' of Leases
+	// Leases has the leases that have not ended.
+	Leases map[scope.ID][]lease.Lease
+	// Sessions has the sessions that the batch asks for, and those that hold Leases.
+	Sessions map[string]lease.Session
 
-	// With Batch.Evidence: leases that ended uncleanly, and their open and
-	// unknown effects.
+	// Unsettled has the leases that ended uncleanly, and Evidence has their open and unknown effects. Both are
+	// loaded only with Batch.Evidence.
 	Unsettled map[scope.ID][]lease.Lease
 	Evidence  map[scope.ID][]lease.Evidence
 
@@ -90,16 +110,19 @@ type Loaded struct {
 	// ones beyond Batch.Ahead.
 	Promises map[scope.ID][]reservation.Reservation
 	Freezes  map[string]reservation.Reservation
-	Keys     map[idempotency.ID]idempotency.Record // that somebody has used; Sessions has the owners of those in progress
-	Waiters  map[string]waitqueue.Waiter           // of Queues and Batch.Waiters, by id
-	Queues   map[scope.ID]Queue
+	// Keys has those of Batch.Keys that somebody has used. Sessions has the owners of those in progress.
+	Keys map[idempotency.ID]idempotency.Record
+	// Waiters has the waiters of Queues and of Batch.Waiters, by id.
+	Waiters map[string]waitqueue.Waiter
+	Queues  map[scope.ID]Queue
 
-	// With Batch.Rings, or if one of Batch.Lineages holds anything: waiters that could
-	// be part of a deadlock cycle, and the leases of their operations.
+	// Ring has the waiters that could be part of a deadlock cycle, and Kin has the leases of their operations. Both
+	// are loaded with Batch.Rings, or if one of Batch.Lineages holds anything.
 	Ring []waitqueue.Waiter
 	Kin  []lease.Lease
 
-	Switchover bool // a planned change of the database is under way (PrepareSwitchover)
+	// Switchover says that a planned change of the database is under way (PrepareSwitchover).
+	Switchover bool
 }
 
 // Changes is what decide wants written: at most one row per key.
@@ -191,21 +214,23 @@ type ScopeView struct {
 
 // Incarnation is one running authority process.
 type Incarnation struct {
-	ID      string           // ULID of the process
-	Witness epoch.Generation // highest verified generation known outside the store, or 0
+	// ID is the ULID of the process.
+	ID string
+	// Witness is the highest verified generation that is known outside the store, or 0.
+	Witness epoch.Generation
 	// Used is the generation that this process has worked with, or 0: a raise
 	// goes above it, and a store with a lower one has lost some of its history.
 	Used epoch.Generation
-	Live time.Duration // another incarnation renewed within this is live
+	// Live is how long another incarnation counts as live after its renewal.
+	Live time.Duration
 
-	// What this process allows a session. Enlist stores both before it returns.
+	// MaxTTL and LockDelay are what this process allows a session. Enlist stores both before it returns.
 	MaxTTL    time.Duration
 	LockDelay time.Duration
 
 	// Only Enlist reads the following fields.
 
-	// Recover is the reason to assume a data loss although nothing shows one; empty: do not assume
-	// one.
+	// Recover is the reason to assume a data loss although nothing shows one. If it is empty, none is assumed.
 	Recover string
 	// NeedsOperator sets lease.DataLoss.NeedsOperator even after a failover.
 	NeedsOperator bool
@@ -240,25 +265,40 @@ const IncarnationKept = 24 * time.Hour
 type Standing struct {
 	Now        time.Time
 	Generation epoch.Generation
-	Domains    string // Loaded.Domains
-	ClockSteps int64  // Loaded.ClockSteps
+	// Domains and ClockSteps are as in Loaded.
+	Domains    string
+	ClockSteps int64
 	Identity   Identity
-	Raised     bool  // the generation rose: no other replica was live, or data may have been lost
-	Memory     error // the restore marker could not be read or written, and the store works without it
+	// Raised says that the generation rose, because no other replica was live or data may have been lost.
+	Raised bool
+	// Memory says why the restore marker could not be read or written. The store then works without it.
+	Memory error
 
-	// Only Renew sets these two fields.
-	Missing bool // this incarnation's row is gone: data was lost
-	Behind  bool // the row lacks commits that were acknowledged: data was lost
+	// Only Renew sets the next two fields. Each means that data was lost.
+
+	// Missing says that the row of this incarnation is gone.
+	Missing bool
+	// Behind says that the row lacks commits that were acknowledged.
+	Behind bool
 
 	// Only Enlist sets the following fields.
-	Cut        bool             // data may have been lost since the store was last in use
-	Failover   bool             // with Cut: it is known to be a failover, and no restore
-	CutAt      time.Time        // time of the last data loss, whichever replica saw it; long ago: never
-	DataLoss   *lease.DataLoss  // see DataLosses
-	Pausing    bool             // no replica has called EndPause since then
-	ReclaimsIn epoch.Generation // in this one nodes may reclaim grants that the store has lost
-	Longest    time.Duration    // any session can act for so long after its last heartbeat, also a lost one
-	Switchover bool             // the timeline changed as PrepareSwitchover had announced: nothing was lost
+
+	// Cut says that data may have been lost since the store was last in use.
+	Cut bool
+	// Failover says that this Cut is known to be a failover, and no restore.
+	Failover bool
+	// CutAt is the time of the last data loss, whichever replica saw it. It is long ago if there was none.
+	CutAt time.Time
+	// DataLoss is described by the interface DataLosses.
+	DataLoss *lease.DataLoss
+	// Pausing says that no replica has called EndPause since that data loss.
+	Pausing bool
+	// ReclaimsIn is the generation in which nodes may reclaim grants that the store has lost.
+	ReclaimsIn epoch.Generation
+	// Longest is how long any session can act after its last heartbeat, also a session that the store has lost.
+	Longest time.Duration
+	// Switchover says that the timeline changed as PrepareSwitchover had announced, so nothing was lost.
+	Switchover bool
 	// Doubt says why it is unknown whether an older copy was restored. The store counts this as a
 	// data loss that leaves its records as they are: CutAt is now.
 	Doubt string

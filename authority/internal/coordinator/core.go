@@ -160,33 +160,46 @@ type Config struct {
 	Store       fullstore.Store
 	Engine      Engine
 	Connections *connections.Registry
-	Relay       *relay.Relay         // asks nodes for the views of operators; nil: only those of Connections
-	NotifyMoved func([]decide.Moved) // notifies the nodes of these sessions; must not block
+	// Relay asks nodes for the views of operators. If it is nil, only the nodes of Connections are asked.
+	Relay *relay.Relay
+	// NotifyMoved notifies the nodes of these sessions. It must not block.
+	NotifyMoved func([]decide.Moved)
 	Policies    Policies
 	Sealer      decide.Sealer
 	Clock       clock.Clock
 	Log         *zap.Logger
-	Metrics     prometheus.Registerer // nil: no metric is exported
-	Issuer      Issuer                // nil: nodes cannot enrol here
-	NewID       func() string         // returns a new ULID; nil: a random one
-	NodeGrants  *access.Nodes         // nil: a node may acquire in all of its tenants
-	JoinRules   *join.Rules           // nil: no identity token is accepted
-	Quotas      *quota.Limiter        // nil: none
-	Devices     *inventory.Current    // the same as that of the engine; nil: none
-	ResetHooks  *resethooks.Registry  // the one that Policies reads; nil: one that no policy reads
+	// Metrics may be nil. No metric is then exported.
+	Metrics prometheus.Registerer
+	// Issuer is nil if nodes cannot enrol here.
+	Issuer Issuer
+	// NewID returns a new ULID. If it is nil, the ids are random.
+	NewID func() string
+	// NodeGrants is nil if a node may acquire in all of its tenants.
+	NodeGrants *access.Nodes
+	// JoinRules is nil if no identity token is accepted.
+	JoinRules *join.Rules
+	// Quotas is nil if there are none.
+	Quotas *quota.Limiter
+	// Devices is the same inventory as that of the engine, or nil if there is none.
+	Devices *inventory.Current
+	// ResetHooks is the registry that Policies reads. If it is nil, the Core makes one that no policy reads.
+	ResetHooks *resethooks.Registry
 	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
 	Serial bool
-	// Sleep suspends a call; nil: by a timer of Clock.
+	// Sleep suspends a call. If it is nil, a timer of Clock does that.
 	Sleep func(time.Duration)
 
-	MaxTTL     time.Duration // of any session
-	LockDelay  time.Duration
-	SweepGrace time.Duration // an expired lease that nobody requests is ended after it
+	// MaxTTL is the longest ttl of any session.
+	MaxTTL    time.Duration
+	LockDelay time.Duration
+	// SweepGrace is the time after which an expired lease is ended, although nobody requests its scope.
+	SweepGrace time.Duration
 	Retention  store.Retention
 
-	Replica     string // the name of this replica, for display
+	// Replica is the name of this replica. It and StoreKind are shown to users.
+	Replica     string
 	Incarnation string
-	StoreKind   string // for display
+	StoreKind   string
 	Software    string
 }
 

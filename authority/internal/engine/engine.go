@@ -37,27 +37,40 @@ var (
 
 // Options of an Engine. Zero sizes and times take the defaults of withDefaults.
 type Options struct {
-	Clock       clock.Clock
-	Sealer      decide.Sealer
-	MaxTTL      time.Duration // the longest ttl of any session
-	LockDelay   time.Duration
-	Interval    time.Duration // longest time without a commit before an expiry pause
-	Incarnation string        // ULID of this process
+	Clock  clock.Clock
+	Sealer decide.Sealer
+	// MaxTTL is the longest ttl of any session.
+	MaxTTL    time.Duration
+	LockDelay time.Duration
+	// Interval is the longest time without a commit that causes no expiry pause.
+	Interval time.Duration
+	// Incarnation is the ULID of this process.
+	Incarnation string
 
 	Policies func(scope.Scope) lease.Policy
-	Aging    time.Duration // how much earlier one step of priority counts
+	// Aging is how much earlier a request counts for each step of its priority.
+	Aging time.Duration
 
-	Devices    *inventory.Current                     // nil: there are none
-	MayAcquire func(node string, s scope.Scope) error // needed with Devices
+	// Devices is nil if there are none.
+	Devices *inventory.Current
+	// MayAcquire is needed if Devices is set.
+	MayAcquire func(node string, s scope.Scope) error
 
-	MaxBatch int           // commands of one transaction
-	Queue    int           // commands waiting; beyond: ErrOverloaded
-	Attempts int           // per command, the first included
-	Backoff  time.Duration // before the second attempt; doubles, jittered
-	Timeout  time.Duration // of one transaction; a commit is not cancelled by it
+	// MaxBatch limits the commands of one transaction.
+	MaxBatch int
+	// Queue limits the commands that wait. A further one gets ErrOverloaded.
+	Queue int
+	// Attempts limits the attempts of one command, the first one included.
+	Attempts int
+	// Backoff is the pause before the second attempt. It doubles with each further one, and has jitter.
+	Backoff time.Duration
+	// Timeout limits one transaction, but does not cancel a commit.
+	Timeout time.Duration
 
-	Live         time.Duration             // how long an incarnation counts as live after its renewal
-	DomainMarker domaincache.RestoreMarker // the restore marker of the domains; may be nil
+	// Live is how long an incarnation counts as live after its renewal.
+	Live time.Duration
+	// DomainMarker is the restore marker of the domains. It may be nil.
+	DomainMarker domaincache.RestoreMarker
 	// RestrictionMarker may be nil. Only a replica with Recovers keeps restrictions.
 	RestrictionMarker RestrictionMarker
 
@@ -66,12 +79,15 @@ type Options struct {
 	// the operator that no failover loses a commit.
 	Recovers, Lossless bool
 
-	OnCommit func([]decide.Command, decide.Outcome) // called after each commit, in order; must not block
-	OnEvents func(decide.Events)                    // called before OnCommit; must not block; may be nil
+	// OnCommit is called after each commit, in their order. It must not block.
+	OnCommit func([]decide.Command, decide.Outcome)
+	// OnEvents is called before OnCommit. It must not block, and may be nil.
+	OnEvents func(decide.Events)
 	Log      *zap.Logger
-	Metrics  prometheus.Registerer // nil: they are not registered
+	// Metrics may be nil. The metrics are then not registered.
+	Metrics prometheus.Registerer
 
-	// Scheduler replaces the goroutines and timers of the engine. nil: it has its own.
+	// Scheduler replaces the goroutines and timers of the engine. If it is nil, the engine has its own.
 	Scheduler Scheduler
 }
 
@@ -97,29 +113,36 @@ func (o Options) withDefaults() Options {
 
 // Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
-	store   fullstore.Store
-	decider decide.Decider // only the writer uses it
+	store fullstore.Store
+	// decider is used only by the writer.
+	decider decide.Decider
 	opts    Options
 	metrics *metrics
 	driver  driver
 
 	commands chan *call
 	domains  *domaincache.Cache
-	members  *membership // nil: the replica takes no part in admissions and recoveries
-	history  history     // of the store, with the expiry pause
-	served   atomic.Pointer[servedReading]
+	// members is nil if the replica takes no part in admissions and recoveries.
+	members *membership
+	history history
+	served  atomic.Pointer[servedReading]
 
 	restrictions *Restrictions
 	storeHealth  storehealth.Tracker
 
-	mu     sync.RWMutex // held for reading while something is put into a queue
+	// mu is held for reading while something is put into a queue.
+	mu     sync.RWMutex
 	closed bool
 
-	stopping atomic.Bool // what fails now is not tried again
+	// stopping says that what fails now is not tried again.
+	stopping atomic.Bool
 
-	// Only the writer uses these.
-	deferred        []*call         // taken from the queue, and left for the next batch
-	queuedFollowUps map[string]bool // by followUp.key
+	// Only the writer uses the following fields.
+
+	// deferred has the calls that were taken from the queue, and left for the next batch.
+	deferred []*call
+	// queuedFollowUps has the key of each followUp that is queued.
+	queuedFollowUps map[string]bool
 }
 
 // New makes an engine over s; s stays the caller's to close.

@@ -23,26 +23,40 @@ import (
 // history is what this replica knows of the store's own history: which
 // database it is, the generation in force, and whether leases may expire by its clock.
 type history struct {
-	mu           sync.Mutex
-	identity     store.Identity
-	generation   epoch.Generation // the highest seen
-	confirmed    epoch.Generation // in force when this process's row was last there
-	renewed      boottime.Instant // when this process's row was last known to be there
-	watch        storeclock.Watch
-	steps        clockSteps
-	steady       clock.Steady
-	reference    storeclock.Reference
-	longest      time.Duration    // the longest time that any session can act after its last heartbeat
-	lostAt       time.Time        // History.LostAt
-	dataLoss     *lease.DataLoss  // Engine.DataLoss
-	reclaimsIn   epoch.Generation // store.Standing.ReclaimsIn
-	markerFailed bool             // the restore marker does not work
-	stepped      bool             // the store's clock was stepped, and the queues are due by the former one
-	steppedAt    boottime.Instant // when the last such step was seen; zero: none was
-	pausing      epoch.Generation // the generation whose pause after a data loss the store still records; 0: none
-	cause        storeclock.Cause // of the expiry pause
-	until        boottime.Instant // when the pause for that cause ends
-	failure      error            // the error of the last Renew
+	mu       sync.Mutex
+	identity store.Identity
+	// generation is the highest generation that the replica has seen.
+	generation epoch.Generation
+	// confirmed is the generation that was in force when this process's row was last there.
+	confirmed epoch.Generation
+	// renewed is when this process's row was last known to be there.
+	renewed   boottime.Instant
+	watch     storeclock.Watch
+	steps     clockSteps
+	steady    clock.Steady
+	reference storeclock.Reference
+	// longest is the longest time that any session can act after its last heartbeat.
+	longest time.Duration
+	// lostAt is reported as History.LostAt.
+	lostAt time.Time
+	// dataLoss is what Engine.DataLoss returns.
+	dataLoss *lease.DataLoss
+	// reclaimsIn is a copy of store.Standing.ReclaimsIn.
+	reclaimsIn epoch.Generation
+	// markerFailed is true while the restore marker does not work.
+	markerFailed bool
+	// stepped is true if the store's clock was stepped, and the queues are still due by the former time.
+	stepped bool
+	// steppedAt is when the last such step was seen, or zero.
+	steppedAt boottime.Instant
+	// pausing is the generation whose pause after a data loss the store still records, or 0.
+	pausing epoch.Generation
+	// cause is the cause of the expiry pause.
+	cause storeclock.Cause
+	// until is when the pause for that cause ends.
+	until boottime.Instant
+	// failure is the error of the last Renew.
+	failure error
 }
 
 // History is a snapshot for operators.

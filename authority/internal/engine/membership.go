@@ -29,22 +29,32 @@ type membership struct {
 	store store.Recovery
 	cfg   recovery.Config
 
-	mu         sync.Mutex // never held during a call of the store
+	// mu is never held during a call of the store.
+	mu         sync.Mutex
 	state      recovery.State
 	generation epoch.Generation
-	log        recovery.Log // of that generation
-	peers      recovery.Peers
-	wasMember  bool
-	sealedAt   boottime.Instant // when it has seen the failover, while its state is sealed
+	// log belongs to that generation.
+	log       recovery.Log
+	peers     recovery.Peers
+	wasMember bool
+	// sealedAt is when the replica has seen the failover. It counts while the state is sealed.
+	sealedAt boottime.Instant
 
-	hasLoggedLoss bool // its log had all its lost commits at its check-in, while its state is sealed
+	// hasLoggedLoss is true if the log had all lost commits of the replica at its check-in. It counts while the
+	// state is sealed.
+	hasLoggedLoss bool
 
-	// The lock of a raise guards these.
-	application     recovery.Application
-	waited          stopwatch       // for the admission, or for the check-ins
-	waitedForReplay stopwatch       // since the last replica has checked in
-	failed          failedRecovery  // in the state DeclaringLoss
-	checkedIn       []recovery.Lost // as last read during a recovery
+	// The lock of a raise guards the following fields.
+
+	application recovery.Application
+	// waited measures the wait for the admission, or for the check-ins.
+	waited stopwatch
+	// waitedForReplay measures the time since the last replica has checked in.
+	waitedForReplay stopwatch
+	// failed is set in the state DeclaringLoss.
+	failed failedRecovery
+	// checkedIn has the check-ins as they were last read during a recovery.
+	checkedIn []recovery.Lost
 }
 
 // newMembership returns nil if the replica takes no part.

@@ -32,18 +32,23 @@ type records struct {
 	trendSums   map[store.TrendKey]store.TrendFigures
 	trendCursor string
 
-	nodesWithHooks *partialIndex[nodeRow] // admitted ones
+	// nodesWithHooks has only admitted nodes.
+	nodesWithHooks *partialIndex[nodeRow]
 
 	scopes       *table[scope.Scope, lease.Record]
 	closedScopes *partialIndex[lease.Record]
-	timedScopes  *partialIndex[lease.Record] // with a time at which they are due
+	// timedScopes has the scopes with a time at which they are due.
+	timedScopes *partialIndex[lease.Record]
 
-	sessions     *table[string, lease.Session]
-	openSessions *groupIndex[string, lease.Session] // by node
+	sessions *table[string, lease.Session]
+	// openSessions is grouped by node.
+	openSessions *groupIndex[string, lease.Session]
 
-	leases        *table[string, lease.Lease]
-	leasesOfScope *groupIndex[scope.Scope, lease.Lease] // ended ones too
-	held          *partialIndex[lease.Lease]            // not ended
+	leases *table[string, lease.Lease]
+	// leasesOfScope also has the leases that have ended.
+	leasesOfScope *groupIndex[scope.Scope, lease.Lease]
+	// held has the leases that have not ended.
+	held          *partialIndex[lease.Lease]
 	heldOfScope   *groupIndex[scope.Scope, lease.Lease]
 	heldOfSession *groupIndex[string, lease.Lease]
 	heldOfLineage *groupIndex[string, lease.Lease]
@@ -54,17 +59,20 @@ type records struct {
 	waitingAt        *groupIndex[queuePart, waitqueue.Waiter]
 	waitingOfSession *groupIndex[string, waitqueue.Waiter]
 
-	effects        *table[string, lease.Evidence]
-	openEffects    *groupIndex[scope.Scope, lease.Evidence] // without an outcome
+	effects *table[string, lease.Evidence]
+	// openEffects has the effects without an outcome.
+	openEffects    *groupIndex[scope.Scope, lease.Evidence]
 	settledEffects *groupIndex[scope.Scope, lease.Evidence]
 
 	reservations      *table[string, reservation.Reservation]
 	aliveReservations *partialIndex[reservation.Reservation]
-	consumedBy        *groupIndex[string, reservation.Reservation] // by lease
+	// consumedBy is grouped by the lease that has consumed the reservation.
+	consumedBy *groupIndex[string, reservation.Reservation]
 
-	changes         *table[[32]byte, changeRow]
-	pendingChanges  *partialIndex[changeRow]
-	numberedChanges *partialIndex[changeRow] // by position
+	changes        *table[[32]byte, changeRow]
+	pendingChanges *partialIndex[changeRow]
+	// numberedChanges is ordered by position.
+	numberedChanges *partialIndex[changeRow]
 }
 
 func newRecords(a authorityRow) *records {

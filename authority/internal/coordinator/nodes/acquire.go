@@ -26,31 +26,49 @@ const MaxAsks = lease.MaxScopes
 // Acquisition asks for a scope, or for several at once.
 type Acquisition struct {
 	Request
-	ID      string // ULID; a request with a known id is not made twice
-	Asks    []Ask
-	Any     []string // for any device: its labels, for each of Asks. These then name the queue of the devices
-	Holder  lease.Holder
-	Origin  lease.Origin  // not part of the command's digest
-	Purpose lease.Purpose // empty: work
+	// ID is a ULID. A request with a known id is not made twice.
+	ID   string
+	Asks []Ask
+	// Any is set in a request for any device, and has the labels for each of Asks. Asks then name the queue of the
+	// devices.
+	Any    []string
+	Holder lease.Holder
+	// Origin is not part of the command's digest.
+	Origin lease.Origin
+	// Purpose is lease.Work if it is empty.
+	Purpose lease.Purpose
 
-	Wait      time.Duration // 0: it does not wait
-	Waited    time.Duration // since its job first asked; not part of the digest
-	Patient   bool          // it waits for a closed scope too
-	Mode      lease.Mode    // empty: the policy's
+	// Wait is how long the request may wait. With 0 it does not wait.
+	Wait time.Duration
+	// Waited is the time since the job first asked. It is not part of the digest.
+	Waited time.Duration
+	// Patient lets the request wait for a closed scope too.
+	Patient bool
+	// Mode is that of the policy if it is empty.
+	Mode      lease.Mode
 	Priority  int
 	Ordinal   uint64
 	Lineage   string
 	Operation lease.Operation
 	Heir      bool
-	KeepFor   time.Duration // that its release will ask for; checked here, and not stored
-	IfKept    bool          // refused unless each scope is kept for Lineage
-	Confined  bool          // its job has no network but the sidecar; not part of the digest
-	OneJob    bool          // its sidecar ends with its job; not part of the digest
-	Enclosed  bool          // its job runs inside the hold of a device; not part of the digest
-	Live      bool          // a grant may be live without a claim; not part of the digest
-	Covered   bool          // the node has stored the ids of the leases; not part of the digest
-	Override  string        // the reason for overriding freezes; empty: they apply
-	GivesUp   []GiveUp      // ended when, and only when, the request is granted
+	// KeepFor is the keep that the release will ask for. It is checked here, and not stored.
+	KeepFor time.Duration
+	// IfKept refuses the request unless each scope is kept for Lineage.
+	IfKept bool
+	// Confined says that the job has no network but the sidecar. It is not part of the digest.
+	Confined bool
+	// OneJob says that the sidecar ends with its job. It is not part of the digest.
+	OneJob bool
+	// Enclosed says that the job runs inside the hold of a device. It is not part of the digest.
+	Enclosed bool
+	// Live says that a grant may be live without a claim. It is not part of the digest.
+	Live bool
+	// Covered says that the node has stored the ids of the leases. It is not part of the digest.
+	Covered bool
+	// Override is the reason for overriding freezes. If it is empty, they apply.
+	Override string
+	// GivesUp has what is ended when, and only when, the request is granted.
+	GivesUp []GiveUp
 
 	// HeldDevices are the devices that its process holds. They are not part of the digest.
 	HeldDevices []string
@@ -58,9 +76,11 @@ type Acquisition struct {
 	// Options has all later options; add no field to Acquisition for one. The decisive ones are part of the digest.
 	Options lease.RequestOptions
 
-	// Neither is part of the digest.
-	FormerRequest string // under which its job was queued before; empty: none
-	MissedTurn    bool   // its job has left a grant unclaimed, so it queues at the end
+	// FormerRequest is the id under which the job was queued before, or empty. It is not part of the digest.
+	FormerRequest string
+	// MissedTurn says that the job has left a grant unclaimed, so it queues at the end. It is not part of the
+	// digest.
+	MissedTurn bool
 }
 
 // GiveUp is a lease that its holder exchanges for others.

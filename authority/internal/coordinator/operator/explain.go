@@ -117,6 +117,7 @@ type Explanation struct {
 	// ReopensIn is the time until the scope reopens by itself under reopen_after. It is zero if it will not.
 	ReopensIn time.Duration
 
+	// closure is nil if the scope is open.
 	closure *Closure
 }
 

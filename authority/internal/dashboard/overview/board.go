@@ -24,23 +24,33 @@ import (
 // Board is what one user can see of the authority. Its lists have the worst first. Many pages
 // share a Board, so nobody may change it.
 type Board struct {
-	Now          time.Time // by the store's clock
-	Leases       []*Held
-	Waiters      []*waitqueue.Waiter // in the order in which they are served
-	Queues       []*Scope            // that are waited for
-	Closed       []*Scope            // with a Closure, unless a reset hook takes them or they are in Reopening
-	Blocked      int                 // all such scopes: at most MaxClosures are in Closed
-	Reopening    []*Scope            // blocked, and they reopen by themselves
-	Nodes        []*Node
-	Reservations []reservation.Reservation // alive, by their start
-	Calls        []lease.Evidence          // whose outcome nobody knows
-	Keys         []idempotency.Record      // likewise
-	Cases        []Case
+	// Now is the time by the store's clock.
+	Now    time.Time
+	Leases []*Held
+	// Waiters are in the order in which they are served.
+	Waiters []*waitqueue.Waiter
+	// Queues has the scopes for which requests wait.
+	Queues []*Scope
+	// Closed has the scopes with a Closure, unless a reset hook takes them or they are in Reopening.
+	Closed []*Scope
+	// Blocked counts all such scopes, because Closed has at most MaxClosures.
+	Blocked int
+	// Reopening has the blocked scopes that reopen by themselves.
+	Reopening []*Scope
+	Nodes     []*Node
+	// Reservations has those that are alive, in the order of their start.
+	Reservations []reservation.Reservation
+	// Calls and Keys have the effects and the idempotency keys whose outcome nobody knows.
+	Calls []lease.Evidence
+	Keys  []idempotency.Record
+	Cases []Case
 	// Version changes when anything but the time does.
 	Version uint64
 
-	faults    []operator.DeviceFault // of the devices that the user reads
-	resetting []*Scope               // closed, and not in Closed
+	// faults are those of the devices that the user may read.
+	faults []operator.DeviceFault
+	// resetting has the closed scopes that a reset hook takes. They are not in Closed.
+	resetting []*Scope
 	scopes    map[scope.Scope]*Scope
 	bySession map[string]*Node
 	byName    map[string][]*Node

@@ -74,30 +74,47 @@ type Witness struct {
 // Action is what a command does and what it needs loaded. The constructors
 // below are the only source of valid ones.
 type Action struct {
-	Verb            Verb
-	Scope           scope.Scope // zero for what concerns a session alone
-	Session         string      // the calling session, or empty
-	Node            string      // register, revoke: the node whose open session is loaded
-	Holder          lease.HolderKind
-	Witnesses       []Witness
-	evidence        bool   // load the evidence and the unsettled leases of the scope
-	freeze          string // id of the freeze that is changed
-	allReservations bool   // load every reservation of the scopes
-	mergesOrdinal   bool   // see mergesOnlyOrdinals
+	Verb Verb
+	// Scope is zero for an action that concerns only a session.
+	Scope scope.Scope
+	// Session is the calling session, or empty.
+	Session string
+	// Node is the node whose open session is loaded, to register or to revoke it.
+	Node      string
+	Holder    lease.HolderKind
+	Witnesses []Witness
+	// evidence asks for the evidence and the unsettled leases of the scope.
+	evidence bool
+	// freeze is the id of the freeze that is changed.
+	freeze string
+	// allReservations asks for every reservation of the scopes.
+	allReservations bool
+	// mergesOrdinal is read by mergesOnlyOrdinals.
+	mergesOrdinal bool
 
-	others      []scope.Scope // the scopes after Scope, if the action has several
-	waiter      string        // id of the request that the action is about
-	former      string        // id of the request that it resumes
-	lineage     string        // load the leases of this lineage; set for a request that may wait
-	operation   string        // the lineage of the request, even if it cannot wait; a handover loads its leases
-	wholeQueue  bool          // load the whole queue, not only its head
-	mayDeadlock bool          // look for deadlocks among all waiters, because the order of a queue changes
+	// others has the scopes after Scope, if the action has several.
+	others []scope.Scope
+	// waiter is the id of the request that the action is about.
+	waiter string
+	// former is the id of the request that the action resumes.
+	former string
+	// lineage asks for the leases of this lineage. It is set for a request that may wait.
+	lineage string
+	// operation is the lineage of the request, even if it cannot wait. A handover loads its leases.
+	operation string
+	// wholeQueue asks for the whole queue, and not only its head.
+	wholeQueue bool
+	// mayDeadlock asks for a search for deadlocks among all waiters, because the order of a queue changes.
+	mayDeadlock bool
 	makesKeep   bool
-	overdue     bool // load the waiters whose wait has timed out
+	// overdue asks for the waiters whose wait has timed out.
+	overdue bool
 
-	request *waitqueue.Waiter // recorded as refused if the response rejects it
+	// request is recorded as refused if the response rejects it.
+	request *waitqueue.Waiter
 
-	key     idempotency.Name // set for an action on an idempotency key, which has no scope
+	// key is set for an action on an idempotency key, which has no scope.
+	key     idempotency.Name
 	keyRule keyRule
 
 	// Without keyRule, exactly one of these is set: a rule over one scope, or one over several

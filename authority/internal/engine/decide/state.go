@@ -13,28 +13,38 @@ import (
 // txState holds the loaded records with the changes of the commands so far. It never changes
 // the loaded records.
 type txState struct {
-	decider       Decider
-	loaded        store.Loaded
-	queues        queues
-	defect        error         // of the command that runs now
-	missingLocks  []scope.Scope // scopes that must be locked too before anything can be decided
-	missingQueues []scope.Scope // the scopes in missingLocks whose whole queue is needed
+	decider Decider
+	loaded  store.Loaded
+	queues  queues
+	// defect is a fault of the command that runs now.
+	defect error
+	// missingLocks has the scopes that must be locked too before anything can be decided.
+	missingLocks []scope.Scope
+	// missingQueues has those of missingLocks whose whole queue is needed.
+	missingQueues []scope.Scope
 	devices       lockedDevices
 
-	ids             map[scope.Scope]scope.ID     // of the loaded scopes, because computing an id is slow
-	policies        map[scope.Scope]lease.Policy // as first read: a reload takes effect in the next transaction
-	scopes          overlay[scope.ID, lease.Record]
-	sessions        overlay[string, lease.Session]
-	leases          overlay[string, lease.Lease] // changed ones only, tombstones too
-	active          map[scope.ID][]lease.Lease   // not ended, of changed scopes
-	evidence        overlay[string, lease.Evidence]
-	reservations    overlay[string, reservation.Reservation]
-	keys            overlay[idempotency.ID, idempotency.Record]
-	lostKeys        []idempotency.Record       // keys whose outcome became unknown
-	remnants        map[scope.ID]leaseRemnants // of changed scopes
-	audit           []lease.Audit
-	refused         []Refused
-	changedSessions map[string]bool // sessions whose lease set was changed by another session
+	// ids has the ids of the loaded scopes, because computing an id is slow.
+	ids map[scope.Scope]scope.ID
+	// policies has each policy as it was first read, so a reload takes effect in the next transaction.
+	policies map[scope.Scope]lease.Policy
+	scopes   overlay[scope.ID, lease.Record]
+	sessions overlay[string, lease.Session]
+	// leases has only the leases that have changed, also those that have ended.
+	leases overlay[string, lease.Lease]
+	// active has, for each changed scope, the leases that have not ended.
+	active       map[scope.ID][]lease.Lease
+	evidence     overlay[string, lease.Evidence]
+	reservations overlay[string, reservation.Reservation]
+	keys         overlay[idempotency.ID, idempotency.Record]
+	// lostKeys has the keys whose outcome became unknown.
+	lostKeys []idempotency.Record
+	// remnants has entries only for the scopes that have changed.
+	remnants map[scope.ID]leaseRemnants
+	audit    []lease.Audit
+	refused  []Refused
+	// changedSessions has the sessions whose lease set was changed by another session.
+	changedSessions map[string]bool
 	loadedLeaseIDs  map[string]bool
 }
 

@@ -36,19 +36,24 @@ type Cache struct {
 	marker RestoreMarker
 	log    *zap.Logger
 
-	saving sync.Mutex // held while the marker is written
+	// saving is held while the marker is written.
+	saving sync.Mutex
 
-	mu             sync.Mutex
-	reads          uint64 // how many reads have begun
-	installed      uint64 // the number of the read whose result is in force
-	concurrentUpTo uint64 // the reads up to this number have overlapped with the installed read
+	mu sync.Mutex
+	// reads counts the reads that have begun.
+	reads uint64
+	// installed is the number of the read whose result is in force.
+	installed uint64
+	// concurrentUpTo is the number of the last read that has overlapped with the installed one.
+	concurrentUpTo uint64
 	serial         uint64
 	version        string
 	domains        *domain.Map
-	behind         bool // the store has an older state than this replica has seen
-	newestSeen     domain.State
-	presence       domain.Presence
-	observed       observed
+	// behind is true if the store has an older state than this replica has seen.
+	behind     bool
+	newestSeen domain.State
+	presence   domain.Presence
+	observed   observed
 }
 
 // New returns a cache of no domains. marker may be nil. One that cannot be read counts as empty.

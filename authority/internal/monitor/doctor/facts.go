@@ -30,23 +30,31 @@ func (e plainError) Error() string { return string(e) }
 
 // facts are all that the checks know. Each error belongs to the fields above it.
 type facts struct {
-	limits        Limits
-	failover      FailoverSettings
-	policy        func(scope.Scope) lease.Policy
-	policyInForce func(lease.Record) lease.Policy // says whether a reset follows an unclean end
+	limits   Limits
+	failover FailoverSettings
+	policy   func(scope.Scope) lease.Policy
+	// policyInForce also says whether a reset follows an unclean end.
+	policyInForce func(lease.Record) lease.Policy
 	hasResetHook  func(scope.Scope) bool
 	inventory     *inventory.Inventory
-	rules         lease.Facts   // at the time of the survey, without an expiry pause
-	grace         time.Duration // after which the sweeper ends a lease that nobody waits for
-	slack         time.Duration // after which the sweeper has certainly done what is due
+	// rules has the time of the survey, and no expiry pause.
+	rules lease.Facts
+	// grace is the time after which the sweeper ends a lease that nobody waits for.
+	grace time.Duration
+	// slack is the time after which the sweeper has certainly done what is due.
+	slack time.Duration
 
 	history      engine.History
 	restrictions engine.RestrictionStatus
-	silent       bool // this replica has committed nothing for longer than its interval
-	wasSilent    bool // the same at the end of the survey
-	pause        span // the last expiry pause, by the store's clock
+	// silent is true if this replica has committed nothing for longer than its interval.
+	silent bool
+	// wasSilent is what silent was at the end of the survey.
+	wasSilent bool
+	// pause is the last expiry pause, by the store's clock.
+	pause span
 
-	peers        []peer // this replica first
+	// peers begins with this replica.
+	peers        []peer
 	silentPeers  []peer
 	storeHistory storehealth.History
 	schema       int64
@@ -55,20 +63,28 @@ type facts struct {
 
 	records
 	recordsErr error
-	surveyed   int // leases, waiters and sessions that were read
+	// surveyed counts the leases, waiters and sessions that were read.
+	surveyed int
 
-	quarantinedBy map[scope.Scope]string // the actor in the audit log, where it was found
+	// quarantinedBy has the actor of each quarantine that was found in the audit log.
+	quarantinedBy map[scope.Scope]string
 
-	awaited    []coordinator.Reporter // whose reports are overdue after a data loss
+	// awaited has the nodes whose reports are overdue after a data loss.
+	awaited    []coordinator.Reporter
 	awaitedErr error
 
-	silentNodes map[tenantDataLoss][]string // whose reports the closed scopes wait for, as far as they were read
+	// silentNodes has the nodes for whose reports the closed scopes wait, as far as they were read.
+	silentNodes map[tenantDataLoss][]string
 
-	regressedEpochs []store.Epochs // of all pages so far
-	epochsRead      int            // in this run
-	epochsErr       error
+	// regressedEpochs has the findings of all pages so far.
+	regressedEpochs []store.Epochs
+	// epochsRead counts only what this run has read.
+	epochsRead int
+	epochsErr  error
 
-	queuesBefore, queuesHalfway map[scope.Scope]int // one and half a window ago; nil: not watched for so long
+	// queuesBefore and queuesHalfway have the lengths of the queues one window and half a window ago. Each is nil if
+	// the queues were not watched for so long.
+	queuesBefore, queuesHalfway map[scope.Scope]int
 
 	database    store.Database
 	databaseErr error
@@ -76,7 +92,8 @@ type facts struct {
 	keyStoreLatency time.Duration
 	probeErr        error
 
-	keys    []idempotency.Record // without an outcome, read after the survey
+	// keys has the idempotency keys without an outcome. They are read after the survey.
+	keys    []idempotency.Record
 	keysErr error
 
 	audit    audit.State
@@ -86,7 +103,8 @@ type facts struct {
 
 	webhooks webhookFacts
 
-	echoErr error // the test of the notifications could not be sent
+	// echoErr says why the test of the notifications could not be sent.
+	echoErr error
 }
 
 type span struct{ from, to time.Time }

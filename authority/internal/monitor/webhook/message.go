@@ -35,20 +35,24 @@ type message struct {
 	Action    string    `json:"action"`
 	Actor     string    `json:"actor"`
 	Cause     string    `json:"cause"`
-	Epoch     int64     `json:"epoch,string"` // above the integers of JavaScript
-	Holder    *job      `json:"holder,omitempty"`
-	Page      string    `json:"page,omitempty"`
-	Waiting   int       `json:"waiting"` // up to maxCountedWaiters
-	Waiters   []job     `json:"waiters"`
-	State     string    `json:"state,omitempty"` // as of the attempt; a domain has none
+	// Epoch is sent as a string, because it is too large for the integers of JavaScript.
+	Epoch  int64  `json:"epoch,string"`
+	Holder *job   `json:"holder,omitempty"`
+	Page   string `json:"page,omitempty"`
+	// Waiting counts up to maxCountedWaiters.
+	Waiting int   `json:"waiting"`
+	Waiters []job `json:"waiters"`
+	// State is the state of the scope at this attempt. A domain has none.
+	State string `json:"state,omitempty"`
 
-	// Of a device of the inventory, as of the attempt:
+	// DeviceState and DeviceReason describe a device of the inventory at this attempt.
 	DeviceState  string `json:"device_state,omitempty"`
 	DeviceReason string `json:"device_reason,omitempty"`
 
-	// Of the event blocked, for users:
-	NextStep   string `json:"next_step,omitempty"`
-	Prevention string `json:"prevention,omitempty"` // the setting that prevents a repeat
+	// NextStep tells users what to do about the event blocked.
+	NextStep string `json:"next_step,omitempty"`
+	// Prevention names the setting that prevents a repeat of that event.
+	Prevention string `json:"prevention,omitempty"`
 }
 
 // job is a holder or a waiter.

@@ -30,21 +30,28 @@ type Maintenance struct {
 	core *coordinator.Core
 	cfg  coordinator.Config
 
-	watched, reported closedScopePager               // of Sweep, and of CollectReports
-	counted           map[lease.ScopeState]int       // in the pages of watched so far
-	nextHookCheck     map[blockedAt]boottime.Instant // when openScopesWithoutHook checks a scope again
-	timedBlocks       blockWatches
+	// watched is the pager of Sweep, and reported is that of CollectReports.
+	watched, reported closedScopePager
+	// counted has the number of scopes in the pages of watched so far.
+	counted map[lease.ScopeState]int
+	// nextHookCheck says when openScopesWithoutHook checks a scope again.
+	nextHookCheck map[blockedAt]boottime.Instant
+	timedBlocks   blockWatches
 
 	hosts         resethooks.HostWatch
 	nextHostCheck boottime.Instant
 
-	queuesCheckedUnder  deviceTerms // see recheckDeviceQueues
-	sweepsWithoutSearch int         // that breakDeadlock still skips
+	// queuesCheckedUnder is explained at recheckDeviceQueues.
+	queuesCheckedUnder deviceTerms
+	// sweepsWithoutSearch counts the sweeps that breakDeadlock will still skip.
+	sweepsWithoutSearch int
 
-	// Of Prune:
-	pruneBatch       int
-	isBehind         bool
-	nextSessionCheck boottime.Instant // when endAbandonedSessions checks again
+	// The next three fields belong to Prune.
+
+	pruneBatch int
+	isBehind   bool
+	// nextSessionCheck is when endAbandonedSessions checks again.
+	nextSessionCheck boottime.Instant
 
 	blocked     prometheus.Gauge
 	quarantined prometheus.Gauge

@@ -39,16 +39,22 @@ type Sessions struct {
 	pb.UnsafeHistoryServiceServer
 
 	Coordinator *nodes.Coordinator
-	Operator    *operator.Coordinator // explains requests
+	// Operator explains requests.
+	Operator    *operator.Coordinator
 	Connections *connections.Registry
 	AuthorityID string
-	Site        string // empty: the authority has no name
-	LockDelay   time.Duration
-	Log         *zap.Logger
-	Clock       clock.Clock              // paces the end of streams at a stop; nil: all at once
-	TokenSigner *TokenSigner             // nil: nothing is signed
-	Health      func(store.HealthReport) // takes the reports of nodes, and must not block; nil: they are dropped
-	Tracer      *tracing.Tracer          // nil: off
+	// Site is empty if the authority is no site.
+	Site      string
+	LockDelay time.Duration
+	Log       *zap.Logger
+	// Clock paces the end of the streams at a stop. If it is nil, all end at once.
+	Clock clock.Clock
+	// TokenSigner is nil if nothing is signed.
+	TokenSigner *TokenSigner
+	// Health takes the reports of nodes, and must not block. If it is nil, they are dropped.
+	Health func(store.HealthReport)
+	// Tracer is nil if nothing is traced.
+	Tracer *tracing.Tracer
 
 	streams streamGroup
 	// newsStreams has each *stream as a key whose sidecar takes news, also while its registration waits.
