@@ -41,10 +41,11 @@ import (
 
 // Sidecar is the assembled agent. Use New, then Run.
 type Sidecar struct {
-	cfg           Config
-	log           *zap.Logger
-	env           environment.Environment
-	clock         clock.Clock // that of env
+	cfg Config
+	log *zap.Logger
+	env environment.Environment
+	// clock is the clock of env.
+	clock         clock.Clock
 	reg           *prometheus.Registry
 	traces        *otlp.Provider
 	lock          *cache.Lock
@@ -58,26 +59,33 @@ type Sidecar struct {
 	restartCause  nodehealth.RestartCause
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck
-	sockets       *hotrestart.Sockets // for calls to providers
-	awaitReady    func()              // blocks after a restart until the holds are confirmed
-	jobListeners  *joblisten.Listeners
-	entrance      *drain.Entrance
-	pending       egress.Pending
-	proxy         *proxy.Proxy
-	forward       *forward.Forwarder
-	first         *tables // of the start; leaders keep them
-	reloads       chan func() (Config, error)
-	reloadWarning atomic.Pointer[string] // nil: the last reload has applied everything
+	// sockets has the listeners for calls to providers.
+	sockets *hotrestart.Sockets
+	// awaitReady blocks after a restart until the holds are confirmed.
+	awaitReady   func()
+	jobListeners *joblisten.Listeners
+	entrance     *drain.Entrance
+	pending      egress.Pending
+	proxy        *proxy.Proxy
+	forward      *forward.Forwarder
+	// first has the tables with which the sidecar has started. Leaders keep them.
+	first   *tables
+	reloads chan func() (Config, error)
+	// reloadWarning is nil if the last reload has applied everything.
+	reloadWarning atomic.Pointer[string]
 	resetHooks    *resethook.Runner
 	ports         *portguard.Guard
 	former        atomic.Pointer[targets.Former]
 	once          *once.Attempts
-	uplink        environment.Uplink // nil until the node has enrolled
-	woken         wakeRelay
-	signer        uplinkSigner
-	serving       chan Ready
-	isServing     atomic.Bool           // the keeper and the servers have been started
-	space         func(dir string) bool // reports whether the disk has some
+	// uplink is nil until the node has enrolled.
+	uplink  environment.Uplink
+	woken   wakeRelay
+	signer  uplinkSigner
+	serving chan Ready
+	// isServing is true once the keeper and the servers have been started.
+	isServing atomic.Bool
+	// space reports whether the disk of a directory has free space.
+	space func(dir string) bool
 }
 
 // New checks the configuration and opens everything that is on disk.

@@ -16,16 +16,23 @@ import (
 // Event is the state of a hold at one moment. For a hold with several scopes it is the
 // worst state of any of them.
 type Event struct {
-	Scope       scope.Scope // that it is about
-	State       ownership.State
-	Reason      ownership.Reason
-	Detail      string
-	Cause       string           // as in RefusedError or LostError, once the hold has ended
-	Successor   *lease.Summary   // the current holder, if it is another one
-	UncertainAt boottime.Instant // without a renewal, no new effect starts from then on; zero: unknown
-	KillAt      boottime.Instant // without a renewal, the command gets TERM
-	Deadline    boottime.Instant // without a renewal, all connections are cut
-	Unknown     int              // number of effects with an unknown outcome
+	// Scope is the scope that the event is about.
+	Scope  scope.Scope
+	State  ownership.State
+	Reason ownership.Reason
+	Detail string
+	// Cause is as in RefusedError or LostError, once the hold has ended.
+	Cause string
+	// Successor is the current holder, if that is another one.
+	Successor *lease.Summary
+	// UncertainAt is the time from which no new effect starts, unless the lease is renewed. It is zero if unknown.
+	UncertainAt boottime.Instant
+	// KillAt is when the command gets TERM, unless the lease is renewed.
+	KillAt boottime.Instant
+	// Deadline is when all connections are cut, unless the lease is renewed.
+	Deadline boottime.Instant
+	// Unknown counts the effects with an unknown outcome.
+	Unknown int
 
 	// RetryAfter is the time to retry after a quota or a rate has refused the request.
 	RetryAfter time.Duration
@@ -35,15 +42,20 @@ type Event struct {
 	// StoreFailure says why the store of the authority fails while the request waits. Show it to the user.
 	StoreFailure string
 
-	SupersededBy string           // the newer holder that replaces this one; finish and release
-	EndsAt       boottime.Instant // the lease ends then, even if it is renewed; zero: no such limit
-	EndsWhy      string           // when known
+	// SupersededBy is the newer holder that replaces this one. If it is set, finish and release.
+	SupersededBy string
+	// EndsAt is when the lease ends even if it is renewed. It is zero if there is no such limit.
+	EndsAt boottime.Instant
+	// EndsWhy says why the lease ends at EndsAt, if that is known.
+	EndsWhy string
 
-	// GraceUntil is how long the hold may wait for a confirmation; zero: not beyond Deadline. See [Grace] and
-	// [Hold.SupervisePausable].
-	GraceUntil     boottime.Instant
-	uncertainSince int64 // opaque
-	isSettling     bool  // no new effect starts
+	// GraceUntil is the time until which the hold may wait for a confirmation. If it is zero, the hold does not wait
+	// beyond Deadline. See [Grace] and [Hold.SupervisePausable].
+	GraceUntil boottime.Instant
+	// uncertainSince identifies a period of uncertainty. Only the sidecar knows what the number means.
+	uncertainSince int64
+	// isSettling is true if no new effect starts.
+	isSettling bool
 
 	// sentAt is when the sidecar sent the event, or the Deadline if that is earlier.
 	sentAt boottime.Instant

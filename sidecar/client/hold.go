@@ -33,27 +33,39 @@ type Hold struct {
 	cancel        context.CancelFunc
 	ctx           context.Context
 	cancelContext context.CancelCauseFunc
-	ready         chan struct{} // owned, or refused
-	done          chan struct{} // lost or released: nothing of it is ours any more
-	followerDone  chan struct{} // no further event
-	trace         string        // the traceparent of its acquisition, or ""
-	claimed       string        // the last leases that were claimed; only followEvents uses it
+	// ready is closed when the hold is owned, or the request is refused.
+	ready chan struct{}
+	// done is closed when the hold is lost or released, and nothing of it is ours any more.
+	done chan struct{}
+	// followerDone is closed when no further event will come.
+	followerDone chan struct{}
+	// trace is the traceparent of the acquisition, or empty.
+	trace string
+	// claimed names the last leases that were claimed. Only followEvents uses it.
+	claimed string
 
-	dropTicket func() bool // cancels the return of its ticket; may be nil
+	// dropTicket cancels the return of the ticket. It may be nil.
+	dropTicket func() bool
 
-	needsKeepAlive bool // the client counts it among such holds; only followEvents uses it
+	// needsKeepAlive is true if the client counts the hold among those that need keep-alives. Only followEvents uses
+	// it.
+	needsKeepAlive bool
 
-	mu        sync.Mutex
-	last      *pb.HoldEvent
-	queuedAs  string // the last id that its request had in the queue
-	event     Event
-	owned     bool
-	released  bool
-	kept      time.Time // the end of the keep that its release has made
-	blocks    []string  // see Blocks
-	unfenced  []string  // see UnfencedScopes
-	err       error
-	listenErr error // why the sidecar does not listen in the container of this process
+	mu   sync.Mutex
+	last *pb.HoldEvent
+	// queuedAs is the last id that the request had in the queue.
+	queuedAs string
+	event    Event
+	owned    bool
+	released bool
+	// kept is the end of the keep that the release has made.
+	kept time.Time
+	// blocks and unfenced are what Blocks and UnfencedScopes return.
+	blocks   []string
+	unfenced []string
+	err      error
+	// listenErr says why the sidecar does not listen in the container of this process.
+	listenErr error
 	readyOnce sync.Once
 	doneOnce  sync.Once
 
@@ -61,14 +73,21 @@ type Hold struct {
 	// position, but does not use up its wait. It is guarded by mu.
 	heldBackFor time.Duration
 
-	latestWork *pb.WorkRequest // of the last call that has changed the work; also under mu
+	// latestWork is the request of the last call that has changed the work. It is guarded by mu.
+	latestWork *pb.WorkRequest
 
-	// With Grace, also under mu:
-	followsRelease  bool          // the stream is reopened while Release waits
-	hasUnpausedWork bool          // so a grace in an event is from before that call
-	nextEvent       chan struct{} // closed by the next event; nil: nobody waits
+	// The next three fields are for a hold with Grace, and are guarded by mu.
 
-	lostBefore atomic.Pointer[LostError] // from the response to Release
+	// followsRelease is true if the stream is reopened while Release waits.
+	followsRelease bool
+	// hasUnpausedWork is true if the sidecar has taken the latest work, and gives it no grace. A grace in an event
+	// is then older than that work.
+	hasUnpausedWork bool
+	// nextEvent is closed by the next event. It is nil if nobody waits.
+	nextEvent chan struct{}
+
+	// lostBefore is the loss that the response to Release has reported.
+	lostBefore atomic.Pointer[LostError]
 }
 
 func newHold(values context.Context, c *Client, s scope.Scope, r *pb.HoldRequest, cancel context.CancelFunc) *Hold {

@@ -46,24 +46,31 @@ type Journal struct {
 	id    string
 
 	writer
-	steady clock.Steady // of the goroutine that commits to the store
+	// steady belongs to the goroutine that commits to the store.
+	steady clock.Steady
 
-	before      bool            // the file is older than its id
-	interrupted []effect.Effect // that Open has found without an outcome
+	// before is true if the file is older than its id.
+	before bool
+	// interrupted has the effects that Open has found without an outcome.
+	interrupted []effect.Effect
 
-	mu            sync.Mutex
-	index         index
-	staleReported []effect.Effect // settled, and the authority may believe them open: see Retell
-	pending       []*write        // waits for the next commit
-	committing    []*write        // of the commit that runs, or else of the last one
-	wake          chan struct{}
-	failed        chan struct{}
-	err           error
-	full          error // ErrFull with its cause, while the disk has no space
-	closing       bool
-	stop          chan struct{}
-	done          chan struct{}
-	damage        Damage
+	mu    sync.Mutex
+	index index
+	// staleReported has the settled effects that the authority may believe to be open. See Retell.
+	staleReported []effect.Effect
+	// pending has the writes that wait for the next commit.
+	pending []*write
+	// committing has the writes of the commit that runs, or else of the last one.
+	committing []*write
+	wake       chan struct{}
+	failed     chan struct{}
+	err        error
+	// full is ErrFull with its cause, while the disk has no space.
+	full    error
+	closing bool
+	stop    chan struct{}
+	done    chan struct{}
+	damage  Damage
 }
 
 // Open opens or creates the journal. A damaged file is renamed: then its open effects are lost, and

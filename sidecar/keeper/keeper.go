@@ -29,24 +29,30 @@ import (
 const fetchCost = 20 * time.Microsecond
 
 type Config struct {
-	Node          string
-	BootID        string
-	Budget        lease.Budget // LockDelay is the authority's, received at registration
+	Node   string
+	BootID string
+	// Budget has the times of the session. Its LockDelay is the authority's, which the node learns when it
+	// registers.
+	Budget        lease.Budget
 	SettleTimeout time.Duration
-	FetchPause    time.Duration // as in node.Config
-	Grace         time.Duration // the same
-	CacheLostAt   time.Time     // the same
-	OneJob        bool          // the same
-	Cache         *cache.Cache
-	LockFile      lease.LockFile
-	Gate          Gate
-	Effects       Effects
-	Cleaner       Cleaner           // nil: no scope has a reset hook
-	Health        *renewals.Monitor // nil: the node reports nothing about its renewals
-	Tracer        *tracing.Tracer   // nil: off
-	Clock         clock.Clock
-	Log           *zap.Logger
-	Registerer    prometheus.Registerer
+	// FetchPause, Grace, CacheLostAt and OneJob are as in node.Config.
+	FetchPause  time.Duration
+	Grace       time.Duration
+	CacheLostAt time.Time
+	OneJob      bool
+	Cache       *cache.Cache
+	LockFile    lease.LockFile
+	Gate        Gate
+	Effects     Effects
+	// Cleaner is nil if no scope has a reset hook.
+	Cleaner Cleaner
+	// Health may be nil. The node then reports nothing about its renewals.
+	Health *renewals.Monitor
+	// Tracer is nil if nothing is traced.
+	Tracer     *tracing.Tracer
+	Clock      clock.Clock
+	Log        *zap.Logger
+	Registerer prometheus.Registerer
 	// Alive reports whether a process may still run, for holds of a former sidecar.
 	Alive func(pid int, startTime uint64) bool
 	// Children lists the processes that a process has started and that still run.
@@ -61,32 +67,40 @@ type Config struct {
 
 // Keeper runs a node. Use New, then Run.
 type Keeper struct {
-	cfg              Config
-	log              *zap.Logger
-	metrics          metrics
-	events           chan func()
-	disk             *diskWriter
-	stopped          chan struct{}
-	status           atomic.Pointer[node.Status]
-	hasUnflushedWork atomic.Bool // the journal has killed work that may not be durable
+	cfg     Config
+	log     *zap.Logger
+	metrics metrics
+	events  chan func()
+	disk    *diskWriter
+	stopped chan struct{}
+	status  atomic.Pointer[node.Status]
+	// hasUnflushedWork is true if the journal has killed work that may not be durable.
+	hasUnflushedWork atomic.Bool
 	link             Link
 
 	// Everything below belongs to the loop.
-	core           *node.Node
-	wake           boottime.Instant
-	stepped        boottime.Instant // the time of the last step
-	planned        boottime.Instant // the latest time of the next step, if the process runs
-	readyEvents    []node.Event     // of work that was done at once
-	fields         []zap.Field      // space for the next line of the log
-	watchers       watchers
-	hooks          hooks
-	ended          endedHolds
-	traces         beatTraces
-	session        context.Context // of the messages of the current session
+	core *node.Node
+	wake boottime.Instant
+	// stepped is the time of the last step.
+	stepped boottime.Instant
+	// planned is the latest time of the next step, if the process runs.
+	planned boottime.Instant
+	// readyEvents has the responses to work that was done at once.
+	readyEvents []node.Event
+	// fields is space for the next line of the log.
+	fields   []zap.Field
+	watchers watchers
+	hooks    hooks
+	ended    endedHolds
+	traces   beatTraces
+	// session is the context of the messages of the current session.
+	session        context.Context
 	endSession     context.CancelFunc
 	joined, closed result
-	stored         result                   // of the next Write
-	unstored       map[ownership.Key]result // of the last Write of work that is not known to be durable
+	// stored gets the result of the next Write.
+	stored result
+	// unstored has the result of the last Write for each hold whose named work is not known to be durable.
+	unstored map[ownership.Key]result
 }
 
 // New restores what the cache knows and publishes it as Uncertain. fresh is the

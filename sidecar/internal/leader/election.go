@@ -19,26 +19,31 @@ import (
 
 // election ties the hold on the scope to the writes of the Lease.
 type election struct {
-	scope    scope.Scope
-	lease    string
-	keeper   Keeper
-	gate     *gate.Gate
-	clock    clock.Clock
-	log      *zap.Logger
-	restored []ownership.Key // holds on the scope that the previous sidecar process has left
+	scope  scope.Scope
+	lease  string
+	keeper Keeper
+	gate   *gate.Gate
+	clock  clock.Clock
+	log    *zap.Logger
+	// restored has the holds on the scope that the previous sidecar process has left.
+	restored []ownership.Key
 
-	isStopping func() bool // the sidecar takes no new job
+	// isStopping reports whether the sidecar takes no new job.
+	isStopping func() bool
 
 	stateFile string
 	bootID    string
-	storing   sync.Mutex // of stateFile; taken before mu
+	// storing guards stateFile, and is taken before mu.
+	storing sync.Mutex
 
-	background   sync.WaitGroup // releases, and writes of stateFile
+	// background counts the releases and the writes of stateFile that still run.
+	background   sync.WaitGroup
 	releaseCtx   context.Context
 	stopReleases context.CancelFunc
 
-	mu        sync.Mutex
-	current   *leadership // nil: no process behind this address has the scope
+	mu sync.Mutex
+	// current is nil if no process behind this address has the scope.
+	current   *leadership
 	acquiring bool
 	former    map[process]*loss
 	stopped   bool

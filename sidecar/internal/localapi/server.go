@@ -89,24 +89,32 @@ type Effects interface {
 
 // Config connects a Server. Every hook and part is required, except Tracer.
 type Config struct {
-	Node      string
-	Software  string
-	Keeper    Keeper
-	Effects   Effects
-	Declared  Declared
-	Keys      Keys
-	BaseURLs  func(ownership.Key) map[string]string
-	Addresses func(ownership.Key) map[string]string // for raw connections; listens there from then on
-	Hosts     func(ownership.Key) []string          // the real addresses of its providers
-	Proxy     func() string                         // address of the base-URL listener
-	Uplink    func() string                         // address of the connected replica, or empty
-	Site      func() string                         // of the authority
-	Warning   func() string                         // what operators must know about this sidecar, or empty
-	Tenants   func() []string                       // of the node
+	Node     string
+	Software string
+	Keeper   Keeper
+	Effects  Effects
+	Declared Declared
+	Keys     Keys
+	BaseURLs func(ownership.Key) map[string]string
+	// Addresses returns the addresses of a hold for raw connections. The sidecar listens there from then on.
+	Addresses func(ownership.Key) map[string]string
+	// Hosts returns the real addresses of the providers of a hold.
+	Hosts func(ownership.Key) []string
+	// Proxy returns the address of the base-URL listener.
+	Proxy func() string
+	// Uplink returns the address of the connected replica, or "".
+	Uplink func() string
+	// Site returns the site of the authority.
+	Site func() string
+	// Warning returns what operators must know about this sidecar, or "".
+	Warning func() string
+	// Tenants returns the tenants of the node.
+	Tenants   func() []string
 	Authority Authority
-	Tracer    *tracing.Tracer // nil: off
-	Clock     clock.Clock
-	Log       *zap.Logger
+	// Tracer is nil if nothing is traced.
+	Tracer *tracing.Tracer
+	Clock  clock.Clock
+	Log    *zap.Logger
 
 	// CheckOwner asks the authority whether its site grants some scopes.
 	CheckOwner func(ctx context.Context, scopes []string) (owner bool, whyNot string, err error)
@@ -123,8 +131,10 @@ type Config struct {
 	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
 
 	KeptReleases *KeptReleases
-	IsStopping   func() bool // new jobs have to wait for the next process
-	ArrivalsFile string      // tells the next process when those jobs arrived
+	// IsStopping reports whether new jobs have to wait for the next process.
+	IsStopping func() bool
+	// ArrivalsFile tells the next process when those jobs arrived.
+	ArrivalsFile string
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
@@ -134,7 +144,8 @@ type Config struct {
 	AwaitVerdict func(context.Context, ownership.Key) *gate.Refusal
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
 	CountAdmitted func(lease string) (n int64, known bool)
-	Providers     func() []string // the names of the providers that new holds get
+	// Providers returns the names of the providers that new holds get.
+	Providers func() []string
 	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
 	// It is 0 on a node without a grace.
 	MaxPause time.Duration

@@ -35,10 +35,13 @@ var errStreamEnded = fmt.Errorf("%w: stream ended", keeper.ErrUnreachable)
 
 // conn is one stream of frames.
 type conn struct {
-	addr    string
-	remote  net.Addr          // tells the replicas behind one name apart
-	attempt int               // the number by which Run has chosen addr
-	server  *x509.Certificate // of the replica
+	addr string
+	// remote tells the replicas behind one name apart.
+	remote net.Addr
+	// attempt is the number by which Run has chosen addr.
+	attempt int
+	// server is the certificate of the replica.
+	server  *x509.Certificate
 	calls   pb.SessionServiceClient
 	history pb.HistoryServiceClient
 	stream  tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
@@ -48,15 +51,19 @@ type conn struct {
 	done    chan struct{}
 	// slowness has a value when another connection should be tried, and Run has not seen that yet.
 	slowness chan error
-	isSlow   atomic.Bool // from then on, until a heartbeat is renewed in time
+	// isSlow is true from then on, until a heartbeat is renewed in time.
+	isSlow atomic.Bool
 
-	session, nonce string   // registered on it, before any other request
-	abilities      []string // of the authority; set together with session
-	needed         ability.Fields
+	// session and nonce are those that were registered on the stream, before any other request.
+	session, nonce string
+	// abilities are those of the authority. They are set together with session.
+	abilities []string
+	needed    ability.Fields
 
-	mu          sync.Mutex
-	seq         uint64
-	lastRenewed boottime.Instant // when it last renewed the session, or registered
+	mu  sync.Mutex
+	seq uint64
+	// lastRenewed is when the stream last renewed the session, or registered.
+	lastRenewed boottime.Instant
 	waiting     map[uint64]func(*pb.DownFrame)
 	err         error
 }

@@ -68,25 +68,32 @@ type ResetHook struct {
 }
 
 type Config struct {
-	Addresses  []string // host:port of the authority's node listener, at least one
+	// Addresses has at least one host:port of the authority's node listener.
+	Addresses  []string
 	Credential Credential
 	Node       string
 	Software   string
-	Site       string             // the only one to work with; empty: any
-	WrongSite  func(found string) // an authority is of another site, or of none; may be nil
-	OneJob     bool               // the sidecar ends with its job, and the authority may forget the node then
-	ResetHooks []ResetHook        // in the order of the configuration
+	// Site is the only site to work with. If it is empty, any site will do.
+	Site string
+	// WrongSite is called if an authority belongs to another site, or to none. It may be nil.
+	WrongSite func(found string)
+	// OneJob says that the sidecar ends with its job, and that the authority may forget the node then.
+	OneJob bool
+	// ResetHooks are in the order of the configuration.
+	ResetHooks []ResetHook
 	Registrar  Registrar
 	Inspector  Inspector
-	Woken      func() // the authority hints that scopes wait for a reconciler; may be nil
-	Clock      clock.Clock
-	Log        *zap.Logger
-	Tunnel     tunnel.Options
-	Order      *lookup.Order // the one that Tunnel.Dialer uses
-	MaxPause   time.Duration // longest pause between two attempts to connect
-	// HeartbeatTimeout is how long a replica may take to respond to a heartbeat before the next one
-	// is tried. The same happens after twice this time of faults.
-	// 0: no timeout.
+	// Woken is called when the authority hints that scopes wait for a reconciler. It may be nil.
+	Woken  func()
+	Clock  clock.Clock
+	Log    *zap.Logger
+	Tunnel tunnel.Options
+	// Order is the one that Tunnel.Dialer uses.
+	Order *lookup.Order
+	// MaxPause is the longest pause between two attempts to connect.
+	MaxPause time.Duration
+	// HeartbeatTimeout is how long a replica may take to respond to a heartbeat before the next one is tried. The
+	// same happens after twice this time of faults. 0 means no timeout.
 	HeartbeatTimeout time.Duration
 }
 

@@ -56,31 +56,42 @@ type connection struct {
 	dest   destination
 	life   *egress.RunningEffect
 	permit *egress.Permit
-	ctx    context.Context // ends with the connection
+	// ctx ends with the connection.
+	ctx    context.Context
 	cancel context.CancelFunc
 	guard  *egress.GuardedConn
 
-	firstLeases []gate.Permit // under which it began
+	// firstLeases are those under which the connection began.
+	firstLeases []gate.Permit
 	arrived     boottime.Instant
 	observer    *observer
-	written     int64 // to the provider
+	// written counts the bytes that were sent to the provider.
+	written int64
 
-	stopped     atomic.Bool // the sidecar has ended it, because it stops
-	lingered    atomic.Bool // the caller had closed it before the release, and the provider has not
-	interrupted atomic.Bool // the sidecar has ended it under a request, or has dropped bytes of the job
-	releasedSSH atomic.Bool // the release has ended its ssh session, and not the client
+	// stopped is true if the sidecar has ended the connection because it stops.
+	stopped atomic.Bool
+	// lingered is true if the caller had closed the connection before the release, and the provider has not.
+	lingered atomic.Bool
+	// interrupted is true if the sidecar has ended the connection under a request, or has dropped bytes of the job.
+	interrupted atomic.Bool
+	// releasedSSH is true if the release has ended the ssh session, and not the client.
+	releasedSSH atomic.Bool
 
 	// hasGivenUpWrite is true if the client or the server has left an HTTP write before any cut by the sidecar.
 	hasGivenUpWrite atomic.Bool
 	// wasSSHStalled is true if an ssh server has sent something during an outage, when its client could not respond.
 	wasSSHStalled atomic.Bool
 
-	isAttached atomic.Bool    // it carries the input and output of a process in the foreground
-	followers  sync.WaitGroup // of such processes
+	// isAttached is true if the connection carries the input and output of a process in the foreground.
+	isAttached atomic.Bool
+	// followers counts the goroutines that follow such processes.
+	followers sync.WaitGroup
 
-	mu       sync.Mutex
-	caller   socketConn // of a confined job, nil before it is accepted
-	provider socketConn // nil before the dial has ended
+	mu sync.Mutex
+	// caller is the connection of a confined job. It is nil before it is accepted.
+	caller socketConn
+	// provider is nil before the dial has ended.
+	provider socketConn
 }
 
 // forwardFenced admits the connection, records the intent, dials, copies both directions and records the

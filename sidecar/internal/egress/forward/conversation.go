@@ -38,26 +38,42 @@ const postgresCancelBytes = 16
 // Any message of the provider looks like a response. So an acknowledgement of ssh or HTTP/2 hides a request, and the
 // session tickets of TLS 1.3 can hide the first one. A cancel request of Postgres is not recognised inside TLS.
 type conversation struct {
-	isSSH          bool // its server acknowledges a command at once, so no request is ever seen waiting
-	isOneWay       bool // all that the caller has sent is a message that never has a response
-	hasResponse    bool // the provider has sent something
+	// isSSH is true for ssh. Its server acknowledges a command at once, so no request is ever seen waiting.
+	isSSH bool
+	// isOneWay is true if all that the caller has sent is a message that never has a response.
+	isOneWay bool
+	// hasResponse is true if the provider has sent something.
+	hasResponse    bool
 	sent, received recordScanner
 
-	hasSSHGreetingEnded bool // that of the caller
-	hasSSHSession       bool // the caller has sent more than its greeting, so a command may have started
+	// hasSSHGreetingEnded is true if the caller has sent its whole greeting.
+	hasSSHGreetingEnded bool
+	// hasSSHSession is true if the caller has sent more than its greeting, so a command may have started.
+	hasSSHSession bool
 
-	closedAt  boottime.Instant // when the caller has ended its half; zero: it has not
-	isSSHLost bool             // the client has given up on a silent server. Nothing that arrives later changes that
+	// closedAt is when the caller has ended its half. It is zero until then.
+	closedAt boottime.Instant
+	// isSSHLost is true if the client has given up on a silent server. Nothing that arrives later changes that.
+	isSSHLost bool
 
-	// Since the provider's last message:
-	start      string           // the first bytes that the caller has sent
-	sentBytes  int              // all of them
-	plainBytes int              // those outside TLS records, since the caller was silent for giveUpAfter
-	lastSentAt boottime.Instant // zero: the caller has sent nothing
-	hasRequest bool             // the caller has sent more than control messages
-	hasWaited  bool             // and then it has been silent for giveUpAfter
-	silences   int              // how often it has been silent that long
-	isDropped  bool             // the provider has closed TLS under a request that had waited that long
+	// The following fields cover the time since the provider's last message.
+
+	// start has the first bytes that the caller has sent.
+	start string
+	// sentBytes counts all bytes that the caller has sent.
+	sentBytes int
+	// plainBytes counts those outside TLS records, since the caller was silent for giveUpAfter.
+	plainBytes int
+	// lastSentAt is zero if the caller has sent nothing.
+	lastSentAt boottime.Instant
+	// hasRequest is true if the caller has sent more than control messages.
+	hasRequest bool
+	// hasWaited is true if the caller has been silent for giveUpAfter after such a request.
+	hasWaited bool
+	// silences counts how often the caller has been silent that long.
+	silences int
+	// isDropped is true if the provider has closed TLS under a request that had waited that long.
+	isDropped bool
 }
 
 // noteSent takes data of the caller.

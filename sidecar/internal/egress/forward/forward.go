@@ -38,22 +38,31 @@ type Config struct {
 	// Interrupted are the effects that the previous process has left open. Serve kills their containers.
 	Interrupted []effect.Effect
 
-	Gate       *gate.Gate
-	Stale      *stale.Counter // nil: stale writes are not counted
-	Journal    Journal
-	Confirmer  egress.Confirmer
-	Clock      clock.Clock
-	Log        *zap.Logger
-	Tracer     *tracing.Tracer // nil: off
+	Gate *gate.Gate
+	// Stale may be nil. Stale writes are then not counted.
+	Stale     *stale.Counter
+	Journal   Journal
+	Confirmer egress.Confirmer
+	Clock     clock.Clock
+	Log       *zap.Logger
+	// Tracer is nil if nothing is traced.
+	Tracer     *tracing.Tracer
 	Registerer prometheus.Registerer
-	Watchdog   *watchdog.Watchdog // nil: none
-	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
-	Pending    *egress.Pending    // counts what a stop waits for; may be nil
-	MaxPause   time.Duration      // for which an outage can pause a caller; the timeouts for its requests allow for that
-	Dir        string             // private; for the sockets of unix providers
+	// Watchdog may be nil.
+	Watchdog *watchdog.Watchdog
+	// TTL is the ttl of the session. The wait for a confirmation is shorter.
+	TTL time.Duration
+	// Pending counts what a stop waits for. It may be nil.
+	Pending *egress.Pending
+	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
+	MaxPause time.Duration
+	// Dir is a private directory for the sockets of unix providers.
+	Dir string
 
-	Listen func(network, address string) (net.Listener, error) // nil: net.Listen
-	// FindTables returns the providers of a hold, and for the zero key those of new holds. Nil: all have Providers.
+	// Listen is net.Listen if it is nil.
+	Listen func(network, address string) (net.Listener, error)
+	// FindTables returns the providers of a hold, and for the zero key those of new holds. If it is nil, all holds
+	// have Providers.
 	FindTables func(ownership.Key) *Tables
 	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
 	CheckTarget func(t ownership.Term, provider string) error

@@ -32,28 +32,37 @@ import (
 
 // Provider is one upstream.
 type Provider struct {
-	Name    string
-	URL     *url.URL       // http or https; its path is put in front
-	Aliases []*url.URL     // other URLs by which it refers to itself in responses
-	Scopes  scope.Patterns // the scopes that may use it; empty: all
-	Roots   *x509.CertPool
-	CAFile  string // the file that Roots was read from; each TLS handshake reads it again
-	Routes  route.Table
-	Signed  []route.Signature // requests that have one are sent with nothing added
-	Limits  int               // the status with which it rejects a request before any work (rate limit); 0: none
+	Name string
+	// URL has the scheme http or https. Its path is put in front of that of each request.
+	URL *url.URL
+	// Aliases are other URLs by which the provider refers to itself in responses.
+	Aliases []*url.URL
+	// Scopes are the scopes that may use the provider. If it is empty, all may.
+	Scopes scope.Patterns
+	Roots  *x509.CertPool
+	// CAFile is the file that Roots was read from. Each TLS handshake reads it again.
+	CAFile string
+	Routes route.Table
+	// Signed recognises signed requests, which are sent with nothing added.
+	Signed []route.Signature
+	// Limits is the status with which the provider rejects a request before any work, as for a rate limit, or 0.
+	Limits int
 
 	// OwnRoutes are the names of the routes that no profile has brought. Their paths may hold secrets.
 	OwnRoutes []string
 
-	Outcomes route.Outcomes // for all its mutations, after those of the route
+	// Outcomes apply to all mutations of the provider, after those of the route.
+	Outcomes route.Outcomes
 	Refusals errorform.Form
 
-	HTTPProxy *url.URL // through which it is dialled; nil: directly
+	// HTTPProxy is the proxy through which the provider is dialled. If it is nil, the dial is direct.
+	HTTPProxy *url.URL
 
-	FencingSignature bool // it requires signed tokens
+	// FencingSignature says that the provider requires signed tokens.
+	FencingSignature bool
 
-	// ReuseWithin is how long after its last response a connection may carry a mutation of the same
-	// hold that is not safe to retry. 0: never, except as mutation.reuseWindow says.
+	// ReuseWithin is how long after its last response a connection may carry a mutation of the same hold that is not
+	// safe to retry. 0 means never, except as mutation.reuseWindow says.
 	ReuseWithin time.Duration
 }
 
@@ -109,26 +118,37 @@ type Journal interface {
 var _ Journal = (*journal.Journal)(nil)
 
 type Config struct {
-	Node       string
-	Providers  []Provider
-	Gate       *gate.Gate
-	Stale      *stale.Counter // nil: stale writes are not counted
-	Journal    Journal
-	Confirmer  egress.Confirmer
-	Signer     TokenSigner // for providers that require signed tokens
-	Clock      clock.Clock
-	Log        *zap.Logger
-	Tracer     *tracing.Tracer // nil: off
+	Node      string
+	Providers []Provider
+	Gate      *gate.Gate
+	// Stale may be nil. Stale writes are then not counted.
+	Stale     *stale.Counter
+	Journal   Journal
+	Confirmer egress.Confirmer
+	// Signer signs the tokens for providers that require that.
+	Signer TokenSigner
+	Clock  clock.Clock
+	Log    *zap.Logger
+	// Tracer is nil if nothing is traced.
+	Tracer     *tracing.Tracer
 	Registerer prometheus.Registerer
-	Watchdog   *watchdog.Watchdog // nil: none
-	TTL        time.Duration      // the session's ttl; the wait for a confirmation is shorter
-	Pending    *egress.Pending    // counts what a stop waits for; may be nil
-	MaxPause   time.Duration      // how long an outage can pause a caller; the timeouts for its requests allow for that
-	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
-	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
-	SpoolDir   string             // for bodies above 1 MiB; default the system's
-	Silence    SilenceLimits
-	// FindTable returns the providers of a hold, and for the zero key those of new holds. Nil: all have Providers.
+	// Watchdog may be nil.
+	Watchdog *watchdog.Watchdog
+	// TTL is the ttl of the session. The wait for a confirmation is shorter.
+	TTL time.Duration
+	// Pending counts what a stop waits for. It may be nil.
+	Pending *egress.Pending
+	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
+	MaxPause time.Duration
+	// CallLimit is the timeout for a whole response, or for the start of a stream. The default is 15 min.
+	CallLimit time.Duration
+	// BodyLimit is the largest body of a mutation, in bytes. The default is 1 GiB.
+	BodyLimit int64
+	// SpoolDir takes the bodies above 1 MiB. The default is the temporary directory of the system.
+	SpoolDir string
+	Silence  SilenceLimits
+	// FindTable returns the providers of a hold, and for the zero key those of new holds. If it is nil, all holds
+	// have Providers.
 	FindTable func(ownership.Key) *Table
 	// WrapHandler lets a stop see each request. It may be nil.
 	WrapHandler func(http.Handler) http.Handler

@@ -44,22 +44,28 @@ func probeOffset(window time.Duration, index int) time.Duration {
 // prober finds the outcome of an effect without a response. It uses the probe of the route and the
 // credentials of the caller. Those stay in memory, so only a prober without any outlasts a restart.
 type prober struct {
-	p             *Proxy
-	upstream      *upstream
-	effect        effect.Effect // as the attempt left it
-	ended         boottime.Instant
-	op            route.Operation
-	target        *url.URL
-	host          string
-	header        http.Header
-	requestValues map[route.Place]string // what the request had
+	p        *Proxy
+	upstream *upstream
+	// effect is as the attempt has left it.
+	effect effect.Effect
+	ended  boottime.Instant
+	op     route.Operation
+	target *url.URL
+	host   string
+	header http.Header
+	// requestValues has the values that the request had.
+	requestValues map[route.Place]string
 	resource      resource
-	changed       atomic.Bool // something else was at the resource, or was put there, since the attempt
-	stopWatching  func()      // ends the updates of changed
-	probes        int         // the index of the next probe
+	// changed is true if something else was at the resource, or was put there, since the attempt.
+	changed atomic.Bool
+	// stopWatching ends the updates of changed.
+	stopWatching func()
+	// probes is the index of the next probe.
+	probes int
 
 	saving sync.Mutex
-	saved  *savedProbe // nil: it ends with this process
+	// saved is nil if the prober ends with this process.
+	saved *savedProbe
 }
 
 // planProbe records whether an attempt that is about to end in this state will be probed, and reports that.

@@ -33,27 +33,32 @@ const (
 
 // Proxy is the base-URL listener. Use New, then Serve.
 type Proxy struct {
-	cfg         Config
-	effects     egress.Effects
-	tokens      *tokenCache
-	first       *Table
-	metrics     metrics
-	buffers     bufferPool
-	origins     *http.CrossOriginProtection
-	calls       sync.WaitGroup // started effects, also those without a caller
+	cfg     Config
+	effects egress.Effects
+	tokens  *tokenCache
+	first   *Table
+	metrics metrics
+	buffers bufferPool
+	origins *http.CrossOriginProtection
+	// calls counts the effects that have started, also those without a caller.
+	calls       sync.WaitGroup
 	callCtx     context.Context
-	cancelCalls context.CancelFunc    // cancels callCtx
-	stopCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
-	beginStop   context.CancelFunc    // cancels stopCtx
-	handedOver  *egress.QueueListener // connections to the dedicated addresses of holds
-	probes      *probeQueue
-	watched     changeTracker
-	unsettled   unsettledAttempts
+	cancelCalls context.CancelFunc
+	// stopCtx ends when beginStop is called, as the proxy begins to stop. Waiting requests end with it.
+	stopCtx   context.Context
+	beginStop context.CancelFunc
+	// handedOver has the connections to the dedicated addresses of holds.
+	handedOver *egress.QueueListener
+	probes     *probeQueue
+	watched    changeTracker
+	unsettled  unsettledAttempts
 
-	mu       sync.Mutex
-	address  string
-	server   *http.Server // nil before Serve
-	stopping bool         // no call is started any more
+	mu      sync.Mutex
+	address string
+	// server is nil before Serve.
+	server *http.Server
+	// stopping is true once no call is started any more.
+	stopping bool
 }
 
 // New checks the configuration and returns a Proxy. It starts nothing.

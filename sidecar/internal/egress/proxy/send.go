@@ -18,33 +18,49 @@ import (
 // mutation is one started effect. It runs on the goroutine of its caller's handler, which stays until
 // the outcome is known.
 type mutation struct {
-	p        *Proxy
-	call     call
-	life     *egress.RunningEffect
-	tokens   fencingTokens
-	content  *body
-	incoming *http.Request // as the caller sent it
+	p       *Proxy
+	call    call
+	life    *egress.RunningEffect
+	tokens  fencingTokens
+	content *body
+	// incoming is the request as the caller sent it.
+	incoming *http.Request
 
-	outgoing     *http.Request  // as it was sent
-	captured     *capturedBody  // nil unless a rule inspects the response
-	resp         *http.Response // the response that is still to be delivered
-	pooled       *pooledConn    // nil for a gRPC call
-	conn         *fencedConn
-	begun        bool            // a gRPC call or a tunnel: the caller has the head of the response
-	answeredGRPC bool            // a gRPC call has its whole response
-	ctx          context.Context // of the attempt, with its limit
-	cancel       context.CancelFunc
-	stream       bool       // a gRPC call or a tunnel
-	stopTimeout  func()     // ends the timeout of a stream when its response has begun
-	tunnel       halfCloser // the caller's connection, which ends when the outcome is recorded
-	guard        *egress.GuardedConn
-	refused      *gate.Refusal // why the gate has stopped a write to the connection
-	deferred     *gate.Refusal // not nil: nothing was sent, and the request waits with its body
-	dialErr      error         // why no connection to the provider was made
-	state        effect.State
-	attempt      effect.Attempt
-	isIncomplete bool // an upload has failed, because the provider never gets its last byte
-	wantsProbe   bool // decided with the outcome: a hold that is gone has no policy
+	// outgoing is the request as it was sent to the provider.
+	outgoing *http.Request
+	// captured is nil unless a rule inspects the response.
+	captured *capturedBody
+	// resp is the response that is still to be delivered.
+	resp *http.Response
+	// pooled is nil for a gRPC call.
+	pooled *pooledConn
+	conn   *fencedConn
+	// begun is true if the caller of a gRPC call or a tunnel has the head of the response.
+	begun bool
+	// answeredGRPC is true if a gRPC call has its whole response.
+	answeredGRPC bool
+	// ctx is the context of the attempt, with its timeout.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// stream is true for a gRPC call or a tunnel.
+	stream bool
+	// stopTimeout ends the timeout of a stream when its response has begun.
+	stopTimeout func()
+	// tunnel is the caller's connection, which ends when the outcome is recorded.
+	tunnel halfCloser
+	guard  *egress.GuardedConn
+	// refused says why the gate has stopped a write to the connection.
+	refused *gate.Refusal
+	// deferred is set if nothing was sent, and the request waits with its body.
+	deferred *gate.Refusal
+	// dialErr says why no connection to the provider was made.
+	dialErr error
+	state   effect.State
+	attempt effect.Attempt
+	// isIncomplete is true if an upload has failed, because the provider never gets its last byte.
+	isIncomplete bool
+	// wantsProbe is decided together with the outcome, because a hold that is gone has no policy.
+	wantsProbe bool
 }
 
 // sendAndRespond makes the only attempt, and responds. The attempt continues when the caller disconnects. Only

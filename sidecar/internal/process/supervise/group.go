@@ -51,25 +51,33 @@ type Spec struct {
 
 // Group is a running command with everything that it started.
 type Group struct {
-	pid        int
-	inner      bool
-	group      int // process group of the command
-	cgroup     *cgroup
-	noCgroup   error // why not
+	pid   int
+	inner bool
+	// group is the process group of the command.
+	group  int
+	cgroup *cgroup
+	// noCgroup says why the command has no cgroup.
+	noCgroup   error
 	reaped     chan struct{}
 	done       chan struct{}
 	background chan struct{}
 	interrupts chan os.Signal
-	told       map[int]string // the programs that were told to end, by pid
-	terminated bool           // Terminate was called
+	// told has the programs that were told to end, by pid.
+	told map[int]string
+	// terminated is true once Terminate was called.
+	terminated bool
 
-	mu       sync.Mutex
-	watcher  int   // pid of the process that watches over the cgroup
-	earlier  []int // children from before the command, which are not of it
+	mu sync.Mutex
+	// watcher is the pid of the process that watches over the cgroup.
+	watcher int
+	// earlier has the children from before the command, which do not belong to it.
+	earlier  []int
 	status   unix.WaitStatus
 	terminal terminal
-	frozen   bool          // by signals
-	exited   chan struct{} // the command itself has ended
+	// frozen is true while signals have paused the processes.
+	frozen bool
+	// exited is closed when the command itself has ended.
+	exited chan struct{}
 }
 
 // Between two rounds of killing: new children may have been forked in the

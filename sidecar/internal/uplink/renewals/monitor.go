@@ -34,20 +34,27 @@ type Monitor struct {
 	delays  prometheus.Histogram
 	periods *prometheus.CounterVec
 
-	mu            sync.Mutex
-	trust         node.Trust
-	lost          localDelays
-	open          *uncertainPeriod  // nil: the session is certain, or was never confirmed
-	past          []uncertainPeriod // the latest ones, oldest first
-	samples       []time.Duration
-	due           boottime.Instant // of the next heartbeat; zero: unknown
-	ahead         *time.Duration
-	disk          diskState
-	missingPorts  []string
-	reported      Delivery         // the last one that was answered
-	urgentChanges uint64           // counts what must be reported at once
-	generation    epoch.Generation // of the last confirmed heartbeat
-	failedOver    bool             // that heartbeat has raised it, and the node has not taken its response yet
+	mu    sync.Mutex
+	trust node.Trust
+	lost  localDelays
+	// open is nil if the session is certain, or was never confirmed.
+	open *uncertainPeriod
+	// past has the latest periods, the oldest first.
+	past    []uncertainPeriod
+	samples []time.Duration
+	// due is the time of the next heartbeat. It is zero if that is unknown.
+	due          boottime.Instant
+	ahead        *time.Duration
+	disk         diskState
+	missingPorts []string
+	// reported is the last delivery that got a response.
+	reported Delivery
+	// urgentChanges counts the changes that must be reported at once.
+	urgentChanges uint64
+	// generation is that of the last confirmed heartbeat.
+	generation epoch.Generation
+	// failedOver is true if that heartbeat has raised the generation, and the node has not taken its response yet.
+	failedOver bool
 }
 
 // uncertainPeriod is a time in which the session was uncertain.

@@ -33,11 +33,15 @@ type reopenRun struct {
 	before      time.Time
 	resolutions []*pb.Resolution
 
-	listed  []*pb.ClosedState // the closed scopes that the arguments match
-	chosen  []*pb.Effect      // get the outcome if --effect is omitted
+	// listed has the closed scopes that the arguments match.
+	listed []*pb.ClosedState
+	// chosen has the effects that get the outcome if --effect is omitted.
+	chosen  []*pb.Effect
 	checked []*pb.CheckedScope
-	skipped map[string]bool // match a pattern, and must be checked one by one
-	silent  []string        // nodes whose reports the checked scopes wait for
+	// skipped has the scopes that match a pattern, but must be checked one by one.
+	skipped map[string]bool
+	// silent has the nodes for whose reports the checked scopes wait.
+	silent []string
 }
 
 func newReopenCommand(a *cli.App) *cobra.Command {

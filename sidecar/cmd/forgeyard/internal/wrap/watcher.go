@@ -43,24 +43,33 @@ type Holding struct {
 // is left. It follows the timeline by the clock of this process, because the sidecar may be dead
 // or paused.
 type Watcher struct {
-	Group    *supervise.Group
-	Clock    clock.Clock
-	Say      func(format string, args ...any)
-	Signals  <-chan os.Signal
-	Hold     Holding // the zero value: the command needs none
+	Group   *supervise.Group
+	Clock   clock.Clock
+	Say     func(format string, args ...any)
+	Signals <-chan os.Signal
+	// Hold is zero if the command needs none.
+	Hold     Holding
 	Timeline Timeline
 	// AbortTime is how much later than the processes of the command this one may get SIGTERM. See FindAbortTime.
 	AbortTime time.Duration
 
-	say     func(format string, args ...any) // is Say, and never blocks
-	cancel  cancellation
-	frozen  bool
-	Asked   string // which signal asked the command to end; empty: none
-	Termed  bool   // the command was told to end because of the deadline
-	overdue bool   // that deadline is a limit of the lease, which is confirmed
-	yields  bool   // the command was told to end because a newer run replaces this one
-	Lost    bool   // it was killed because the hold had ended
-	Killed  bool   // and had not ended by itself a moment before
+	// say is like Say, but never blocks.
+	say    func(format string, args ...any)
+	cancel cancellation
+	frozen bool
+	// Asked names the signal that asked the command to end, or is empty.
+	Asked string
+	// Termed is true if the command was told to end because of the deadline.
+	Termed bool
+	// overdue is true if that deadline is a limit of a lease that is still confirmed.
+	overdue bool
+	// yields is true if the command was told to end because a newer run replaces this one.
+	yields bool
+	// Lost is true if the command was killed because the hold had ended.
+	Lost bool
+	// Killed is true if the command was killed, for that reason or after repeated signals, and had not ended by
+	// itself a moment before.
+	Killed bool
 }
 
 // Watch blocks until no process of the command is left.

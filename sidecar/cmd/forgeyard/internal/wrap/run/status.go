@@ -29,22 +29,31 @@ import (
 // Status is the content of --status-file. Without an exit code the run continues, or was
 // killed.
 type Status struct {
-	Scope           string      `json:"scope"`
-	Lease           string      `json:"lease,omitempty"`
-	Epoch           string      `json:"epoch,omitempty"`
-	More            []HeldScope `json:"more,omitempty"`    // the other scopes of a set
-	Request         string      `json:"request,omitempty"` // its id at the authority: what a scope is handed on to, and what `explain` takes
-	ExitCode        *int        `json:"exit_code,omitempty"`
-	CommandExitCode *int        `json:"command_exit_code,omitempty"`
-	Reason          string      `json:"reason"`          // waiting, running, ended, or why not
-	Cause           string      `json:"cause,omitempty"` // the authority's own word for why it did not grant, or has ended, the lease
-	Detail          string      `json:"detail,omitempty"`
-	Site            string      `json:"site,omitempty"` // with the reason other-site: the one that owns the scope
-	Unknown         int         `json:"unknown_effects"`
-	Holder          string      `json:"holder,omitempty"`    // the current holder, if it is another one
-	KeptUntil       time.Time   `json:"kept_until,omitzero"` // the end of the keep that --keep-for has made
-	Cgroup          string      `json:"cgroup,omitempty"`    // the command and all that it starts are in
-	NoCgroup        string      `json:"no_cgroup,omitempty"` // why not
+	Scope string `json:"scope"`
+	Lease string `json:"lease,omitempty"`
+	Epoch string `json:"epoch,omitempty"`
+	// More has the other scopes of a set.
+	More []HeldScope `json:"more,omitempty"`
+	// Request is the id of the request at the authority. A scope is handed on to this id, and `explain` takes it.
+	Request         string `json:"request,omitempty"`
+	ExitCode        *int   `json:"exit_code,omitempty"`
+	CommandExitCode *int   `json:"command_exit_code,omitempty"`
+	// Reason is waiting, running or ended, or says why the run is none of these.
+	Reason string `json:"reason"`
+	// Cause is the authority's own word for why it did not grant the lease, or has ended it.
+	Cause  string `json:"cause,omitempty"`
+	Detail string `json:"detail,omitempty"`
+	// Site is the site that owns the scope, if Reason is other-site.
+	Site    string `json:"site,omitempty"`
+	Unknown int    `json:"unknown_effects"`
+	// Holder is the current holder, if that is another one.
+	Holder string `json:"holder,omitempty"`
+	// KeptUntil is the end of the keep that --keep-for has made.
+	KeptUntil time.Time `json:"kept_until,omitzero"`
+	// Cgroup contains the command and all that it starts.
+	Cgroup string `json:"cgroup,omitempty"`
+	// NoCgroup says why the command has no cgroup.
+	NoCgroup string `json:"no_cgroup,omitempty"`
 }
 
 // HeldScope is one more scope that a run has.
