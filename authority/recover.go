@@ -23,11 +23,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // Recovery is what Recover did.

@@ -7,12 +7,11 @@ import (
 )
 
 // checkLayerImports: shared imports neither side, the sides not each other. Only a harness of the sidecar
-// may run the authority in memory. The top folder internal lies below all of them.
+// may run the authority in memory.
 func checkLayerImports(t *Tree) []string {
 	forbidden := map[string][]string{
 		"shared": {"authority", "sidecar", "e2e"}, "authority": {"sidecar", "e2e"},
 		"sidecar": {"authority", "e2e"}, "proto": {"shared", "authority", "sidecar", "e2e"},
-		"internal": {"shared", "authority", "sidecar", "e2e"},
 	}
 	var out []string
 	for _, p := range t.Packages {
@@ -122,7 +121,7 @@ func purePackages() []string {
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
 		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/monitor/audit/chain", "sidecar/internal/commandid",
 		"authority/internal/engine/recovery", "authority/internal/engine/restriction", "shared/device", "authority/internal/fleet/inventory",
-		"authority/internal/generic/patternindex", "authority/internal/generic/textlist", "internal/auditaction",
+		"authority/internal/generic/patternindex", "authority/internal/generic/textlist", "shared/lease/auditaction",
 	}
 }
 

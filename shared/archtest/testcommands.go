@@ -20,7 +20,7 @@ var (
 func checkTestCommands(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
-		if p.isTestHarness() || !isUnderAnyDir(p.Path, []string{"authority", "sidecar", "shared", "internal"}) {
+		if p.isTestHarness() || !isUnderAnyDir(p.Path, []string{"authority", "sidecar", "shared"}) {
 			continue
 		}
 		command := testCommand.FindString(p.docText())

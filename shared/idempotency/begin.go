@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // BeginRequest asks to execute. Attempt is a fresh ULID; it becomes the identity of

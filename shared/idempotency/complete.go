@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // CompleteRequest reports how an attempt ended: with an outcome, or with Unknown when its

@@ -1,6 +1,6 @@
 package lease
 
-import "github.com/forgeyard/concurrency/internal/auditaction"
+import "github.com/forgeyard/concurrency/shared/lease/auditaction"
 
 // These are values of Audit.Action for programs outside this module. The manual lists what they mean
 // (docs/operate/audit.md). Code of this module uses package auditaction.

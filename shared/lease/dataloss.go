@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // LostLease is what a node reports, after a data loss, about a lease

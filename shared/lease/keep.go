@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // LowerOrdinalRequest is the decision of an operator that the highest successful ordinal of a

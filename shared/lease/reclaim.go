@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // ByFailover is the EndedBy of a lease that drains because a failover could not be recovered. Its holder

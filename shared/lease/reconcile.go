@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
 

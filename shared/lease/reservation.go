@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 

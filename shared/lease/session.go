@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // RegisterRequest opens or resumes the session of a node. Session is a fresh

@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 

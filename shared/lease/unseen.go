@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // DataLoss is the last data loss of a store, and who has yet to report on it (DESIGN 5.9). Copies share

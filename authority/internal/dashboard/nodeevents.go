@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/internal/auditaction"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // nodeRow is a node under its key. The first node of a name has the name alone as its key.

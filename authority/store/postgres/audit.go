@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/listsql"
-	"github.com/forgeyard/concurrency/internal/auditaction"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // lineColumns bounds the time: a row that was changed to 'infinity' must still be readable.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // Data 0.3: it has recorded the lowering of an ordinal only in the audit log.

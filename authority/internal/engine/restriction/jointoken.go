@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // JoinToken limits how often a join token can still be used. Nothing undoes a use or a revocation, so the

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // Session is a new session that a replica has written, at a registration or a grant. A failover can lose it with

@@ -11,8 +11,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // Sizes of one round, in links.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/internal/auditaction"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // listBlockActions returns the actions of the audit lines that begin or end a block.
