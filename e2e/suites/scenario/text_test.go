@@ -179,13 +179,17 @@ func TestUsersTextStaysText(t *testing.T) {
 		_, text := api.tryCall(operation, fields{"id": prod, "scope": prod, "ended": true})
 		x.checkOutput(operation, string(text))
 	}
-	var logs string
-	for _, path := range []string{x.b.Authority.Log, x.nodes[0].Log} {
-		text, err := os.ReadFile(path)
-		require.NoError(t, err)
-		logs += x.checkOutput(path, string(text))
-	}
-	require.Contains(t, logs, "force-was-here")
+	require.Contains(t, x.checkLogs(), "force-was-here")
 	shown := x.shown.String()
 	require.Empty(t, slices.DeleteFunc(x.fields, func(field string) bool { return strings.Contains(shown, field+"-was-here") }), "never shown")
+}
+
+// checkLogs returns the logs of the authority and the sidecar.
+func (x *hostileTextBench) checkLogs() (logs string) {
+	for _, path := range []string{x.b.Authority.Log, x.nodes[0].Log} {
+		text, err := os.ReadFile(path)
+		require.NoError(x.t, err)
+		logs += x.checkOutput(path, string(text))
+	}
+	return logs
 }
