@@ -283,7 +283,9 @@ func (r *rights) applyQuotas(ctx context.Context, cfg Config) (changed bool, err
 }
 
 func (r *rights) reportReloadResult(part string, changed bool, err error) {
-	result, stale, name := "unchanged", 0.0, part
+	result := "unchanged"
+	stale := 0.0
+	name := part
 	switch part {
 	case partJoin:
 		name = "join rules"

@@ -106,7 +106,9 @@ func (s *testSite) start() *testSite {
 	s.tls = identity.ClientTLS(nil, pool, "localhost")
 	conn, err := grpc.NewClient(s.at.People, grpc.WithTransportCredentials(credentials.NewTLS(s.tls)))
 	require.NoError(s.t, err)
-	s.Authority, s.logs, s.SiteServiceClient = a, logs, pb.NewSiteServiceClient(conn)
+	s.Authority = a
+	s.logs = logs
+	s.SiteServiceClient = pb.NewSiteServiceClient(conn)
 	s.scopes = pb.NewConcurrencyServiceClient(conn)
 	s.stop = sync.OnceFunc(func() {
 		conn.Close()

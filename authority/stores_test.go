@@ -17,7 +17,9 @@ import (
 // useEmptyStore changes the configuration to a new store, and keeps keys and restore marker.
 func (s *testSite) useEmptyStore(kind string) {
 	s.t.Helper()
-	s.cfg.Store.Kind, s.cfg.Store.Path, s.cfg.Store.URL = kind, filepath.Join(newDirInMemory(s.t), "authority.db"), ""
+	s.cfg.Store.Kind = kind
+	s.cfg.Store.Path = filepath.Join(newDirInMemory(s.t), "authority.db")
+	s.cfg.Store.URL = ""
 	if kind == StorePostgres {
 		s.cfg.Store.Path, s.cfg.Store.URL = "", pgtest.Database(s.t)
 	}

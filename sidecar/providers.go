@@ -375,7 +375,9 @@ func (c Config) Explain(request string) (string, error) {
 	if len(words) != 3 {
 		return "", fmt.Errorf("explain %q: must read \"METHOD provider /path\", such as \"PUT kubernetes /api/v1/namespaces/x/configmaps/y\"", request)
 	}
-	method, name, target := strings.ToUpper(words[0]), words[1], words[2]
+	method := strings.ToUpper(words[0])
+	name := words[1]
+	target := words[2]
 	i := slices.IndexFunc(c.Providers, func(p ProviderConfig) bool { return p.Name == name })
 	if i < 0 {
 		return "", fmt.Errorf("explain %q: provider %q: must be one of %s", request, name, strings.Join(c.providerNames(), ", "))

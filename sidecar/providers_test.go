@@ -18,7 +18,9 @@ func config(t *testing.T, providers ...sidecar.ProviderConfig) sidecar.Config {
 	t.Helper()
 	dir := t.TempDir()
 	c := sidecar.DefaultConfig()
-	c.Node, c.DataDir, c.Providers = "n1", filepath.Join(dir, "data"), providers
+	c.Node = "n1"
+	c.DataDir = filepath.Join(dir, "data")
+	c.Providers = providers
 	c.Authority = sidecar.AuthorityConfig{Addresses: []string{"127.0.0.1:1"}, CAFile: "ca", CertificateFile: "cert", KeyFile: "key"}
 	c.Proxy.CAFile = filepath.Join(dir, "ca.pem")
 	return c

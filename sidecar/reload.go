@@ -84,7 +84,9 @@ func (s *Sidecar) applyConfig(read Config) error {
 		return err
 	}
 	cfg := s.cfg
-	cfg.Providers, cfg.Cleaning, cfg.Proxy.CAFile = read.Providers, read.Cleaning, read.Proxy.CAFile
+	cfg.Providers = read.Providers
+	cfg.Cleaning = read.Cleaning
+	cfg.Proxy.CAFile = read.Proxy.CAFile
 	hooks, err := cfg.parseResetHooks()
 	if err != nil {
 		return err

@@ -71,7 +71,9 @@ func TestMissedReset_FollowsTheOpeningOfADomainOnce(t *testing.T) {
 
 // askForUnits asks for units of the pool "accounts", and claims a grant.
 func (s session) askForUnits(units int, r inmemory.Acquisition) lease.Answer {
-	r.ID, r.Request, r.Lineage = cmp.Or(r.ID, s.at.NewID()), s.request(), "ship"
+	r.ID = cmp.Or(r.ID, s.at.NewID())
+	r.Request = s.request()
+	r.Lineage = "ship"
 	r.Holder = lease.Holder{Kind: lease.HolderRun, ID: r.ID}
 	r.Asks = []inmemory.Ask{{Scope: "acme/device:accounts", Units: units, Lease: s.at.NewID()}}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, r)

@@ -20,7 +20,9 @@ import (
 )
 
 func (s *site) handOverWith(pattern string, w inmemory.HandoverWish) (inmemory.Domain, error) {
-	w.Pattern, w.Site, w.Reason = pattern, "west", "test"
+	w.Pattern = pattern
+	w.Site = "west"
+	w.Reason = "test"
 	return s.Sites.Handover(s.t.Context(), admin(), w)
 }
 

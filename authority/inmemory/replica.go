@@ -69,7 +69,10 @@ func New(cfg Config) (*Replica, error) {
 			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas, NodeGrants: grants,
 		},
 	})
-	r.engine, r.core, r.Nodes, r.People = e, core, nodes.New(core), operator.New(core)
+	r.engine = e
+	r.core = core
+	r.Nodes = nodes.New(core)
+	r.People = operator.New(core)
 	r.Sites = sites.New(core, sites.Config{Name: cfg.Site, Credentials: domain.Credentials{Keys: []string{cfg.Site}}, Link: cfg.Link, Live: cfg.Timing.Live()})
 	r.sweeper = sweeper.New(sweeper.Config{Maintainer: sweeper.NewMaintenance(core), Clock: cfg.Clock, PruneEvery: 10 * time.Minute, Log: cfg.Log})
 	return r, nil

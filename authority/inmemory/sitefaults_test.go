@@ -20,7 +20,9 @@ import (
 
 // submit sends a request for environments of the tenant acme.
 func (s session) submit(r inmemory.Acquisition, names ...string) (id string, _ lease.Answer) {
-	r.Request, r.ID, r.Holder = s.request(), s.at.NewID(), lease.Holder{Kind: lease.HolderRun, ID: "job"}
+	r.Request = s.request()
+	r.ID = s.at.NewID()
+	r.Holder = lease.Holder{Kind: lease.HolderRun, ID: "job"}
 	for _, name := range names {
 		r.Asks = append(r.Asks, inmemory.Ask{Scope: "acme/environment:" + name, Lease: s.at.NewID()})
 	}

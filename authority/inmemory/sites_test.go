@@ -52,7 +52,9 @@ func newCompany(t *testing.T, names ...string) *company {
 
 // add starts an authority that knows no other one.
 func (c *company) add(name string, cfg inmemory.Config) *site {
-	cfg.Site, cfg.Link, cfg.Domains = name, c, &inmemory.DomainMemory{}
+	cfg.Site = name
+	cfg.Link = c
+	cfg.Domains = &inmemory.DomainMemory{}
 	s := &site{world: &world{t: c.t, clock: c.clock}, of: c, cfg: cfg}
 	s.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: c.clock.Now})
 	c.sites[name] = s

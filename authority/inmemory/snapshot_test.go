@@ -56,7 +56,9 @@ func TestS14_FilesShowASnapshot(t *testing.T) {
 func TestS14_ASiteWaitsForEveryOtherSite(t *testing.T) {
 	t.Parallel()
 	c := newCompany(t, "east", "west", "north")
-	east, west, north := c.sites["east"], c.sites["west"], c.sites["north"]
+	east := c.sites["east"]
+	west := c.sites["west"]
+	north := c.sites["north"]
 	putBack := east.snapshot()
 	west.down()
 	east.move("acme/*", "north")

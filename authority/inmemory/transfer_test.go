@@ -307,7 +307,9 @@ func TestS16_ASiteThatTakesBackAnUnfetchedDomainKeepsItsOwnState(t *testing.T) {
 func TestS16_AThirdSiteGetsEverything(t *testing.T) {
 	t.Parallel()
 	c := newCompany(t, "east", "west", "north")
-	east, west, north := c.sites["east"], c.sites["west"], c.sites["north"]
+	east := c.sites["east"]
+	west := c.sites["west"]
+	north := c.sites["north"]
 	east.shut(reservation.Freeze, prod)
 	east.shut(reservation.Freeze, "acme/environment:lifted")
 	east.setOrdinals(42, "eu-1")

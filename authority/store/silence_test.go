@@ -69,7 +69,9 @@ func (y *yard) starts(lost bool) time.Duration {
 	if lost {
 		y.db.known.LostAt = y.now
 	}
-	y.db.known.Stored, y.db.known.Replicas, y.outside = longest, y.inc.Silence(), longest
+	y.db.known.Stored = longest
+	y.db.known.Replicas = y.inc.Silence()
+	y.outside = longest
 	return longest
 }
 

@@ -53,7 +53,9 @@ func configure(image v1.Image, b build) (v1.Image, error) {
 		return nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture, config.Created = b.os, b.arch, v1.Time{Time: b.at}
+	config.OS = b.os
+	config.Architecture = b.arch
+	config.Created = v1.Time{Time: b.at}
 	config.Config = v1.Config{
 		User: strconv.Itoa(user) + ":" + strconv.Itoa(user),
 		Env:  []string{"PATH=/usr/bin", "STATE_DIRECTORY=" + authorityData},

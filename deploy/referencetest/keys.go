@@ -99,7 +99,9 @@ func (r *keyReader) readFields(section reflect.Value) (keys []*key) {
 		}
 		k := r.readValue(section.FieldByIndex(f.Index))
 		parts := clauses.FindStringSubmatch(r.loadSource(t).fields[t.Name()+"."+f.Name])
-		k.name, k.meaning, k.defaultText = name, parts[1], parts[3]+parts[4]
+		k.name = name
+		k.meaning = parts[1]
+		k.defaultText = parts[3] + parts[4]
 		if parts[2] != "" {
 			cmp.Or(k.element, k).values = strings.Split(parts[2], ", ")
 		}

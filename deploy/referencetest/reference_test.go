@@ -70,7 +70,9 @@ func schemaPath(name string) string { return root + "/deploy/config/" + name + "
 
 // policyDefaults has one rule of each list, with the values that apply to every kind of scope without a rule.
 func policyDefaults() policy.Config {
-	c, p, keys := policy.DefaultConfig(), policy.Default(scope.Custom), idempotency.DefaultPolicy()
+	c := policy.DefaultConfig()
+	p := policy.Default(scope.Custom)
+	keys := idempotency.DefaultPolicy()
 	c.Rules = []policy.Rule{{
 		Requirement: p.Requirement, MinTTL: p.MinTTL, MaxTTL: p.MaxTTL, LockDelay: p.LockDelay, ClaimTimeout: p.ClaimTimeout,
 		Mode: p.Mode, SupersedeTimeout: p.SupersedeTimeout, QueueLimit: p.QueueLimit, WaitTimeout: p.WaitTimeout,

@@ -40,13 +40,18 @@ func buildSchema(k *key) *schema {
 	case typeString:
 		s.Type = []string{"string", "number", "boolean"}
 	case typeDuration: // only 0 needs no unit
-		s.Type, s.Pattern, s.Minimum, s.Maximum = []string{"string", "integer"}, "^0$|[0-9] *[A-Za-zµ:]", new(0), new(0)
+		s.Type = []string{"string", "integer"}
+		s.Pattern = "^0$|[0-9] *[A-Za-zµ:]"
+		s.Minimum = new(0)
+		s.Maximum = new(0)
 	case typeList:
 		s.Type, s.Items = []string{"array"}, buildSchema(k.element)
 	case typeMap:
 		s.Type, s.Additional = []string{"object"}, buildSchema(k.element)
 	case typeSection:
-		s.Type, s.Additional, s.Properties = []string{"object"}, false, map[string]*schema{}
+		s.Type = []string{"object"}
+		s.Additional = false
+		s.Properties = map[string]*schema{}
 		for _, sub := range k.keys {
 			s.Properties[sub.name] = buildSchema(sub)
 		}

@@ -5,10 +5,12 @@ import "testing"
 // fenceGuards tie a call to every lease of its job (DESIGN 4.10), and choose its provider.
 func fenceGuards() []mutant {
 	const (
-		jobs, permit, release = "sidecar/node/jobs.go", "sidecar/internal/egress/permit.go", "sidecar/internal/egress/release.go"
-		book, resolver        = "sidecar/internal/egress/forward/addressbook.go", "sidecar/internal/egress/forward/hostresolver.go"
-		localNames            = "sidecar/internal/egress/forward/localnames.go"
-		forwarder, proxy      = "./sidecar/internal/egress/forward -run=", "./sidecar/internal/egress/proxy -run="
+		jobs             = "sidecar/node/jobs.go"
+		permit           = "sidecar/internal/egress/permit.go"
+		release          = "sidecar/internal/egress/release.go"
+		book, resolver   = "sidecar/internal/egress/forward/addressbook.go", "sidecar/internal/egress/forward/hostresolver.go"
+		localNames       = "sidecar/internal/egress/forward/localnames.go"
+		forwarder, proxy = "./sidecar/internal/egress/forward -run=", "./sidecar/internal/egress/proxy -run="
 	)
 	return []mutant{
 		{"a request is in the job of its caller", "sidecar/node/requests.go", "n.jobs.addRequest(r)", "", storyBreaks("grace-acquire-inside", "I3")},

@@ -23,7 +23,11 @@ func graceGuards() []mutant {
 
 // gatedGuards let a hold without a command outlast its hard deadline, with its writes (DESIGN 4.9).
 func gatedGuards() []mutant {
-	const suspension, gateFile, waiting = "sidecar/node/suspension.go", "sidecar/gate/gate.go", "sidecar/internal/egress/proxy/mutate.go"
+	const (
+		suspension = "sidecar/node/suspension.go"
+		gateFile   = "sidecar/gate/gate.go"
+		waiting    = "sidecar/internal/egress/proxy/mutate.go"
+	)
 	const wrap, command = "sidecar/cmd/forgeyard/internal/wrap/", "./sidecar/cmd/forgeyard"
 	const proxy, declared = "./sidecar/internal/egress/proxy", "./sidecar/internal/egress/declared"
 	return []mutant{

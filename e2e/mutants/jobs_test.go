@@ -5,7 +5,11 @@ import "testing"
 // jobGuards keep the jobs of a machine apart, and the leases and keys of one job together (DESIGN 3,
 // Request 6; 4.9).
 func jobGuards() []mutant {
-	const nesting, ties, suspension = "sidecar/node/sharing.go", "sidecar/node/suspension.go", "sidecar/node/suspension.go"
+	const (
+		nesting    = "sidecar/node/sharing.go"
+		ties       = "sidecar/node/suspension.go"
+		suspension = "sidecar/node/suspension.go"
+	)
 	return []mutant{
 		{"a job enters only its own leases", nesting, "case r == o || r.UID != o.UID:\n\t\treturn false",
 			"case r == o || r.UID != o.UID:\n\t\treturn false\n\tcase o.isDetached() && r.Lineage != o.Lineage && lease.PartOf(r.Lineage, o.Lineage):\n\t\treturn true",

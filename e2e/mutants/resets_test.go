@@ -4,7 +4,11 @@ import "testing"
 
 // resetGuards keep a device that has a hook closed until it is reset (FC-82).
 func resetGuards() []mutant {
-	const due, healing, keep = "shared/lease/service.go", "shared/lease/reset.go", "shared/lease/keep.go"
+	const (
+		due     = "shared/lease/service.go"
+		healing = "shared/lease/reset.go"
+		keep    = "shared/lease/keep.go"
+	)
 	const unlisted = "authority/internal/engine/decide/reset.go"
 	const (
 		deadHost  = "shared/lease/deadhost.go"

@@ -36,7 +36,7 @@ func siteRules() []mutant {
 		{"S6: a start forgets what was asked", "shared/domain/comeback.go", `r.Nonce, r.Answered = f.Nonce, ""`, `r.Answered = ""`, transcript("s6-a-start-forgets")},
 		{"S6: who answers forgets what was asked", "shared/domain/answer.go", "r.Nonce, r.Answered = e.f.Nonce, question", "r.Answered = question", transcript("s6-who-answers-forgets")},
 		// Both guards: the row does not name its take-over either, by which S15 would reject the response.
-		{"S6: who writes forgets what was asked", "shared/domain/change.go", `r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false`, `if r.Answered, r.Offered, r.Last = "", false, (Move{}); r.Nonce == "" { r.Nonce = e.f.Nonce }`, transcript("s6-who-writes-forgets")},
+		{"S6: who writes forgets what was asked", "shared/domain/change.go", "r.Nonce = e.f.Nonce\n\tr.Answered", `if r.Last = (Move{}); r.Nonce == "" { r.Nonce = e.f.Nonce }; r.Answered`, transcript("s6-who-writes-forgets")},
 		// Both guards: whatever an answer or a write does to the row, its nonce stays.
 		{"S6: who answers or writes forgets what was asked, clocks still", "shared/domain/change.go", "\t\te.Rows[i] = r\n", "\t\tif e.Starts == e.before.Starts {\nr.Nonce = e.Rows[i].Nonce\n}\ne.Rows[i] = r\n", transcript("s6-crossed-answers")},
 		{"S8: the pause after a take-over", "shared/domain/map.go", "case r.Pause.For > 0:", "case false:", transcript("s8-the-pause")},

@@ -10,7 +10,7 @@ func storeGuards() []mutant {
 		suite    = "./authority/store/memory -run=TestConformance/"
 	)
 	return []mutant{
-		{"a store reads its clock after the locks", transact, "= st.Now, st.Generation", "= l.began, st.Generation", suite + "scope"},
+		{"a store reads its clock after the locks", transact, "l.out.Now = st.Now", "l.out.Now = l.began", suite + "scope"},
 		{"a store reads the generation after the locks", transact, "l.began = l.now()",
 			"l.began = l.now(); early := l.authority.generation; defer func() { l.out.Generation = early }()", suite + "generation"},
 		{"a store writes every field", transact, "forEach(c.Scopes, db.putScope)",

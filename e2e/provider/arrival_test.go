@@ -17,7 +17,9 @@ import (
 // TestTheLastByteIsNotLaterForWhoReadsItLate, also when the connection is reset.
 func TestTheLastByteIsNotLaterForWhoReadsItLate(t *testing.T) {
 	t.Parallel()
-	requests, broke, leave := make(chan context.Context), make(chan error), make(chan struct{})
+	requests := make(chan context.Context)
+	broke := make(chan error)
+	leave := make(chan struct{})
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		requests <- r.Context()
 		_, err := io.ReadAll(r.Body)

@@ -121,7 +121,9 @@ func (e *stateEdit) putRow(r Row) {
 
 // putRowWithNewNonce stores a row with another claim, and invalidates the open request about it (S6).
 func (e *stateEdit) putRowWithNewNonce(r Row) {
-	r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false
+	r.Nonce = e.f.Nonce
+	r.Answered = ""
+	r.Offered = false
 	e.putRow(r)
 }
 

@@ -113,6 +113,10 @@ func (e *stateEdit) yieldOwnership(r Row, c Claim) {
 	if r.Site == e.Site {
 		e.addEvent(Lost, r.Pattern, "", "site %s owns it with generation %d", c.Site, c.Generation)
 	}
-	r.Claim, r.Unconfirmed, r.Handover, r.LetGo, r.Unfetched = c, false, Handover{}, false, false
+	r.Claim = c
+	r.Unconfirmed = false
+	r.Handover = Handover{}
+	r.LetGo = false
+	r.Unfetched = false
 	e.putRowWithNewNonce(r.withExitDue())
 }

@@ -21,9 +21,13 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	}
 	cut := lost || s.Missing != 0 || !s.CutAt.Equal(f.CutAt)
 	blind := s.Missing != 0 || (cut && !lost && lastSeen.Serial < s.Serial)
-	e.Serial, e.Missing, e.Unheard = max(e.Serial, s.Missing), 0, joinNames(e.PeerNames())
+	e.Serial = max(e.Serial, s.Missing)
+	e.Missing = 0
+	e.Unheard = joinNames(e.PeerNames())
 	e.appendStart(blind)
-	e.Starts, e.Generation, e.CutAt = e.Starts+1, f.Generation, f.CutAt
+	e.Starts++
+	e.Generation = f.Generation
+	e.CutAt = f.CutAt
 	if cut {
 		e.Resumed = max(s.Serial, lastSeen.Serial)
 	}
@@ -84,7 +88,10 @@ func (e *stateEdit) markRowAfterDataLoss(r Row, blind bool) Row {
 // recoverFromNewerState adopts a newer State of this site. The generation of a domain without a standby says
 // nothing about its age, because it rises alone.
 func (e *stateEdit) recoverFromNewerState(m State) {
-	e.Site, e.Founder, e.Serial, e.Starts = m.Site, m.Founder, max(e.Serial, m.Serial), max(e.Starts, m.Starts)
+	e.Site = m.Site
+	e.Founder = m.Founder
+	e.Serial = max(e.Serial, m.Serial)
+	e.Starts = max(e.Starts, m.Starts)
 	e.History = m.History.withStartsOf(e.History)
 	for _, p := range m.Peers {
 		e.putPeer(p)

@@ -92,7 +92,9 @@ func (e *stateEdit) setStandby(r Row, site string, m Move) error {
 	if err != nil {
 		return err
 	}
-	r.Standby, r.Generation, r.LetGo = site, g, false
+	r.Standby = site
+	r.Generation = g
+	r.LetGo = false
 	e.putRowWithNewNonce(r)
 	e.addEvent(StandbyNamed, r.Pattern, m.By, "site %s: %s", site, m.Why)
 	return nil
@@ -200,8 +202,15 @@ func (e *stateEdit) commitHandover(r Row) error {
 	if err != nil {
 		return err
 	}
-	r.Site, r.Standby, r.Generation, r.Last = r.Standby, e.Site, g, r.Handover.Move
-	r.Last.At, r.Last.Generation, r.Handover, r.Exit, r.Unfetched = e.f.Now, g, Handover{}, ExitDone, true
+	r.Site = r.Standby
+	r.Standby = e.Site
+	r.Generation = g
+	r.Last = r.Handover.Move
+	r.Last.At = e.f.Now
+	r.Last.Generation = g
+	r.Handover = Handover{}
+	r.Exit = ExitDone
+	r.Unfetched = true
 	e.putRowWithNewNonce(r)
 	e.addEvent(HandedOver, r.Pattern, r.Last.By, "to site %s with generation %d: %s", r.Site, g, r.Last.Why)
 	return nil

@@ -33,14 +33,18 @@ func putBack(t *testing.T, later time.Duration) (east, west *site) {
 	east, west = joined(t)
 	snapshot := east.State
 	east.handOver(west)
-	east.State, east.now, west.now = snapshot, east.now.Add(later), west.now.Add(later)
+	east.State = snapshot
+	east.now = east.now.Add(later)
+	west.now = west.now.Add(later)
 	east.comeBack()
 	return east, west
 }
 
 // dropHistories returns a message as a previous version sends or reads it.
 func dropHistories(m domain.Message) domain.Message {
-	m.History, m.Heard, m.Domains = nil, nil, slices.Clone(m.Domains)
+	m.History = nil
+	m.Heard = nil
+	m.Domains = slices.Clone(m.Domains)
 	for i := range m.Domains {
 		m.Domains[i].Last.Generation = 0
 	}

@@ -109,9 +109,14 @@ func (e *stateEdit) acceptOwnership(from string, r Row, c Claim) {
 	// the other site has missed.
 	if r.Site == e.Site && (!r.Restored.Has(from) || r.isTakeoverUnknownTo(c)) {
 		r.Last.Generation = max(r.Last.Generation, c.Last.Generation) // it owns the domain after that move too (S15)
-		c.Unseen, c.UnseenKeys, c.Last = r.Unseen, r.UnseenKeys, r.Last
+		c.Unseen = r.Unseen
+		c.UnseenKeys = r.UnseenKeys
+		c.Last = r.Last
 	}
-	r.Claim, r.Unconfirmed, r.Unfetched, r.LetGo = c, false, false, r.LetGo && c.Standby != ""
+	r.Claim = c
+	r.Unconfirmed = false
+	r.Unfetched = false
+	r.LetGo = r.LetGo && c.Standby != ""
 	e.putRowWithNewNonce(r.afterResponseFrom(from))
 }
 

@@ -55,7 +55,10 @@ func (s State) AddSite(f Facts, m Meeting) (Change, error) {
 		if (isTooFarAheadOfClock(g, f.Now) || isTooFarAheadOfClock(g, m.Card.Now)) && !wasAhead {
 			return Change{}, Refuse(ClockAhead, "generation %d lies more than a day ahead of the clock of %s or %s", g, m.Own, m.Card.Name)
 		}
-		e.Site, e.Founder, e.Generation, e.CutAt = m.Own, m.Own, f.Generation, f.CutAt
+		e.Site = m.Own
+		e.Founder = m.Own
+		e.Generation = f.Generation
+		e.CutAt = f.CutAt
 		e.putRowWithNewNonce(Row{Claim: Claim{Pattern: Rest, Site: m.Own, Generation: g}})
 	}
 	if err := e.addOrUpdatePeer(m); err != nil {
@@ -75,7 +78,10 @@ func (e *stateEdit) addOrUpdatePeer(m Meeting) error {
 	case !known:
 		p.Told = e.f.Silence // it learns of no domain without a message, and each one says that
 	}
-	p.Name, p.Address, p.Credentials, p.Silence = m.Card.Name, m.Address, m.Card.Credentials, max(p.Silence, m.Card.Silence)
+	p.Name = m.Card.Name
+	p.Address = m.Address
+	p.Credentials = m.Card.Credentials
+	p.Silence = max(p.Silence, m.Card.Silence)
 	e.putPeer(p)
 	return nil
 }
@@ -110,7 +116,12 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 		return Change{}, Refuse(Strangers, "%s shares domains with the sites of %s, and cannot join others", s.Site, s.Founder)
 	}
 	e := s.beginEdit(f)
-	e.Site, e.Founder, e.Generation, e.CutAt, e.Peers, e.Rows = m.Own, m.Card.Founder, f.Generation, f.CutAt, nil, nil
+	e.Site = m.Own
+	e.Founder = m.Card.Founder
+	e.Generation = f.Generation
+	e.CutAt = f.CutAt
+	e.Peers = nil
+	e.Rows = nil
 	if err := cmp.Or(e.addOrUpdatePeer(m), e.checkMessage(a, true)); err != nil {
 		return Change{}, err
 	}
@@ -134,7 +145,9 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 	if _, ok := e.Row(Rest); !ok {
 		return Change{}, Refuse(NotNow, "the response of %s lacks the domain %s", a.From, Rest)
 	}
-	e.History, e.Unheard, e.Serial = nil, "", max(e.Serial, a.Heard.Serial())
+	e.History = nil
+	e.Unheard = ""
+	e.Serial = max(e.Serial, a.Heard.Serial())
 	e.appendStart(true) // other sites may have heard of a former authority of this name
 	e.recordPeerHistory(a)
 	e.recordPeerAndNewDomains(a)
@@ -160,7 +173,9 @@ func (e *stateEdit) initialRowAfterJoin(from string, c Claim, used epoch.Generat
 // the site was destroyed, and is built anew.
 func (e *stateEdit) markTakenOverAfterRebuild(r *Row, silence time.Duration, by string) (err error) {
 	r.Generation, err = r.nextGeneration(0, e.f.Now)
-	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.coversWholeTenants()
+	r.Pause = Pause{ID: e.f.Nonce, For: silence}
+	r.Unseen = r.Generation
+	r.UnseenKeys = r.Pattern.coversWholeTenants()
 	r.Last = Move{Action: TakenOver, By: by, Why: "the site was built anew", At: e.f.Now, Generation: r.Generation}
 	e.addEvent(TakenOver, r.Pattern, by, "with generation %d: %s", r.Generation, r.Last.Why)
 	return err

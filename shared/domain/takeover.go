@@ -109,7 +109,10 @@ func (e *stateEdit) rowAfterTakeover(r Row, t TakeOver) Row {
 		r.Pause.For = max(r.Pause.For, p.Silence)
 	}
 	r.Site, r.Standby = e.Site, r.Partner(e.Site)
-	r.Unconfirmed, r.Restored, r.Blind, r.Unfetched = false, "", false, false
+	r.Unconfirmed = false
+	r.Restored = ""
+	r.Blind = false
+	r.Unfetched = false
 	r.UnseenKeys = r.Pattern.coversWholeTenants()
 	r.Last = Move{Action: TakenOver, By: t.By, Why: t.Why, At: e.f.Now, DownSince: t.DownSince}
 	return r.withExitDue().withExitCleared()

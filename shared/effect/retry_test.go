@@ -34,8 +34,12 @@ func effectCases() []effectCase {
 	of := func(s effect.State) effect.Effect {
 		return effect.Effect{ID: "01J", State: s, StartedAt: began, SettledAt: ended}
 	}
-	refused, happened, not := of(effect.Failed), of(effect.Reconciled), of(effect.Reconciled)
-	refused.Status, happened.Observed, not.Observed = 409, effect.Succeeded, effect.Failed
+	refused := of(effect.Failed)
+	happened := of(effect.Reconciled)
+	not := of(effect.Reconciled)
+	refused.Status = 409
+	happened.Observed = effect.Succeeded
+	not.Observed = effect.Failed
 	return []effectCase{
 		{"planned", of(effect.Planned)}, {"started", of(effect.Started)}, {"succeeded", of(effect.Succeeded)},
 		{"failed, never begun", of(effect.Failed)}, {"failed, refused by the provider", refused},

@@ -86,7 +86,9 @@ func dataLossRejection(left time.Duration) Answer {
 // moveRecordToNewSession hands the record of an attempt to the session that asks for it again, if
 // the same process has replaced its session since. It has missed the response, so nobody executes the request.
 func moveRecordToNewSession(c Case, r BeginRequest) Record {
-	rec, before, now := c.Record, c.Sessions[c.Record.Session], c.Sessions[r.Session]
+	rec := c.Record
+	before := c.Sessions[c.Record.Session]
+	now := c.Sessions[r.Session]
 	if rec.State == InProgress && rec.Attempt == r.Attempt && before.Node == now.Node && before.Nonce == now.Nonce && now.Nonce != "" {
 		rec.Session = now.ID
 	}

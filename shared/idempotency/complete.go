@@ -105,7 +105,10 @@ func (r Record) outcome() Outcome {
 // setOutcome makes an outcome that retries get. Only a terminal one is ever
 // forgotten.
 func (r *Record) setOutcome(f lease.Facts, p Policy, o Outcome) {
-	r.State, r.Ref, r.ExitCode, r.EndedAt = o.State, o.Ref, o.ExitCode, f.Stamp()
+	r.State = o.State
+	r.Ref = o.Ref
+	r.ExitCode = o.ExitCode
+	r.EndedAt = f.Stamp()
 	if r.State.Terminal() {
 		r.KeepUntil = r.EndedAt.Add(p.Retention)
 	}

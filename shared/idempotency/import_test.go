@@ -28,7 +28,11 @@ func attemptAt(attempt string, minutesAgo time.Duration, state idempotency.State
 
 func TestI7_ImportsInEitherOrderKeepTheRecordThatKnowsMore(t *testing.T) {
 	t.Parallel()
-	const unknown, failed, succeeded = idempotency.Unknown, idempotency.FailedTerminal, idempotency.Succeeded
+	const (
+		unknown   = idempotency.Unknown
+		failed    = idempotency.FailedTerminal
+		succeeded = idempotency.Succeeded
+	)
 	for name, c := range map[string]struct{ wins, loses idempotency.Record }{
 		"an outcome":                       {attemptAt("A", 9, failed), attemptAt("A", 9, unknown)},
 		"a success that was resolved":      {attemptAt("A", 9, succeeded), attemptAt("A", 9, failed)},
@@ -64,7 +68,9 @@ func TestI7_AnImportedExecutionIsUnknownAndTheOwnerImportsNothing(t *testing.T) 
 func TestI7_ARetryBeginsAfterTheAttemptBeforeItWhateverTheClock(t *testing.T) {
 	t.Parallel()
 	f, failure := factsAtWest("west"), attemptAt("A", -10, idempotency.FailedTerminal)
-	f.MaxTTL, f.Pause, failure.Digest = time.Minute, lease.NoPause(), idempotency.Digest{1}
+	f.MaxTTL = time.Minute
+	f.Pause = lease.NoPause()
+	failure.Digest = idempotency.Digest{1}
 	c := idempotency.Case{Record: failure, Sessions: map[string]lease.Session{"S": {ID: "S", Nonce: "N", ExpiresAt: f.Now.Add(time.Second)}}}
 	caller := idempotency.Caller{Session: "S", Nonce: "N", Name: failure.Name, Digest: failure.Digest}
 	_, a := idempotency.Begin(f, idempotency.DefaultPolicy(), c, idempotency.BeginRequest{Caller: caller, Attempt: "B", RetryFailed: true})

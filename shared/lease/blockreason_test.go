@@ -72,7 +72,9 @@ func TestBlockReason_NamesTheEffectAndItsSetting(t *testing.T) {
 func TestBlockReason_NamesAContainerBeforeItsConnections(t *testing.T) {
 	t.Parallel()
 	container := newUnknownWrite("E2", 0)
-	container.Provider, container.Operation, container.UnknownCause = "docker", "container tool (0123456789ab)", effect.CauseContainer
+	container.Provider = "docker"
+	container.Operation = "container tool (0123456789ab)"
+	container.UnknownCause = effect.CauseContainer
 	b := setup(t)
 	b.registerNodes("a", "b")
 	b.releaseWithEffects(b.acquireAndClaim("a", "L1"), newUnknownWrite("E1", 0), container)
@@ -246,7 +248,9 @@ func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
 func TestBlock_NamesAScheduledProbeAndAdvisesNoOther(t *testing.T) {
 	t.Parallel()
 	plain := effect.Effect{ID: "E1", Provider: "plans", Operation: "put", State: effect.Unknown, Status: 503}
-	skipped, probed, later := plain, plain, plain
+	skipped := plain
+	probed := plain
+	later := plain
 	skipped.ProbePlan.State = effect.ProbeSkipped
 	probed.ProbePlan = effect.ProbePlan{State: effect.ProbeScheduled, DueAt: time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)}
 	later.ProbePlan = effect.ProbePlan{State: effect.ProbeScheduled, DueAt: probed.ProbePlan.DueAt.Add(time.Hour)}

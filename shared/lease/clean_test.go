@@ -107,7 +107,9 @@ func TestI6_ANeighboursResetLeavesAnUnknownCallAlone(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []lease.OnUncleanEnd{lease.CleanAfter, lease.ReconcileAfter} {
 		b := setup(t)
-		b.policy.Requirement, b.policy.Capacity, b.policy.OnUncleanEnd = lease.Capacity, 2, policy
+		b.policy.Requirement = lease.Capacity
+		b.policy.Capacity = 2
+		b.policy.OnUncleanEnd = policy
 		b.registerNodes("a", "b", "c")
 		b.acquireAndClaim("a", "L1")
 		e := b.acquireAndClaim("b", "L2")

@@ -232,13 +232,17 @@ func TestAHigherLockDelayIsNotedWhenASidecarIsToldOfIt(t *testing.T) {
 func TestShorterTimesOfANewPolicyMakeNoSecondOwner(t *testing.T) {
 	t.Parallel()
 	lowered := func(b *testbed) {
-		b.policy.ClaimTimeout, b.policy.SupersedeTimeout, b.policy.MaxHold = time.Second, time.Second, time.Second
+		b.policy.ClaimTimeout = time.Second
+		b.policy.SupersedeTimeout = time.Second
+		b.policy.MaxHold = time.Second
 		b.advanceClock(5 * time.Second)
 		b.sendHeartbeat("b", 0)
 	}
 	setupFree := func(t *testing.T) *testbed {
 		b := setup(t)
-		b.policy.OnUncleanEnd, b.policy.SupersedeTimeout, b.policy.MaxHold = lease.FreeAfter, 30*time.Second, time.Hour
+		b.policy.OnUncleanEnd = lease.FreeAfter
+		b.policy.SupersedeTimeout = 30 * time.Second
+		b.policy.MaxHold = time.Hour
 		b.registerNodes("a", "b")
 		return b
 	}

@@ -181,7 +181,9 @@ func TestNobodyElseGetsAKeptSlotAndTheNextJobAlwaysDoes(t *testing.T) {
 		until time.Time
 	}
 	rapid.Check(t, func(rt *rapid.T) {
-		b, model, running := setup(t), map[string]kept{}, map[string]*lease.Lease{}
+		b := setup(t)
+		model := map[string]kept{}
+		running := map[string]*lease.Lease{}
 		if n := rapid.IntRange(1, 4).Draw(rt, "capacity"); n > 1 {
 			b.policy.Requirement, b.policy.Capacity = lease.Capacity, n
 		}
@@ -195,7 +197,9 @@ func TestNobodyElseGetsAKeptSlotAndTheNextJobAlwaysDoes(t *testing.T) {
 				model[name], running[name] = kept{l.Slots, b.facts.Now.Add(d)}, nil
 				continue
 			}
-			units, demands, before := rapid.IntRange(1, b.policy.Slots()).Draw(rt, "units"), rapid.Bool().Draw(rt, "if kept"), b.c.Scope.Epoch
+			units := rapid.IntRange(1, b.policy.Slots()).Draw(rt, "units")
+			demands := rapid.Bool().Draw(rt, "if kept")
+			before := b.c.Scope.Epoch
 			a := b.startJob(rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "node"), fmt.Sprint("job-", step), name, func(r *lease.AcquireRequest) { r.Units, r.IfKept = units, demands })
 			own := model[name]
 			stands := own.until.After(b.facts.Now)

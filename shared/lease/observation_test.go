@@ -44,7 +44,9 @@ func TestFC38_Resolve_RecordsTheOrdinalOfACommandThatHasSucceeded(t *testing.T) 
 		"only some call": {"helm", effect.Succeeded, 40, 40},
 	} {
 		b, _ := setupBlockedScope(t)
-		b.c.Scope.Ordinal, b.c.Unsettled[0].Ordinal, b.c.Evidence[0].Effect.Provider = tc.before, 42, tc.provider
+		b.c.Scope.Ordinal = tc.before
+		b.c.Unsettled[0].Ordinal = 42
+		b.c.Evidence[0].Effect.Provider = tc.provider
 		require.Equal(t, tc.outcome, b.reopenWith(tc.outcome).Observation.Outcome, name)
 		require.Equal(t, tc.want, b.c.Scope.Ordinal, name)
 	}
@@ -53,7 +55,9 @@ func TestFC38_Resolve_RecordsTheOrdinalOfACommandThatHasSucceeded(t *testing.T) 
 func TestFC38_Resolve_BringsBackNoOrdinalThatWasLowered(t *testing.T) {
 	t.Parallel()
 	b, _ := setupBlockedScope(t)
-	b.c.Scope.Ordinal, b.c.Unsettled[0].Ordinal, b.c.Evidence[0].Effect.Provider = 4200, 4200, effect.CommandProvider
+	b.c.Scope.Ordinal = 4200
+	b.c.Unsettled[0].Ordinal = 4200
+	b.c.Evidence[0].Effect.Provider = effect.CommandProvider
 	b.applyChange(lease.LowerOrdinal(b.facts, b.c, lease.LowerOrdinalRequest{From: 4200, To: 42, Actor: "dev01", Reason: "a typo"}))
 	b.reopenWith(effect.Succeeded)
 	require.EqualValues(t, 42, b.c.Scope.Ordinal)

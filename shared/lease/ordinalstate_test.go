@@ -30,7 +30,12 @@ func TestOrdinalState_MergesInAnyOrder(t *testing.T) {
 
 func TestLowerOrdinal_TakesBackTheResultsOfEndedLeases(t *testing.T) {
 	t.Parallel()
-	const ended, held, ofAnotherSite, later epoch.Epoch = 6, 5, 2<<epoch.CounterBits + 9, 3<<epoch.CounterBits + 1
+	const (
+		ended         epoch.Epoch = 6
+		held          epoch.Epoch = 5
+		ofAnotherSite epoch.Epoch = 2<<epoch.CounterBits + 9
+		later         epoch.Epoch = 3<<epoch.CounterBits + 1
+	)
 	b := setup(t)
 	b.registerNodes("a")
 	b.c.Scope.Epoch, b.c.Scope.Ordinal = ended, 100

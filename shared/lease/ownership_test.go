@@ -34,11 +34,19 @@ func TestI2_ValidateRefusesTwoHoldersAndFallingEpochs(t *testing.T) {
 	e := b.acquireAndClaim("a", "L1")
 	held := b.c.Leases[0]
 	above := held
-	above.ID, above.Session, above.Node, above.State, above.Epoch = "L2", "b", "b", lease.Granted, e+1
+	above.ID = "L2"
+	above.Session = "b"
+	above.Node = "b"
+	above.State = lease.Granted
+	above.Epoch = e + 1
 	raised, fallen := b.c.Scope, b.c.Scope
 	raised.Epoch, fallen.Epoch = e+1, e-1
-	back, renamed, unexplained := held, held, held
-	back.State, renamed.Session, unexplained.State = lease.Granted, "b", lease.Ended
+	back := held
+	renamed := held
+	unexplained := held
+	back.State = lease.Granted
+	renamed.Session = "b"
+	unexplained.State = lease.Ended
 	for name, ch := range map[string]lease.Change{
 		"both hold slot 0":     {Scope: &raised, Leases: []lease.Lease{above}},
 		"epoch falls":          {Scope: &fallen},

@@ -246,7 +246,9 @@ func (c Case) listFailedResets() []Lease {
 // CountFailedResets returns how often in a row the reset of a scope has failed, from its unsettled leases.
 // The failed resets of all jobs count as one attempt. In a pool, many can fail at once.
 func CountFailedResets(unsettled []Lease) int {
-	retries, ofJobs, marked := 0, 0, 0
+	retries := 0
+	ofJobs := 0
+	marked := 0
 	for _, l := range unsettled {
 		attempt, _ := strconv.Atoi(l.Marks[markResetAttempt]) // Data 0.4: it set none, and kept every lease
 		marked = max(marked, attempt)

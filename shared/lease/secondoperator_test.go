@@ -99,7 +99,9 @@ func TestAForceReleaseThatWouldEndNothingRecordsNoRequest(t *testing.T) {
 func TestTwoPeopleMustNameTheSameHolder(t *testing.T) {
 	t.Parallel()
 	b := &twoOperators{testbed: setup(t)}
-	b.policy.Requirement, b.policy.Capacity, b.policy.ForceReleasePeople = lease.Capacity, 2, 2
+	b.policy.Requirement = lease.Capacity
+	b.policy.Capacity = 2
+	b.policy.ForceReleasePeople = 2
 	b.registerNodes("a", "b")
 	one, other := b.acquireAndClaim("a", "L1"), b.acquireAndClaim("b", "L2")
 	b.epoch = one

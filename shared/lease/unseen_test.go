@@ -118,7 +118,9 @@ func TestVacate_KeepsAScopeClosedThatARestoredSiteMayOwn(t *testing.T) {
 		b := setup(t)
 		b.facts.DataLoss = tc.loss
 		b.facts.Domains = domain.State{Site: "west", Rows: []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: generation}}}}.Index()
-		b.c.Scope.Epoch, b.c.Scope.State, b.c.Scope.Forgotten = tc.grantedIn<<epoch.CounterBits+1, lease.Blocked, true
+		b.c.Scope.Epoch = tc.grantedIn<<epoch.CounterBits + 1
+		b.c.Scope.State = lease.Blocked
+		b.c.Scope.Forgotten = true
 		b.applyChange(lease.Vacate(b.facts, b.policy, b.c))
 		require.Equal(t, tc.want, b.c.Scope.State, name)
 	}

@@ -71,7 +71,9 @@ func (s *timeParts) parseParts(phrase string) error {
 		err := errMisplaced
 		for _, f := range all {
 			if match := f.pattern.FindStringSubmatch(rest); match != nil {
-				word, rest, err = strings.TrimRight(match[0], ", "), rest[len(match[0]):], f.parse(s, match)
+				word = strings.TrimRight(match[0], ", ")
+				rest = rest[len(match[0]):]
+				err = f.parse(s, match)
 				break
 			}
 		}
@@ -115,7 +117,9 @@ func (s *timeParts) parseYearFirstDate(m []string) error {
 
 // parseYearLastDate reads day and month in the only order that gives a date.
 func (s *timeParts) parseYearLastDate(m []string) error {
-	first, second, year := atoiOrZero(m[1]), atoiOrZero(m[2]), max(1, atoiOrZero(m[3]))
+	first := atoiOrZero(m[1])
+	second := atoiOrZero(m[2])
+	year := max(1, atoiOrZero(m[3]))
 	if first != second && min(first, second) >= 1 && max(first, second) <= 12 {
 		reading := func(month, day int) string {
 			return fmt.Sprintf("%d %s (%04d-%02d-%02d)", day, time.Month(month), year, month, day)

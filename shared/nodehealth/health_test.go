@@ -50,7 +50,9 @@ func TestThePeriodsOfAFormerProcessStay(t *testing.T) {
 func TestWhatANodeSendsIsBounded(t *testing.T) {
 	t.Parallel()
 	r := stalled(time.Hour, slices.Repeat([]time.Duration{time.Minute}, 1000)...)
-	r.Place, r.Host, r.Renewal = "a\x1b[2J", "a\x00", nodehealth.Renewal{Usual: -1, Slowest: -2}
+	r.Place = "a\x1b[2J"
+	r.Host = "a\x00"
+	r.Renewal = nodehealth.Renewal{Usual: -1, Slowest: -2}
 	r.Uncertain = append(r.Uncertain,
 		nodehealth.Past{Ago: 30 * time.Second, Cause: "a\nb"},
 		nodehealth.Past{Ago: time.Second, Lasted: 100 * time.Hour}, nodehealth.Past{Ago: -time.Hour}, nodehealth.Past{Ago: time.Second, Lasted: -1})

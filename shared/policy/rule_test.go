@@ -53,7 +53,9 @@ func TestMaxParallelIsCapacityAndALaterRequirementEndsIt(t *testing.T) {
 
 func TestRulesSetWaitingAndReservations(t *testing.T) {
 	t.Parallel()
-	yes, two, zero := true, 2, 0
+	yes := true
+	two := 2
+	zero := 0
 	first := policy.Rule{
 		Match: "acme/*", Mode: lease.ModeCancelPrevious, Supersedable: &yes, SupersedeTimeout: time.Minute, QueueLimit: 5,
 		WaitTimeout: 2 * time.Hour, Reservations: policy.Hard, Overbook: &two, MaxReservation: time.Hour,
@@ -96,7 +98,9 @@ func TestAPatternThatMatchesNothingIsRefused(t *testing.T) {
 
 func TestProblemsOfOneRule(t *testing.T) {
 	t.Parallel()
-	no, minus, high := false, -1, 64
+	no := false
+	minus := -1
+	high := 64
 	for want, r := range map[string]policy.Rule{
 		`requirement: "shared": must be none or optimistic or exclusive or capacity`:                {Requirement: "shared"},
 		`requirement: "capacity": needs a capacity too, for example capacity: 2`:                    {Requirement: lease.Capacity},

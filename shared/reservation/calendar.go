@@ -185,7 +185,9 @@ func (c Calendar) usageAt(at, now time.Time, r Reservation) usage {
 		if !reaches || !r.Hard && !l.Promised.After(at) {
 			continue
 		}
-		u.total, u.firm, u.takers = u.total+l.Units, u.firm+l.Units, append(u.takers, l.toTaker())
+		u.total += l.Units
+		u.firm += l.Units
+		u.takers = append(u.takers, l.toTaker())
 	}
 	return u
 }

@@ -30,8 +30,12 @@ func TestConflictNamesTheOther(t *testing.T) {
 func TestRefusalNamesTheFieldAndWhatIsAllowed(t *testing.T) {
 	t.Parallel()
 	c := reservation.Calendar{Capacity: 2, Longest: 3 * time.Hour}
-	endless, careless, unknown := drain("d", 0), drain("d", 0), softReservation("r", 1, 0, 1)
-	endless.ExpiresAt, careless.Cause, unknown.Kind = at(1), "dunno", "party"
+	endless := drain("d", 0)
+	careless := drain("d", 0)
+	unknown := softReservation("r", 1, 0, 1)
+	endless.ExpiresAt = at(1)
+	careless.Cause = "dunno"
+	unknown.Kind = "party"
 	distant := freeze("f", "acme/*", 1, 2)
 	distant.ExpiresAt = at(0).AddDate(9000, 0, 0)
 	for _, tc := range []struct {

@@ -11,7 +11,11 @@ import (
 
 func TestDoubt_KeepsAReservationInForceAndStoresOnlyWhatIsCertain(t *testing.T) {
 	t.Parallel()
-	const pending, active, expired = reservation.Pending, reservation.Active, reservation.Expired
+	const (
+		pending = reservation.Pending
+		active  = reservation.Active
+		expired = reservation.Expired
+	)
 	ahead := reservation.ClockDoubt{Ahead: 2 * time.Hour}
 	behind := reservation.ClockDoubt{Behind: 2 * time.Hour}
 	for name, c := range map[string]struct {

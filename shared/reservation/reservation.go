@@ -123,7 +123,9 @@ func (r Reservation) Consume(lease string, now time.Time) (Reservation, error) {
 // before anything ran under it. Every other end is final.
 func (r Reservation) Return(lease string, now time.Time) Reservation {
 	if r.State == Consumed && r.Lease == lease {
-		r.State, r.Lease, r.EndedAt = Pending, "", time.Time{}
+		r.State = Pending
+		r.Lease = ""
+		r.EndedAt = time.Time{}
 	}
 	return r.At(now)
 }

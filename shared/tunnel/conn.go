@@ -60,7 +60,9 @@ func (c *framedConn) Write(p []byte) (written int, err error) {
 		}
 		n := min(c.missing, len(p)-written)
 		frame := append(*c.frame, p[written:written+n]...)
-		*c.frame, c.missing, written = frame, c.missing-n, written+n
+		*c.frame = frame
+		c.missing -= n
+		written += n
 		if len(frame) == headerSize && frame[typeAt] == typeData {
 			c.missing = int(binary.BigEndian.Uint32(frame[lengthAt:]))
 		}

@@ -13,7 +13,9 @@ import (
 // newLatestWaiter returns a request in mode latest for a scope whose holders are never superseded.
 func newLatestWaiter(id string, after time.Duration) waitqueue.Waiter {
 	w := newWaiter(id, after, 0, askForOneUnit("prod"))
-	w.Mode, w.Replaceable, w.Purpose = lease.ModeLatest, true, lease.Work
+	w.Mode = lease.ModeLatest
+	w.Replaceable = true
+	w.Purpose = lease.Work
 	w.Node, w.Holder = "node-a", lease.Holder{Kind: lease.HolderRun, ID: id}
 	return w
 }
@@ -22,17 +24,25 @@ func newLatestWaiter(id string, after time.Duration) waitqueue.Waiter {
 // destroy, publish or migration.
 // Limit: Without ordinals, an old request that is sent again can run after a newer one.
 func TestLatestReplacesOnlyOlderVersionsOfTheSameWork(t *testing.T) {
-	const both, arrived, waited = "both stay", "the new one stays", "the waiting one stays"
+	const (
+		both    = "both stay"
+		arrived = "the new one stays"
+		waited  = "the waiting one stays"
+	)
 	type w = *waitqueue.Waiter
 	for name, tc := range map[string]struct {
 		change func(waiting, arrives w)
 		want   string
 	}{
-		"a newer push":                      {func(_, _ w) {}, arrived},
-		"the new one only queues":           {func(_, n w) { n.Mode, n.Replaceable = lease.ModeQueue, false }, both},
-		"a rollback waits":                  {func(o, _ w) { o.Replaceable = false }, both},
-		"a deployment waits in mode queue":  {func(o, _ w) { o.Mode, o.Replaceable = lease.ModeQueue, false }, both},
-		"a build waits in mode queue":       {func(o, _ w) { o.Mode, o.Replaceable, o.Supersedable = lease.ModeQueue, false, true }, arrived},
+		"a newer push":                     {func(_, _ w) {}, arrived},
+		"the new one only queues":          {func(_, n w) { n.Mode, n.Replaceable = lease.ModeQueue, false }, both},
+		"a rollback waits":                 {func(o, _ w) { o.Replaceable = false }, both},
+		"a deployment waits in mode queue": {func(o, _ w) { o.Mode, o.Replaceable = lease.ModeQueue, false }, both},
+		"a build waits in mode queue": {func(o, _ w) {
+			o.Mode = lease.ModeQueue
+			o.Replaceable = false
+			o.Supersedable = true
+		}, arrived},
 		"the waiting one is parked":         {func(o, _ w) { o.Parked = "frozen" }, arrived},
 		"the waiting one has a reservation": {func(o, _ w) { o.Asks[0].Reservation = "R1" }, both},
 		"an heir waits":                     {func(o, _ w) { o.Heir = true }, both},
@@ -48,22 +58,38 @@ func TestLatestReplacesOnlyOlderVersionsOfTheSameWork(t *testing.T) {
 		"equal sets": {func(o, n w) {
 			o.Asks, n.Asks = append(o.Asks, askForOneUnit("db")), append(n.Asks, askForOneUnit("db"))
 		}, arrived},
-		"jobs of one matrix":                  {func(o, n w) { o.Lineage, n.Lineage = "ci-7/arm", "ci-7/amd" }, both},
-		"jobs of two pipelines":               {func(o, n w) { o.Lineage, n.Lineage = "ci-7/arm", "ci-70/arm" }, arrived},
-		"equal ordinals":                      {func(o, n w) { o.Ordinal, n.Ordinal = 7, 7 }, both},
-		"a higher ordinal":                    {func(o, n w) { o.Ordinal, n.Ordinal = 7, 8 }, arrived},
-		"a lower ordinal":                     {func(o, n w) { o.Ordinal, n.Ordinal = 7, 6 }, waited},
-		"a rollback arrives":                  {func(_, n w) { n.Replaceable = false }, both},
-		"a rollback with a lower ordinal":     {func(o, n w) { o.Ordinal, n.Ordinal, n.Replaceable = 7, 6, false }, both},
-		"a lower ordinal than one that stays": {func(o, n w) { o.Ordinal, n.Ordinal, o.Replaceable = 7, 6, false }, both},
-		"only one has an ordinal":             {func(o, _ w) { o.Ordinal = 7 }, arrived},
-		"an older one is sent again":          {func(_, n w) { n.AskedAt = start.Add(-time.Second) }, waited},
-		"a newer one is sent again":           {func(_, n w) { n.AskedAt = start.Add(time.Second) }, arrived},
-		"both are sent again":                 {func(o, n w) { o.AskedAt, n.AskedAt = start.Add(-time.Hour), start.Add(-time.Second) }, arrived},
-		"it meets its own former attempt":     {func(o, n w) { n.AskedAt, n.Holder = start.Add(-time.Second), o.Holder }, arrived},
-		"two runs with one holder":            {func(o, n w) { n.AskedAt, n.Holder, n.Lineage = start.Add(-time.Second), o.Holder, "run-1" }, waited},
-		"ordinals count for more than times":  {func(o, n w) { o.Ordinal, n.Ordinal, n.AskedAt = 7, 8, start.Add(-time.Second) }, arrived},
-		"the clock was stepped back":          {func(_, n w) { *n = newLatestWaiter("new", -time.Hour) }, arrived},
+		"jobs of one matrix":    {func(o, n w) { o.Lineage, n.Lineage = "ci-7/arm", "ci-7/amd" }, both},
+		"jobs of two pipelines": {func(o, n w) { o.Lineage, n.Lineage = "ci-7/arm", "ci-70/arm" }, arrived},
+		"equal ordinals":        {func(o, n w) { o.Ordinal, n.Ordinal = 7, 7 }, both},
+		"a higher ordinal":      {func(o, n w) { o.Ordinal, n.Ordinal = 7, 8 }, arrived},
+		"a lower ordinal":       {func(o, n w) { o.Ordinal, n.Ordinal = 7, 6 }, waited},
+		"a rollback arrives":    {func(_, n w) { n.Replaceable = false }, both},
+		"a rollback with a lower ordinal": {func(o, n w) {
+			o.Ordinal = 7
+			n.Ordinal = 6
+			n.Replaceable = false
+		}, both},
+		"a lower ordinal than one that stays": {func(o, n w) {
+			o.Ordinal = 7
+			n.Ordinal = 6
+			o.Replaceable = false
+		}, both},
+		"only one has an ordinal":         {func(o, _ w) { o.Ordinal = 7 }, arrived},
+		"an older one is sent again":      {func(_, n w) { n.AskedAt = start.Add(-time.Second) }, waited},
+		"a newer one is sent again":       {func(_, n w) { n.AskedAt = start.Add(time.Second) }, arrived},
+		"both are sent again":             {func(o, n w) { o.AskedAt, n.AskedAt = start.Add(-time.Hour), start.Add(-time.Second) }, arrived},
+		"it meets its own former attempt": {func(o, n w) { n.AskedAt, n.Holder = start.Add(-time.Second), o.Holder }, arrived},
+		"two runs with one holder": {func(o, n w) {
+			n.AskedAt = start.Add(-time.Second)
+			n.Holder = o.Holder
+			n.Lineage = "run-1"
+		}, waited},
+		"ordinals count for more than times": {func(o, n w) {
+			o.Ordinal = 7
+			n.Ordinal = 8
+			n.AskedAt = start.Add(-time.Second)
+		}, arrived},
+		"the clock was stepped back": {func(_, n w) { *n = newLatestWaiter("new", -time.Hour) }, arrived},
 	} {
 		waiting, arrives := newLatestWaiter("old", 0), newLatestWaiter("new", time.Minute)
 		tc.change(&waiting, &arrives)

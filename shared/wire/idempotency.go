@@ -62,11 +62,16 @@ func ToKeyRecord(r *idempotency.Record) *pb.IdempotencyRecord {
 		SemanticOperationId: idempotency.SemanticOperationID(r.Name, r.Digest).String(),
 	}
 	if l := r.Late; l != nil {
-		out.LateState, out.LateRef, out.LateAt = string(l.State), l.Ref, ToTime(l.At)
+		out.LateState = string(l.State)
+		out.LateRef = l.Ref
+		out.LateAt = ToTime(l.At)
 		out.LateExitCode = int32(l.ExitCode)
 	}
 	if s := r.Resolution; s != nil {
-		out.ResolvedBy, out.Seen, out.ResolvedAt, out.Rerun = s.By, s.Seen, ToTime(s.At), s.Rerun
+		out.ResolvedBy = s.By
+		out.Seen = s.Seen
+		out.ResolvedAt = ToTime(s.At)
+		out.Rerun = s.Rerun
 	}
 	return out
 }

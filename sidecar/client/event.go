@@ -157,7 +157,9 @@ func (e Event) mergeWorst(o Event) Event {
 		worst = o
 	}
 	worst.Unknown = e.Unknown + o.Unknown
-	worst.UncertainAt, worst.KillAt, worst.Deadline = earliestNonZero(e.UncertainAt, o.UncertainAt), earliestNonZero(e.KillAt, o.KillAt), earliestNonZero(e.Deadline, o.Deadline)
+	worst.UncertainAt = earliestNonZero(e.UncertainAt, o.UncertainAt)
+	worst.KillAt = earliestNonZero(e.KillAt, o.KillAt)
+	worst.Deadline = earliestNonZero(e.Deadline, o.Deadline)
 	worst.sentAt = max(e.sentAt, o.sentAt)
 	worst.GraceUntil = min(e.GraceUntil, o.GraceUntil)
 	worst.EndsAt = earliestNonZero(e.EndsAt, o.EndsAt)

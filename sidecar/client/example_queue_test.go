@@ -33,7 +33,9 @@ func ExampleWith() {
 		log.Fatal(err)
 	}
 	defer c.Close()
-	prod, database, fleet := mustParse("acme/environment:prod"), mustParse("acme/migration:billing"), mustParse("acme/runner-fleet:big")
+	prod := mustParse("acme/environment:prod")
+	database := mustParse("acme/migration:billing")
+	fleet := mustParse("acme/runner-fleet:big")
 
 	hold, err := c.Acquire(context.Background(), prod, client.With(database, 0), client.With(fleet, 2), client.Wait(time.Hour))
 	if err != nil {

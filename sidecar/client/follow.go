@@ -126,7 +126,9 @@ func (h *Hold) hasEnded() bool {
 func (h *Hold) markSidecarUnreachable() Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.event.Reason, h.event.Detail, h.event.Place = ownership.AuthorityUnreachable, "the sidecar does not respond", ownership.Place{}
+	h.event.Reason = ownership.AuthorityUnreachable
+	h.event.Detail = "the sidecar does not respond"
+	h.event.Place = ownership.Place{}
 	if h.owned {
 		h.event.State = ownership.Uncertain
 	}

@@ -143,7 +143,9 @@ func (h *Hold) unblockAcquire() { h.readyOnce.Do(func() { close(h.ready) }) }
 func (h *Hold) endHold(reason ownership.Reason, detail string, successor *lease.Summary) {
 	h.markEnded()
 	h.mu.Lock()
-	released, s, e := h.released, h.scope, h.last.GetEpoch()
+	released := h.released
+	s := h.scope
+	e := h.last.GetEpoch()
 	cause := h.event.Cause
 	h.mu.Unlock()
 	if released {

@@ -14,7 +14,9 @@ func TestAdmittedRequestsAreCountedOverAllHoldsOfALease(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(start)
 	g := gate.New(c)
-	outer, inner, restored := owned(t, c), owned(t, c), owned(t, c)
+	outer := owned(t, c)
+	inner := owned(t, c)
+	restored := owned(t, c)
 	restored.Term.Lease, restored.Restored = "R", true
 	g.Publish(outer, inner, restored)
 	expect := func(lease string, want int64, wantKnown bool) {

@@ -33,7 +33,9 @@ func TestAdmit_NamesHolderAndEndOfALostLease(t *testing.T) {
 	t.Parallel()
 	c, g, e := setupDeployment(t)
 	c.Advance(5 * time.Second)
-	e.Term.State, e.Term.Reason, e.Term.Cause = ownership.Lost, ownership.Revoked, "force-released"
+	e.Term.State = ownership.Lost
+	e.Term.Reason = ownership.Revoked
+	e.Term.Cause = "force-released"
 	g.Publish(e)
 	c.Advance(time.Minute)
 	requireRejected(t, g, e.Term.Key, gate.CodeLost, "The lease of deployment:v42 ended at 2026-01-01 00:00:05 UTC (force-released)")

@@ -190,7 +190,11 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 // commit.
 func (j *Journal) Refuse(e effect.Effect, code string) {
 	now := j.cfg.Clock.Now()
-	e.State, e.Reason, e.StartedAt, e.SettledAt, e.Refused = effect.Failed, code, now, now, true
+	e.State = effect.Failed
+	e.Reason = code
+	e.StartedAt = now
+	e.SettledAt = now
+	e.Refused = true
 	_ = j.enqueue(&write{effect: e})
 }
 
@@ -205,7 +209,9 @@ func (j *Journal) Leave(e effect.Effect, reason string) {
 	if known && !replacesKill {
 		return
 	}
-	e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()
+	e.State = effect.Unknown
+	e.Reason = reason
+	e.SettledAt = j.cfg.Clock.Now()
 	_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it
 }
 

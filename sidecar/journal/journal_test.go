@@ -231,7 +231,9 @@ func TestSettledEffectsAreKeptUpToANumberAndAnAge(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)
 	m := clocktest.New(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
-	cfg.Clock, cfg.Keep, cfg.KeepFor = m, 3, time.Hour
+	cfg.Clock = m
+	cfg.Keep = 3
+	cfg.KeepFor = time.Hour
 	j := open(t, cfg)
 	for i := range 6 {
 		id := fmt.Sprintf("%02d", i)

@@ -131,7 +131,10 @@ func (j *Journal) reconcileLocked(e effect.Effect, outcome effect.State, seen st
 	if e.State != effect.Unknown || keepsKeyRefused {
 		return
 	}
-	e.State, e.Observed, e.Reason, e.SettledAt = effect.Reconciled, outcome, string(outcome)+": "+seen, j.cfg.Clock.Now()
+	e.State = effect.Reconciled
+	e.Observed = outcome
+	e.Reason = string(outcome) + ": " + seen
+	e.SettledAt = j.cfg.Clock.Now()
 	e.SavedProbe = ""
 	_ = j.enqueueLocked(&write{effect: e}) // if this write is lost, the effect stays Unknown and can be resolved again
 }

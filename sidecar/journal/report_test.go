@@ -164,7 +164,9 @@ func TestAppendRecent_OmitsARetractedSuccess(t *testing.T) {
 	cfg := config(t)
 	j := open(t, cfg)
 	stream := intent("01")
-	stream.Key, stream.Stream, stream.StartedAt = "", true, cfg.Clock.Now()
+	stream.Key = ""
+	stream.Stream = true
+	stream.StartedAt = cfg.Clock.Now()
 	do(t, j, stream)
 	require.Len(t, j.AppendRecent(nil, "L"), 1)
 	j.RetractStreams("L", stream.StartedAt, stream.StartedAt, "cancelled")

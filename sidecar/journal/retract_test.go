@@ -18,7 +18,9 @@ func TestRetractStreams_MakesUnknownOnlyWhatWasOpen(t *testing.T) {
 		j := open(t, cfg)
 		begin := func(id string, isStream bool) {
 			e := intent(id)
-			e.Key, e.Stream, e.StartedAt = "", isStream, clock.Now()
+			e.Key = ""
+			e.Stream = isStream
+			e.StartedAt = clock.Now()
 			e.Operation = id
 			require.NoError(t, j.Begin(t.Context(), e))
 		}
@@ -55,7 +57,9 @@ func TestRetractStreams_OutlastsPruningAndARestart(t *testing.T) {
 	cfg.Keep = 1
 	j := open(t, cfg)
 	stream := intent("01")
-	stream.Key, stream.Stream, stream.StartedAt = "", true, cfg.Clock.Now()
+	stream.Key = ""
+	stream.Stream = true
+	stream.StartedAt = cfg.Clock.Now()
 	do(t, j, stream)
 	require.NoError(t, j.Empty(t.Context()))
 	j.RetractStreams(stream.Lease, stream.StartedAt, stream.StartedAt, "cancelled")

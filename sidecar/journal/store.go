@@ -110,7 +110,9 @@ func indexSettledEffect(tx *bbolt.Tx, t *tally, e effect.Effect) error {
 	if !isSettled(e.State) {
 		return nil
 	}
-	order, n, name := bucketSettled, &t.Settled, presentValue[:]
+	order := bucketSettled
+	n := &t.Settled
+	name := presentValue[:]
 	if e.Refused {
 		order, n = bucketRefused, &t.Refused
 	} else if e.Key != "" {

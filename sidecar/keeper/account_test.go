@@ -26,7 +26,9 @@ func (b *bench) began(l lease.Lease, id string) effect.Effect {
 
 // expired is l as the authority has it after it took it away.
 func expired(l lease.Lease) lease.Lease {
-	l.State, l.EndReason, l.Unsettled = lease.Ended, lease.Expired, true
+	l.State = lease.Ended
+	l.EndReason = lease.Expired
+	l.Unsettled = true
 	return l
 }
 

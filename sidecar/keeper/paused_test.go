@@ -19,7 +19,10 @@ func (b *bench) forced() (key ownership.Key, l lease.Lease, before lease.SetVers
 	key, l = b.own(r)
 	b.stored()
 	before = b.at()
-	l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Draining, lease.ForceReleased, "ann", "stuck since noon"
+	l.State = lease.Draining
+	l.EndReason = lease.ForceReleased
+	l.EndedBy = "ann"
+	l.EndDetail = "stuck since noon"
 	b.tells(b.news(), []lease.Lease{l})
 	require.Equal(b.t, ownership.Lost, b.term(key).State)
 	b.keeper.Abandon(key) // its stream ends with the loss

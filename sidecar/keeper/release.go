@@ -230,7 +230,9 @@ func (x *endedHolds) add(e *node.EndedHold) {
 			delete(x.byCommand, id)
 		}
 	}
-	x.bySlot[e.Number%cache.MaxEnded], x.byKey[e.Terms[0].Key], x.next = e, e, e.Number+1
+	x.bySlot[e.Number%cache.MaxEnded] = e
+	x.byKey[e.Terms[0].Key] = e
+	x.next = e.Number + 1
 	if e.CommandID != "" {
 		x.byCommand[commandid.Key{UID: e.UID, ID: e.CommandID}] = e
 	}

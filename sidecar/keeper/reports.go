@@ -108,9 +108,13 @@ func (b *beatTraces) observeReport(r *node.Report) {
 	}
 	switch t := r.Term; {
 	case t.State == ownership.Owned && r.From != ownership.Uncertain && t.Trace != "":
-		b.hold, b.parent, b.fresh = t.Key, t.Trace, true
+		b.hold = t.Key
+		b.parent = t.Trace
+		b.fresh = true
 	case t.Key == b.hold && !t.State.IsHeld():
-		b.hold, b.parent, b.fresh = ownership.Key{}, "", false
+		b.hold = ownership.Key{}
+		b.parent = ""
+		b.fresh = false
 	}
 }
 

@@ -28,7 +28,10 @@ func TestFC91_ANewerSetExtendsNothingAndIsReportedOnlyAfterTheCut(t *testing.T) 
 	require.Equal(t, []string{l.ID}, fetch.known)
 	require.Equal(t, deadline, b.term(key).Deadline, "extended on a mismatch")
 	notYet(t, cut, "cut for a hint")
-	l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Draining, lease.ForceReleased, "ann", "stuck since noon"
+	l.State = lease.Draining
+	l.EndReason = lease.ForceReleased
+	l.EndedBy = "ann"
+	l.EndDetail = "stuck since noon"
 	fetch.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 	reported := b.link.next(beats) // at once: the authority waits for it
 	require.Equal(t, b.at(), reported.beat.Applied)
@@ -129,7 +132,10 @@ func TestFC27_TheLossNamesWhoAndTheSuccessor(t *testing.T) {
 			key, l := b.own(b.request())
 			b.version++
 			b.keeper.Nudged(b.at())
-			l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Ended, c.end, "ann", "stuck since noon"
+			l.State = lease.Ended
+			l.EndReason = c.end
+			l.EndedBy = "ann"
+			l.EndDetail = "stuck since noon"
 			next := &lease.Summary{Lease: "N", Epoch: 8, Holder: lease.Holder{Kind: lease.HolderDeployment, ID: "web-42"}, Node: "node-b"}
 			b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Ended: []node.Ended{{Lease: l, Successor: next}}})
 			term := b.until(key, ownership.Lost)

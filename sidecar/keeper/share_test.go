@@ -97,8 +97,16 @@ func TestFC33_OthersShareNothing(t *testing.T) {
 		func(r *node.Request) { r.Lineage = "flow-8" },
 		func(r *node.Request) { r.Lineage = "" },
 		func(r *node.Request) { r.Lineage = "flow-7/part" },
-		func(r *node.Request) { r.UID, r.Parent, r.Lineage = r.UID+1, parent, "flow-7/other" },
-		func(r *node.Request) { r.UID, r.Parent, r.Lineage = r.UID+1, parent, "" },
+		func(r *node.Request) {
+			r.UID++
+			r.Parent = parent
+			r.Lineage = "flow-7/other"
+		},
+		func(r *node.Request) {
+			r.UID++
+			r.Parent = parent
+			r.Lineage = ""
+		},
 	} {
 		other := r
 		change(&other)

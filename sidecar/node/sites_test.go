@@ -91,7 +91,9 @@ func TestAHoldThatItsSiteEndsIsLostWithTheReason(t *testing.T) {
 	for end, want := range reasons {
 		b := setup(t)
 		key, l := b.acquireHold()
-		l.State, l.EndReason, l.EndDetail = lease.Draining, end, "in words"
+		l.State = lease.Draining
+		l.EndReason = end
+		l.EndDetail = "in words"
 		b.version.Version++
 		b.applyEvent(node.Nudged{Version: b.version})
 		b.deliverSet(l)

@@ -50,7 +50,11 @@ func onGranted(m Machine, e Event) (Machine, []Action) {
 		return m, nil // the same grant, reported twice
 	}
 	m.Term.State = Acquiring
-	m.Term.Lease, m.Term.Epoch, m.Term.Confirm, m.Term.Grant, m.Term.Detail = e.Lease, e.Epoch, e.Confirm, e.Grant, e.Detail
+	m.Term.Lease = e.Lease
+	m.Term.Epoch = e.Epoch
+	m.Term.Confirm = e.Confirm
+	m.Term.Grant = e.Grant
+	m.Term.Detail = e.Detail
 	m.Term.Place, m.Term.Successor = nil, nil // that holder has left
 	return m, []Action{DoClaim}
 }
@@ -66,18 +70,26 @@ func onClaimConfirmed(m Machine, e Event) (Machine, []Action) {
 	if !e.Now.Before(m.Term.UncertainAt) {
 		return m, nil // too late to be of use; the next heartbeat may confirm more
 	}
-	m.Term.State, m.Term.Reason, m.Term.Successor = Owned, NoReason, nil
+	m.Term.State = Owned
+	m.Term.Reason = NoReason
+	m.Term.Successor = nil
 	return m, []Action{DoPublish}
 }
 
 func onBusy(m Machine, e Event) (Machine, []Action) {
-	m.Term.State, m.Term.Successor, m.Term.Detail, m.Term.Place = Waiting, e.Successor, e.Detail, e.Place
+	m.Term.State = Waiting
+	m.Term.Successor = e.Successor
+	m.Term.Detail = e.Detail
+	m.Term.Place = e.Place
 	return m, []Action{DoPublish}
 }
 
 // onUndecided discards a grant that has ended, or that the response did not contain.
 func onUndecided(m Machine, _ Event) (Machine, []Action) {
-	m.Term.State, m.Term.Lease, m.Term.Epoch, m.Term.Place = Waiting, "", 0, nil
+	m.Term.State = Waiting
+	m.Term.Lease = ""
+	m.Term.Epoch = 0
+	m.Term.Place = nil
 	m.Claimed = false
 	return m, []Action{DoPublish}
 }
@@ -88,7 +100,10 @@ func onRetry(m Machine, _ Event) (Machine, []Action) {
 }
 
 func onRefused(m Machine, e Event) (Machine, []Action) {
-	m.Term.State, m.Term.Reason, m.Term.Detail, m.Term.Successor = Unowned, e.Reason, e.Detail, e.Successor
+	m.Term.State = Unowned
+	m.Term.Reason = e.Reason
+	m.Term.Detail = e.Detail
+	m.Term.Successor = e.Successor
 	return m, []Action{DoPublish, DoForget}
 }
 
@@ -115,7 +130,9 @@ func onRequestAbandoned(m Machine, e Event) (Machine, []Action) {
 
 // enterReleasing enters that state for the event's reason, or the usual one.
 func (m Machine) enterReleasing(e Event, usual Reason) Machine {
-	m.Term.State, m.Term.Reason, m.Term.Detail = Releasing, usual, e.Detail
+	m.Term.State = Releasing
+	m.Term.Reason = usual
+	m.Term.Detail = e.Detail
 	if e.Reason != NoReason {
 		m.Term.Reason = e.Reason
 	}
@@ -138,7 +155,9 @@ func onConfirmed(m Machine, e Event) (Machine, []Action) {
 	before := m.Term
 	m = m.extendDeadlines(e.SentAt, e.Remaining, e.EndsAt)
 	if e.Now.Before(m.Term.UncertainAt) && m.Term.State == Uncertain {
-		m.Term.State, m.Term.Reason, m.Term.Detail = Owned, NoReason, ""
+		m.Term.State = Owned
+		m.Term.Reason = NoReason
+		m.Term.Detail = ""
 		return m, []Action{DoPublish}
 	}
 	if m.Term.Deadline == before.Deadline && m.Term.UncertainAt == before.UncertainAt {
@@ -177,7 +196,9 @@ func reasonSuffix(why string) string {
 // onClockEvent distrusts everything that was confirmed before it (DESIGN 4.5).
 func onClockEvent(m Machine, e Event) (Machine, []Action) {
 	m.distrustBefore = e.Now
-	m.Term.State, m.Term.Reason, m.Term.Detail = Uncertain, ClockEvent, e.Detail
+	m.Term.State = Uncertain
+	m.Term.Reason = ClockEvent
+	m.Term.Detail = e.Detail
 	if !e.Now.Before(m.Term.Deadline) {
 		return onTick(m, e)
 	}
@@ -185,7 +206,10 @@ func onClockEvent(m Machine, e Event) (Machine, []Action) {
 }
 
 func onDropped(m Machine, e Event) (Machine, []Action) {
-	m.Term.State, m.Term.Reason, m.Term.Detail, m.Term.Successor = Lost, e.Reason, e.Detail, e.Successor
+	m.Term.State = Lost
+	m.Term.Reason = e.Reason
+	m.Term.Detail = e.Detail
+	m.Term.Successor = e.Successor
 	return m, []Action{DoPublish, DoCut, DoRetire}
 }
 

@@ -64,7 +64,9 @@ func TestAddUserOnlyInsertsLines(t *testing.T) {
 func TestAddUserChangesNothingAfterAMistake(t *testing.T) {
 	t.Parallel()
 	dir, _ := initialised(t)
-	config, flow, tokenFile := filepath.Join(dir, "authority.yaml"), filepath.Join(dir, "flow.yaml"), filepath.Join(dir, "kim.token")
+	config := filepath.Join(dir, "authority.yaml")
+	flow := filepath.Join(dir, "flow.yaml")
+	tokenFile := filepath.Join(dir, "kim.token")
 	require.NoError(t, os.WriteFile(flow, []byte("people: {tokens: [{name: a}]}\n"), 0o600))
 	before := readText(t, config) + readText(t, flow) + readText(t, dir+"/admin.token")
 	for want, c := range map[string]struct {

@@ -36,7 +36,9 @@ func newRootCommand(environ []string) *cobra.Command {
 	root := cmdline.NewParentCommand("forgeyard-authority", "The server that grants leases and fencing tokens to sidecars")
 	root.Long = root.Short + ".\n\n" +
 		"Without -c and without variables, every command but dev reads " + packagedConfig + "."
-	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(authority.Software)
+	root.SilenceUsage = true
+	root.SilenceErrors = true
+	root.Version = buildinfo.Software(authority.Software)
 	l := &configLoader{environ: environ, installed: packagedConfig}
 	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newAddUserCommand(environ), newCheckConfigCommand(l), newMigrateCommand(l))
 	cmdline.AddCommandGroup(root, "Run", newServeCommand(l), newDevCommand(l))

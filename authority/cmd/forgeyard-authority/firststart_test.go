@@ -48,7 +48,9 @@ func TestDevLogsNothingOfItsStartOnATerminal(t *testing.T) {
 	require.NoError(t, err)
 
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "dev", "--data-dir", t.TempDir())
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), asProgram+"=1", "XDG_STATE_HOME="+t.TempDir()), terminal, terminal
+	cmd.Env = append(os.Environ(), asProgram+"=1", "XDG_STATE_HOME="+t.TempDir())
+	cmd.Stdout = terminal
+	cmd.Stderr = terminal
 	require.NoError(t, cmd.Start())
 	require.NoError(t, terminal.Close())
 	for lines := bufio.NewScanner(screen); !strings.HasPrefix(lines.Text(), "The authority serves"); {

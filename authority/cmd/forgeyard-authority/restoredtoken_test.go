@@ -23,7 +23,9 @@ func TestEnroll_RefusesRevokedAndSpentTokensAfterARestore(t *testing.T) {
 		require.NoError(t, err)
 		return token
 	}
-	revoked, spent, unused := createToken(), createToken(), createToken()
+	revoked := createToken()
+	spent := createToken()
+	unused := createToken()
 	require.NoError(t, stop())
 	database := filepath.Join(dir, "store", "authority.db")
 	backup, err := os.ReadFile(database)

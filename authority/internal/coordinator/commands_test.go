@@ -148,7 +148,11 @@ func nodeCommands() map[string]sendCommand {
 		"acquire/keep-for":               acquireWith(func(a *nodes.Acquisition) { a.KeepFor = time.Minute }),
 		"acquire/if-kept":                acquireWith(func(a *nodes.Acquisition) { a.IfKept = true }),
 		"acquire/every-field": acquireWith(func(a *nodes.Acquisition) {
-			a.KeepFor, a.IfKept, a.Live, a.Waited, a.Origin.By = time.Minute, true, true, time.Second, "kim"
+			a.KeepFor = time.Minute
+			a.IfKept = true
+			a.Live = true
+			a.Waited = time.Second
+			a.Origin.By = "kim"
 			a.FormerRequest, a.MissedTurn = pinnedRequest, true
 		}),
 		"cancel": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
@@ -212,11 +216,15 @@ func operatorCommands() map[string]sendCommand {
 			}
 			return all[0].Answer, all[0].Replayed, nil
 		},
-		"promise/until":  reserveWith(unchanged),
-		"promise/for":    reserveWith(func(p *operator.Promise) { p.ExpiresAt, p.For = time.Time{}, time.Hour }),
-		"promise/freeze": reserveWith(func(p *operator.Promise) { p.Kind, p.On, p.Units = reservation.Freeze, "acme/environment:eu-*", 0 }),
-		"prolong/until":  extendWith(operator.Extension{ExpiresAt: pinnedTime(5)}),
-		"prolong/by":     extendWith(operator.Extension{By: time.Hour}),
+		"promise/until": reserveWith(unchanged),
+		"promise/for":   reserveWith(func(p *operator.Promise) { p.ExpiresAt, p.For = time.Time{}, time.Hour }),
+		"promise/freeze": reserveWith(func(p *operator.Promise) {
+			p.Kind = reservation.Freeze
+			p.On = "acme/environment:eu-*"
+			p.Units = 0
+		}),
+		"prolong/until": extendWith(operator.Extension{ExpiresAt: pinnedTime(5)}),
+		"prolong/by":    extendWith(operator.Extension{By: time.Hour}),
 		"unpromise": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			return r.Operator.ReleaseReservation(ctx, admin, id, pinnedReservation, "done")
 		},

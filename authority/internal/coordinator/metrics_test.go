@@ -33,7 +33,11 @@ func startCounting(t *testing.T, db replicatest.Database) *replicatest.Replica {
 
 func TestEachRequestIsCountedOnceUnderContention(t *testing.T) {
 	t.Parallel()
-	const waiting, impatient, cancelled = 24, 10, 6
+	const (
+		waiting   = 24
+		impatient = 10
+		cancelled = 6
+	)
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		r := startCounting(t, db)
 		n := r.Register("node-a", "")

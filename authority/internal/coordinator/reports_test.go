@@ -24,7 +24,9 @@ func TestFC51_WhoseReportIsWaitedFor(t *testing.T) {
 		}
 		return w
 	}
-	foreign, closed, stopped := node("foreign", time.Hour, 0), node("closed", -time.Hour, 0), node("stopped", time.Second, 0)
+	foreign := node("foreign", time.Hour, 0)
+	closed := node("closed", -time.Hour, 0)
+	stopped := node("stopped", time.Second, 0)
 	foreign.Tenants = []string{"umbrella"}
 	closed.End, closed.EndedAt = lease.SessionClosed, cut.Add(-time.Hour)
 	stopped.End, stopped.EndedAt = lease.SessionClosed, cut.Add(time.Second)

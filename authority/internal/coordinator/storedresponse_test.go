@@ -21,7 +21,9 @@ func TestOnlyASuccessIsStoredAndItIsEncrypted(t *testing.T) {
 	t.Parallel()
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		r := replicatest.Start(t, replicatest.Config{Store: db.Open(t, clock.System()), Clock: clock.System()})
-		id, admin, errDown := ulid.Make().String(), replicatest.Admin(), errors.New("the other site is down")
+		id := ulid.Make().String()
+		admin := replicatest.Admin()
+		errDown := errors.New("the other site is down")
 		send := func(ctx context.Context, p access.Person, run coordinator.Call) ([]byte, lease.Answer, error) {
 			return r.Operator.RunAdminCall(ctx, p, operator.AdminCall{CommandID: id, Method: "CreateJoinToken", Run: run})
 		}

@@ -92,7 +92,9 @@ func (d *Dashboard) submitResolveKey(r *request) (view, error) {
 		return view{}, err
 	}
 	found := keyChoices()[slices.Index(values, r.Value("outcome"))].finding
-	found.Attempt, found.Seen, found.Outcome.Ref = r.Value("attempt"), r.Value("seen"), r.Value("ref")
+	found.Attempt = r.Value("attempt")
+	found.Seen = r.Value("seen")
+	found.Outcome.Ref = r.Value("ref")
 	a, err := d.Operator.ResolveKey(r.Context(), r.Person, found)
 	if err == nil && a.Code != idempotency.Resolved {
 		err = refusal{lease.Answer{Detail: cmp.Or(a.Detail, string(a.Code))}}

@@ -97,7 +97,9 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 	for i, s := range firstN(data.Scopes, foundRows) {
 		data.Scopes[i] = b.WithReservation(s)
 	}
-	data.ScopeCount, data.JobCount, data.NodeCount = max(stored.Total+added, len(data.Scopes)), len(data.Holders)+len(data.Waiters), len(data.Nodes)
+	data.ScopeCount = max(stored.Total+added, len(data.Scopes))
+	data.JobCount = len(data.Holders) + len(data.Waiters)
+	data.NodeCount = len(data.Nodes)
 	if data.isEmpty() {
 		data.Similar = findSimilarScope(b, q)
 	}

@@ -128,7 +128,9 @@ func buildNodeRows(nodes []*overview.Node, together bool) []nodeRow {
 		if at == len(rows) {
 			rows = append(rows, nodeRow{Node: n})
 		}
-		rows[at].Leases, rows[at].Closed, rows[at].Waiters = rows[at].Leases+len(n.Held), rows[at].Closed+len(n.Left), rows[at].Waiters+n.Waiting()
+		rows[at].Leases += len(n.Held)
+		rows[at].Closed += len(n.Left)
+		rows[at].Waiters += n.Waiting()
 	}
 	return rows
 }

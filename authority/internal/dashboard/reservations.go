@@ -59,7 +59,9 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 
 // Lane draws the time of a reservation.
 func (d reservationsData) Lane(p reservation.Reservation) template.HTML {
-	c, until, class := d.Window.Lane(34), cmp.Or(p.ExpiresAt, d.Window.To), "shutbar"
+	c := d.Window.Lane(34)
+	until := cmp.Or(p.ExpiresAt, d.Window.To)
+	class := "shutbar"
 	if p.Kind == reservation.Units {
 		class = "held"
 	}

@@ -117,7 +117,9 @@ func (d *Dashboard) showTrendsPage(r *request) (view, error) {
 		tickLayout = "Mon"
 	}
 	if r.readPeriod() == trends.Day {
-		data.Unit, layout, tickLayout = "hour", "Mon 15:04", "15:04"
+		data.Unit = "hour"
+		layout = "Mon 15:04"
+		tickLayout = "15:04"
 	}
 	var total store.TrendFigures
 	for _, b := range report.Buckets {
@@ -176,7 +178,11 @@ func buildChartTicks(rows []trendRow) (ticks []chartTick) {
 
 // roundUpForScale returns the shortest round time that is at least t. Its double is round too.
 func roundUpForScale(t totalTime) totalTime {
-	const second, minute, hour totalTime = 1000, 60 * 1000, 3600 * 1000
+	const (
+		second totalTime = 1000
+		minute totalTime = 60 * 1000
+		hour   totalTime = 3600 * 1000
+	)
 	for _, unit := range []totalTime{second, minute} {
 		for _, n := range []totalTime{1, 2, 5, 10, 15, 30} {
 			if n*unit >= t {

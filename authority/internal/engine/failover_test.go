@@ -158,7 +158,11 @@ func TestFC51_RevocationsAndConfirmedEffectsAreWrittenAgain(t *testing.T) {
 }
 
 func TestFailover_KeepsARemovalBeforeTheLastDecision(t *testing.T) {
-	const admitted, revoked, removed = store.NodeAdmitted, store.NodeRevoked, store.NodeRemoved
+	const (
+		admitted = store.NodeAdmitted
+		revoked  = store.NodeRevoked
+		removed  = store.NodeRemoved
+	)
 	for name, decisions := range map[string][]store.NodeState{
 		"revoked":              {removed, revoked},
 		"restored":             {removed, admitted},

@@ -111,7 +111,9 @@ func playLostPart(t *testing.T, members int, events []lostEvent) bool {
 // Every order of the events is played on the real engine, with one member and with two.
 func TestI11_ExhaustiveSearchFindsNoRecoveryThatLosesWhatWasTold(t *testing.T) {
 	t.Parallel()
-	depth, played, recovered := 3, 0, 0
+	depth := 3
+	played := 0
+	recovered := 0
 	if os.Getenv("LONG") != "" {
 		depth = 5
 	}

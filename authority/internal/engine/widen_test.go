@@ -24,7 +24,9 @@ func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
 			group, other := y.scopes[0], y.scopes[1]
 			request := func(mode lease.Mode, scopes ...scope.Scope) (waitqueue.Waiter, lease.Answer) {
 				r := y.newRandomRequest(time.Minute)
-				r.Waiter.Asks, r.Waiter.Mode, r.Waiter.Supersedable = nil, mode, true
+				r.Waiter.Asks = nil
+				r.Waiter.Mode = mode
+				r.Waiter.Supersedable = true
 				for _, s := range scopes {
 					r.Waiter.Asks = append(r.Waiter.Asks, waitqueue.Ask{Scope: s, Units: 1, Lease: newCommandID("").ID})
 				}

@@ -147,7 +147,9 @@ func TestPutNodeDecision_FallbackChangesOnlyTheState(t *testing.T) {
 	admitted, err := s.SeeNode(t.Context(), store.Visit{Node: "node-a", Tenants: []string{"acme"}})
 	require.NoError(t, err)
 	revoked := admitted
-	revoked.State, revoked.ChangedBy, revoked.Reason = store.NodeRevoked, "person:sre", "stolen"
+	revoked.State = store.NodeRevoked
+	revoked.ChangedBy = "person:sre"
+	revoked.Reason = "stolen"
 	require.NoError(t, s.PutNodeDecision(t.Context(), admitted, revoked, lease.Audit{}))
 	refused, err := s.Refused(t.Context())
 	require.NoError(t, err)

@@ -28,7 +28,9 @@ type Config struct {
 // Assemble connects an engine and a coordinator. It starts nothing.
 func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	var core *coordinator.Core
-	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
+	c := cfg.Core
+	t := cfg.Policies.timing
+	keep := cfg.Retention
 	c.Devices = &inventory.Current{}
 	c.ResetHooks = resethooks.New(c.Store, c.Devices, c.NodeGrants)
 	policies := PoliciesWithHooks{Policies: cfg.Policies, Hooks: c.ResetHooks}
@@ -45,11 +47,16 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 			core.HandleCommit(commands, out)
 		},
 	})
-	c.Engine, c.Policies, c.Serial, c.Log = e, policies, cfg.Scheduler != nil, c.Log.Named("coordinator")
+	c.Engine = e
+	c.Policies = policies
+	c.Serial = cfg.Scheduler != nil
+	c.Log = c.Log.Named("coordinator")
 	if c.Serial {
 		c.Sleep = cfg.Scheduler.Sleep
 	}
-	c.MaxTTL, c.LockDelay, c.SweepGrace = t.MaxTTL, t.LockDelay, t.SweepGrace
+	c.MaxTTL = t.MaxTTL
+	c.LockDelay = t.LockDelay
+	c.SweepGrace = t.SweepGrace
 	c.Retention = store.Retention{Commands: keep.Commands, Ended: keep.Ended, Audit: keep.Audit}
 	core = coordinator.New(c)
 	return e, core

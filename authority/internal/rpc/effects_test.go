@@ -49,7 +49,9 @@ func (s *sidecar) confirm(a *pb.Answer, e *pb.Effect) *pb.DownFrame {
 func TestI6_WhatHeartbeatsCarryIsEvidence(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	holder, other, foreign := b.join("node-a", "acme"), b.join("node-b", "acme"), b.join("node-f", "beta")
+	holder := b.join("node-a", "acme")
+	other := b.join("node-b", "acme")
+	foreign := b.join("node-f", "beta")
 	held := holder.hold(prod)
 	require.False(t, holder.reportEffects().GetEffectsTaken(), "there is nothing to take")
 	e := effectUnder(held, "started")

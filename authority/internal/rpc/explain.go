@@ -42,7 +42,10 @@ func toPicture(p refusal.Picture) *pb.Picture {
 	for _, b := range p.Blockers {
 		m := &pb.Blocker{Relation: string(b.Relation)}
 		if b.Relation != refusal.Hidden {
-			m.Scope, m.Job, m.Cycle, m.WaitsFor = b.Scope.String(), toJob(b.Job), b.Cycle, toPicture(b.WaitsFor)
+			m.Scope = b.Scope.String()
+			m.Job = toJob(b.Job)
+			m.Cycle = b.Cycle
+			m.WaitsFor = toPicture(b.WaitsFor)
 		}
 		out.Blockers = append(out.Blockers, m)
 	}

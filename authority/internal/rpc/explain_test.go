@@ -38,7 +38,9 @@ func TestFC85_AFreeScopeThatIsKeptForASetNamesWhoGoesFirst(t *testing.T) {
 	held := a.hold(busy)
 	set := acquireCommand(free)
 	m := set.GetAcquire()
-	m.Request, m.Wait, m.Holder.Id = ulid.Make().String(), durationpb.New(time.Hour), "the set"
+	m.Request = ulid.Make().String()
+	m.Wait = durationpb.New(time.Hour)
+	m.Holder.Id = "the set"
 	m.More = []*pb.Ask{{Scope: busy, LeaseId: ulid.Make().String()}}
 	require.Equal(t, "queued", other.command(set).GetAnswer().GetCode())
 	state, advice = b.explainScope(free)

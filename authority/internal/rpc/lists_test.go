@@ -40,7 +40,9 @@ func (s *sidecar) queueForBoth(one, other string) {
 	s.t.Helper()
 	c := acquireCommand(one)
 	a := c.GetAcquire()
-	a.Request, a.Wait, a.More = ulid.Make().String(), durationpb.New(time.Hour), []*pb.Ask{{Scope: other, LeaseId: ulid.Make().String()}}
+	a.Request = ulid.Make().String()
+	a.Wait = durationpb.New(time.Hour)
+	a.More = []*pb.Ask{{Scope: other, LeaseId: ulid.Make().String()}}
 	require.Equal(s.t, "queued", s.command(c).GetAnswer().GetCode())
 }
 

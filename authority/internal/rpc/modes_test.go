@@ -38,7 +38,9 @@ func (s *story) playModes(a, b *sidecar) {
 func (s *story) startRun(node *sidecar, run, mode string, change ...func(*pb.Acquire)) {
 	c := acquireCommand(group)
 	r := c.GetAcquire()
-	r.Request, r.Holder.Id, r.Mode = ulid.Make().String(), run, mode
+	r.Request = ulid.Make().String()
+	r.Holder.Id = run
+	r.Mode = mode
 	if mode != "reject-new" {
 		r.Wait = durationpb.New(time.Hour)
 	}

@@ -43,7 +43,10 @@ func (b *bench) claimAndResolve(r *pb.ResolveScopeRequest) error {
 	b.t.Helper()
 	_, err := b.as("sre").ReconcileScope(b.t.Context(), &pb.ReconcileScopeRequest{CommandId: ulid.Make().String(), Scope: prod, Reason: "restored"})
 	if err == nil || status.Code(err) == codes.FailedPrecondition { // it has it already
-		r.CommandId, r.Scope, r.Reopen, r.Seen = ulid.Make().String(), prod, true, "looked"
+		r.CommandId = ulid.Make().String()
+		r.Scope = prod
+		r.Reopen = true
+		r.Seen = "looked"
 		_, err = b.as("sre").ResolveScope(b.t.Context(), r)
 	}
 	return err
@@ -58,7 +61,9 @@ func TestFC51_AfterACutNodesAreAskedWhatTheyLeft(t *testing.T) {
 	lost := effectUnder(held, "unknown") // under a lease that came later, and that the store has lost
 	lost.Lease, lost.Epoch = ulid.Make().String(), held.GetEpoch()+1
 	b.restoreStore(a, other)
-	a.report.Effects, a.report.Complete, other.report.Complete = []*pb.Effect{lost}, true, true
+	a.report.Effects = []*pb.Effect{lost}
+	a.report.Complete = true
+	other.report.Complete = true
 	b.collectReports()
 	require.True(t, a.asked.Load().GetLeft())
 	require.Equal(t, []string{"node-a", "node-b"}, b.getEvidence(prod).GetSilentNodes(), "their leases may still run: it was not their last word")

@@ -22,7 +22,11 @@ func (s *sidecar) requestScopes(job string, wait time.Duration, scopes ...string
 	s.t.Helper()
 	c := acquireCommand(scopes[0])
 	a := c.GetAcquire()
-	a.Request, a.Wait, a.Holder.Id, a.Lineage, a.By = ulid.Make().String(), durationpb.New(wait), job, job, "team-"+job
+	a.Request = ulid.Make().String()
+	a.Wait = durationpb.New(wait)
+	a.Holder.Id = job
+	a.Lineage = job
+	a.By = "team-" + job
 	for _, more := range scopes[1:] {
 		a.More = append(a.More, &pb.Ask{Scope: more, LeaseId: ulid.Make().String()})
 	}
@@ -54,7 +58,11 @@ func formatPicture(p *pb.Picture) string {
 
 func TestARefusalShowsWhoWaitedForWhomAtThatMoment(t *testing.T) {
 	t.Parallel()
-	const prod, db, secret = "acme/custom:prod", "acme/custom:db", "umbrella/custom:secret"
+	const (
+		prod   = "acme/custom:prod"
+		db     = "acme/custom:db"
+		secret = "umbrella/custom:secret"
+	)
 	b := setup(t)
 	n := b.join("node-a", "acme", "umbrella")
 	_, web := n.requestScopes("web", 0, prod)

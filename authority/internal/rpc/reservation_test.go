@@ -119,7 +119,10 @@ func (s *sidecar) queueWithReservation(reservation string) string {
 	s.t.Helper()
 	c := acquireCommand(queued)
 	r := c.GetAcquire()
-	r.Request, r.Wait, r.Patient, r.Reservation = ulid.Make().String(), hour(), true, reservation
+	r.Request = ulid.Make().String()
+	r.Wait = hour()
+	r.Patient = true
+	r.Reservation = reservation
 	a := s.command(c).GetAnswer()
 	require.Equal(s.t, "queued", a.GetCode(), a.GetDetail())
 	return r.GetRequest()

@@ -38,7 +38,9 @@ func (b *bench) keys() signed.Keys {
 func TestI3_AnAuthoritySignsWhatANodeHoldsAndNothingElse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	a, other, foreign := b.join("node-a", "acme"), b.join("node-b", "acme"), b.join("node-f", "beta")
+	a := b.join("node-a", "acme")
+	other := b.join("node-b", "acme")
+	foreign := b.join("node-f", "beta")
 	held := a.hold(prod)
 	got, err := a.requestSignedToken(ref(held))
 	require.NoError(t, err)

@@ -20,7 +20,10 @@ func (s *sidecar) queueFor(scope, holder string, priority int32) string {
 	s.t.Helper()
 	c := acquireCommand(scope)
 	a := c.GetAcquire()
-	a.Request, a.Wait, a.Priority, a.Holder.Id = ulid.Make().String(), durationpb.New(time.Hour), priority, holder
+	a.Request = ulid.Make().String()
+	a.Wait = durationpb.New(time.Hour)
+	a.Priority = priority
+	a.Holder.Id = holder
 	require.Equal(s.t, "queued", s.command(c).GetAnswer().GetCode())
 	return a.GetRequest()
 }

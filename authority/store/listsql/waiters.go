@@ -21,12 +21,16 @@ func (d Dialect) Waiters(f store.WaiterFilter) List {
 }
 
 func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor) Query {
-	from, where, order := ` FROM waiter w`, sqlCondition(isWaiting), `w.order_at, w.id`
+	from := ` FROM waiter w`
+	where := sqlCondition(isWaiting)
+	order := `w.order_at, w.id`
 	id := f.Scope.ID()
 	if f.Ended && !f.AsOf.IsZero() {
 		where = allOf(anyOf(where, sqlCondition(`w.ended_at > ?`, d.Time(f.AsOf))), everWaitedForScope(f))
 	} else if !f.Scope.IsZero() {
-		from, where, order = fromQueueEntries, sqlCondition(inQueue+` AND p.scope_id = ?`, id[:]), `p.order_at, p.waiter`
+		from = fromQueueEntries
+		where = sqlCondition(inQueue+` AND p.scope_id = ?`, id[:])
+		order = `p.order_at, p.waiter`
 	}
 	if after != nil {
 		where = allOf(where, sqlCondition(`(`+order+`) > (?, ?)`, d.Time(after.At), after.ID))
@@ -35,10 +39,14 @@ func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor)
 }
 
 func (d Dialect) endedRequestsQuery(f store.WaiterFilter, after *store.Cursor) Query {
-	from, where, order := ` FROM waiter w`, sqlCondition(`w.state <> 'waiting'`), `w.id`
+	from := ` FROM waiter w`
+	where := sqlCondition(`w.state <> 'waiting'`)
+	order := `w.id`
 	id := f.Scope.ID()
 	if !f.Scope.IsZero() {
-		from, where, order = fromQueueEntries, sqlCondition(`p.standing = 'past' AND p.scope_id = ?`, id[:]), `p.waiter`
+		from = fromQueueEntries
+		where = sqlCondition(`p.standing = 'past' AND p.scope_id = ?`, id[:])
+		order = `p.waiter`
 	}
 	if after != nil {
 		where = allOf(where, sqlCondition(order+` < ?`, after.ID))

@@ -26,7 +26,10 @@ func (db *Database) putEvidence(e lease.Evidence) {
 	} else if row.Effect.Lease != l.ID || !e.Newer(row) {
 		return
 	}
-	row.Effect.State, row.Effect.Reason, row.Effect.Status, row.Effect.SettledAt = said.State, said.Reason, said.Status, said.SettledAt
+	row.Effect.State = said.State
+	row.Effect.Reason = said.Reason
+	row.Effect.Status = said.Status
+	row.Effect.SettledAt = said.SettledAt
 	row.Effect.UnknownCause = said.UnknownCause
 	row.Effect.ProbePlan = said.ProbePlan
 	row.ReportedAt, row.Observation = db.now(), e.Observation
@@ -58,7 +61,9 @@ func (s *Store) Confirm(ctx context.Context, asked store.Confirmation) (bool, er
 }
 
 func (db *Database) confirmEffect(c store.Confirmation) bool {
-	l, s, now := db.leases.rows[c.Ref.Lease], db.sessions.rows[c.Ref.Session], db.now()
+	l := db.leases.rows[c.Ref.Lease]
+	s := db.sessions.rows[c.Ref.Session]
+	now := db.now()
 	alive := s != nil && isOpen(s) && s.Nonce == c.Ref.Nonce && s.ExpiresAt.After(now)
 	live := l != nil && l.State == lease.Live && l.Epoch == c.Ref.Epoch && l.Session == c.Ref.Session && l.Node == c.Node
 	if !alive || !live {

@@ -51,7 +51,9 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 		if n.State == store.NodeAdmitted {
 			n.Tenants = store.Ordered(v.Tenants)
 		}
-		n.Certificate, n.SeenAt, n.OneJob = v.Certificate, c.now(), v.OneJob
+		n.Certificate = v.Certificate
+		n.SeenAt = c.now()
+		n.OneJob = v.OneJob
 		n.Via, n.Software = cmp.Or(v.Via, n.Via), cmp.Or(v.Software, n.Software)
 		c.nodes.put(n)
 		return nil
@@ -106,10 +108,14 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 			return fmt.Errorf("%w: node %s is not %q any more", store.ErrConflict, ch.Name, ch.From)
 		}
 		if !exists {
-			n.key, n.Name, n.Tenants = ch.Name, ch.Name, store.Ordered(ch.Tenants)
+			n.key = ch.Name
+			n.Name = ch.Name
+			n.Tenants = store.Ordered(ch.Tenants)
 		}
 		now := c.now()
-		n.State, n.ChangedBy, n.Reason = ch.To, ch.By, ch.Reason
+		n.State = ch.To
+		n.ChangedBy = ch.By
+		n.Reason = ch.Reason
 		n.ChangedAt = nextDecisionTime(n.ChangedAt, now)
 		if ch.From == store.NodeRemoved && ch.To != store.NodeRemoved {
 			n.AdmitFrom = now
@@ -150,12 +156,16 @@ func (s *Store) PutNodeDecision(ctx context.Context, before, after store.Node, l
 			return fmt.Errorf("%w: node %s has changed", store.ErrConflict, after.Name)
 		}
 		if !exists {
-			n.key, n.Name, n.Tenants = after.Name, after.Name, store.Ordered(after.Tenants)
+			n.key = after.Name
+			n.Name = after.Name
+			n.Tenants = store.Ordered(after.Tenants)
 		}
 		if needsTenantKey {
 			n.key = store.NodeKey(after.Name, after.Tenants)
 		}
-		n.State, n.Reason, n.ChangedBy = after.State, after.Reason, after.ChangedBy
+		n.State = after.State
+		n.Reason = after.Reason
+		n.ChangedBy = after.ChangedBy
 		n.ChangedAt, n.AdmitFrom = after.ChangedAt, after.AdmitFrom
 		c.nodes.put(n)
 		line.At = c.now()

@@ -76,7 +76,9 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 	s.recordAckedCommit(mine)
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	s.own.Generation, s.own.At, s.own.Longest = st.Generation, st.Now, st.Longest
+	s.own.Generation = st.Generation
+	s.own.At = st.Now
+	s.own.Longest = st.Longest
 	s.saveMarker()
 	return st, nil
 }
@@ -172,7 +174,9 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	if err != nil {
 		return store.Standing{}, err
 	}
-	own.Generation, own.At, own.Longest = st.Generation, st.Now, st.Longest
+	own.Generation = st.Generation
+	own.At = st.Now
+	own.Longest = st.Longest
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	s.own = own
@@ -216,7 +220,10 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 func (db *Database) registrationFacts(inc store.Incarnation, former string) enlist.Found {
 	a := db.authority
 	f := enlist.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
-	f.CutAt, f.Pausing, f.ReclaimsIn, f.Silence.Stored = a.cutAt, a.pausing, a.reclaimsIn, a.longest
+	f.CutAt = a.cutAt
+	f.Pausing = a.pausing
+	f.ReclaimsIn = a.reclaimsIn
+	f.Silence.Stored = a.longest
 	f.DataLoss = a.dataLoss
 	for _, s := range db.sessions.rows {
 		f.Silence.Sessions = max(f.Silence.Sessions, s.TTL+max(s.LockDelay, inc.LockDelay))
@@ -276,8 +283,13 @@ func (r *records) postponeSessionEnds(since, to time.Time) {
 
 func (r *records) saveAuthority(d enlist.Decision) {
 	a, st := &r.authority, d.Standing
-	a.generation, a.registeredWith, a.longest = st.Generation, st.Identity, st.Longest
-	a.cutAt, a.unsureAt, a.pausing, a.reclaimsIn = d.CutAt, d.UnsureAt, st.Pausing, st.ReclaimsIn
+	a.generation = st.Generation
+	a.registeredWith = st.Identity
+	a.longest = st.Longest
+	a.cutAt = d.CutAt
+	a.unsureAt = d.UnsureAt
+	a.pausing = st.Pausing
+	a.reclaimsIn = st.ReclaimsIn
 	a.dataLoss = st.DataLoss
 	if st.Switchover {
 		a.switchover = ""
@@ -302,7 +314,10 @@ func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commi
 	if !exists && inc.Joins {
 		stored.membership = store.Joining
 	}
-	stored.id, stored.renewedAt, stored.commits, stored.longest = inc.ID, now, max(stored.commits, commits), inc.Silence()
+	stored.id = inc.ID
+	stored.renewedAt = now
+	stored.commits = max(stored.commits, commits)
+	stored.longest = inc.Silence()
 	db.replicas.put(stored)
 }
 
@@ -341,7 +356,10 @@ func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []st
 		}
 		for _, r := range changed {
 			row, _ := c.replicas.get(r.ID)
-			row.membership, row.joins, row.checkIn, row.commits = r.Membership, r.Joins, r.CheckIn, max(row.commits, r.Commits)
+			row.membership = r.Membership
+			row.joins = r.Joins
+			row.checkIn = r.CheckIn
+			row.commits = max(row.commits, r.Commits)
 			c.replicas.put(row)
 		}
 		return nil

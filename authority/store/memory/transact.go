@@ -142,7 +142,10 @@ func (l *loader) loadBatch() error {
 	l.loadUnsettled()
 	l.loadReservations()
 	st := l.replicaStatus()
-	l.out.Now, l.out.Generation, l.out.Identity, l.out.Switchover = st.Now, st.Generation, st.Identity, st.Switchover
+	l.out.Now = st.Now
+	l.out.Generation = st.Generation
+	l.out.Identity = st.Identity
+	l.out.Switchover = st.Switchover
 	l.out.Domains, l.out.ClockSteps = st.Domains, st.ClockSteps
 	return nil
 }
@@ -276,8 +279,12 @@ func (r *records) putReservation(p reservation.Reservation) {
 	if !exists {
 		r.reservations.put(p)
 	} else if row.On == p.On && (row.State.Alive() || row.State == reservation.Consumed) {
-		row.ExpiresAt, row.State, row.Lease = p.ExpiresAt, p.State, p.Lease
-		row.EndedAt, row.EndedBy, row.EndDetail = p.EndedAt, p.EndedBy, p.EndDetail
+		row.ExpiresAt = p.ExpiresAt
+		row.State = p.State
+		row.Lease = p.Lease
+		row.EndedAt = p.EndedAt
+		row.EndedBy = p.EndedBy
+		row.EndDetail = p.EndDetail
 		r.reservations.put(row)
 	}
 }

@@ -174,7 +174,11 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 		m.scopes.clear()
 		m.sessions.clear()
 	}
-	m.generation, m.domains, m.identity, m.switchover, m.now = s.Generation, s.Domains, s.Identity, s.Switchover, s.Now
+	m.generation = s.Generation
+	m.domains = s.Domains
+	m.identity = s.Identity
+	m.switchover = s.Switchover
+	m.now = s.Now
 	m.clockSteps = s.ClockSteps
 	for id := range s.Scopes {
 		m.scopes.put(id, after[id])

@@ -169,7 +169,9 @@ func TestFC97_ARevisionThatRepeatsAfterARestoreProvesNothing(t *testing.T) {
 
 // randomChange is a random step of a queue that grows in the first half of a run, and shrinks in the second.
 func (r *cacheFixture) randomChange(random *rand.Rand, grows bool) func(store.Loaded) store.Changes {
-	kind, pick, early := random.IntN(10), random.IntN(store.Heads), time.Duration(random.IntN(50))*time.Millisecond
+	kind := random.IntN(10)
+	pick := random.IntN(store.Heads)
+	early := time.Duration(random.IntN(50)) * time.Millisecond
 	return func(l store.Loaded) store.Changes {
 		rec, q := l.Scopes[r.scope.ID()], l.Queues[r.scope.ID()]
 		heads := slices.Concat(q.Parked, q.Next)
@@ -197,7 +199,9 @@ func (r *cacheFixture) randomChange(random *rand.Rand, grows bool) func(store.Lo
 func TestWhatIsRememberedIsWhatALoadFinds(t *testing.T) {
 	t.Parallel()
 	const steps = 400
-	r, random, cacheHits := newCacheFixture(t), rand.New(rand.NewPCG(1, 2)), 0
+	r := newCacheFixture(t)
+	random := rand.New(rand.NewPCG(1, 2))
+	cacheHits := 0
 	for step := range steps {
 		if random.IntN(40) == 0 {
 			r.run(r.other, store.Batch{}, r.randomChange(random, true))

@@ -82,7 +82,9 @@ func (s *Store) forgetScopes(ctx context.Context, conn *pgxpool.Conn, st store.S
 		if first := l.OpenCut(); since.IsZero() || !first.IsZero() && first.Before(since) {
 			since = first
 		}
-		l.Now, l.Generation, l.Identity = st.Now, st.Generation, st.Identity
+		l.Now = st.Now
+		l.Generation = st.Generation
+		l.Identity = st.Identity
 		changes, err := inc.Forget(l, why)
 		if err != nil {
 			return since, err

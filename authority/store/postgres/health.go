@@ -52,7 +52,9 @@ func allocateSurvey(ctx context.Context, tx pgx.Tx, v *store.Survey, limit int) 
 	err := tx.QueryRow(ctx, `SELECT (SELECT count(*) FROM (SELECT FROM lease WHERE state <> 'ended' LIMIT $1) l),
 		(SELECT count(*) FROM (SELECT FROM waiter WHERE state = 'waiting' LIMIT $1) w),
 		(SELECT count(*) FROM (SELECT FROM session WHERE ended = '' LIMIT $1) s)`, limit).Scan(&leases, &waiters, &sessions)
-	v.Leases, v.Waiters, v.Sessions = slices.Grow(v.Leases, leases), slices.Grow(v.Waiters, waiters), slices.Grow(v.Sessions, sessions)
+	v.Leases = slices.Grow(v.Leases, leases)
+	v.Waiters = slices.Grow(v.Waiters, waiters)
+	v.Sessions = slices.Grow(v.Sessions, sessions)
 	return err
 }
 

@@ -101,7 +101,9 @@ func TestEnlist_RejectsAnEarlierReleaseWhileIdleScopesAreClosed(t *testing.T) {
 	require.ErrorContains(t, registerAsEarlierRelease("during"), "would grant scopes that must stay closed")
 
 	loss := *st.DataLoss
-	loss.NeedsOperator, loss.AllTenants, loss.Tenants = false, false, []string{"acme"}
+	loss.NeedsOperator = false
+	loss.AllTenants = false
+	loss.Tenants = []string{"acme"}
 	require.NoError(t, s.UpdateDataLoss(t.Context(), loss))
 	require.Error(t, registerAsEarlierRelease("awaited"))
 

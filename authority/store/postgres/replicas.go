@@ -92,7 +92,11 @@ func readStatus(r pgx.BatchResults, l *store.Loaded) error {
 }
 
 func copyStatusTo(l *store.Loaded, st store.Standing) {
-	l.Identity, l.Generation, l.Domains, l.Now, l.Switchover = st.Identity, st.Generation, st.Domains, st.Now, st.Switchover
+	l.Identity = st.Identity
+	l.Generation = st.Generation
+	l.Domains = st.Domains
+	l.Now = st.Now
+	l.Switchover = st.Switchover
 	l.ClockSteps = st.ClockSteps
 }
 

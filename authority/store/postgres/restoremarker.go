@@ -102,7 +102,9 @@ func (o *replicaState) recordRegistration(r enlist.Record) error {
 // recordRenewal writes the progress of the database to the restore marker.
 func (o *replicaState) recordRenewal(st store.Standing) error {
 	o.mu.Lock()
-	o.record.Generation, o.record.At, o.record.Longest = st.Generation, st.Now, st.Longest
+	o.record.Generation = st.Generation
+	o.record.At = st.Now
+	o.record.Longest = st.Longest
 	o.mu.Unlock()
 	return o.writeMarker(true)
 }

@@ -51,7 +51,11 @@ func TestACommitHasItsNumberInTheRosterAndACheckInEndsWithItsGeneration(t *testi
 	r, ctx := newCacheFixture(t), t.Context()
 	number, err := r.s.TransactCounted(ctx, store.Batch{}, func(store.Loaded) (store.Changes, error) { return store.Changes{}, nil })
 	require.NoError(t, err)
-	r.changeOwnRow(func(row *store.ReplicaRow) { row.CheckIn, row.Joins, row.Commits = "{}", 2, 1 })
+	r.changeOwnRow(func(row *store.ReplicaRow) {
+		row.CheckIn = "{}"
+		row.Joins = 2
+		row.Commits = 1
+	})
 	roster, err := r.s.ReadRoster(ctx)
 	require.NoError(t, err)
 	require.Equal(t, roster.Identity, roster.Registered)

@@ -163,7 +163,9 @@ func queueResultWrites(p *pgx.Batch, cmds []store.Command, results map[int][]byt
 	var principals, ids []string
 	var bodies [][]byte
 	for i, body := range results {
-		principals, ids, bodies = append(principals, cmds[i].Principal), append(ids, cmds[i].ID), append(bodies, body)
+		principals = append(principals, cmds[i].Principal)
+		ids = append(ids, cmds[i].ID)
+		bodies = append(bodies, body)
 	}
 	p.Queue(`UPDATE command c SET result = t.result FROM unnest($1::text[], $2::text[], $3::bytea[]) AS t(principal, id, result)
 		WHERE c.principal = t.principal AND c.id = t.id`, principals, ids, bodies)

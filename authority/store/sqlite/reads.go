@@ -37,7 +37,9 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 		if err != nil {
 			return err
 		}
-		set.Identity, set.Session, set.Version = st.Identity, found, found.Version(st.Generation)
+		set.Identity = st.Identity
+		set.Session = found
+		set.Version = found.Version(st.Generation)
 		rows, err := tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.session = ? AND l.state <> 'ended' ORDER BY l.id`, session)
 		if set.Leases, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 			return err

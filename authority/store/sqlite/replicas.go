@@ -108,7 +108,9 @@ func readPreviousRun(ctx context.Context, tx writeTx, lockDelay time.Duration) (
 
 // saveMarker writes the progress of the database to the restore marker.
 func (s *Store) saveMarker(file markerFile, r restoreMarker, renewals int64) error {
-	r.Renewals, r.Starting, r.WrittenAt = renewals, false, s.now()
+	r.Renewals = renewals
+	r.Starting = false
+	r.WrittenAt = s.now()
 	s.lastMarker.Store(&r)
 	if err := file.save(r); err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))

@@ -111,7 +111,9 @@ func (s *Store) loadBatch(ctx context.Context, tx writeTx, b store.Batch) (store
 		return l, err
 	}
 	st, err := readStatus(ctx, tx)
-	l.Identity, l.Generation, l.Domains = st.Identity, st.Generation, st.Domains
+	l.Identity = st.Identity
+	l.Generation = st.Generation
+	l.Domains = st.Domains
 	return l, err
 }
 

@@ -232,7 +232,9 @@ func (b *Bench) countTurnedAway(t testing.TB, since map[scope.Scope]time.Time) m
 }
 
 func testRefusalIsCountedOnce(t *testing.T, b *Bench) {
-	one, two, calm := scopeNamed(t, "one"), scopeNamed(t, "two"), scopeNamed(t, "calm")
+	one := scopeNamed(t, "one")
+	two := scopeNamed(t, "two")
+	calm := scopeNamed(t, "calm")
 	closed := b.Start.Now.Truncate(time.Minute).Add(30 * time.Second)
 	before, first := b.newRefusal(one, "n1", closed.Add(-time.Second), refusal.Busy), b.newRefusal(one, "n1", closed, lease.ScopeBlocked)
 	second, cancelled := b.newRefusal(one, "n2", closed.Add(time.Minute), lease.ScopeBlocked), b.newRefusal(one, "n1", closed, lease.Cancelled)

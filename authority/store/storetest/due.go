@@ -42,7 +42,9 @@ func testDueListsOnlyExpiredWork(t *testing.T, b *Bench) {
 	past := live.AcquiredAt.Add(-time.Hour)
 	late := *unclaimed.Lease
 	late.ClaimBy = past
-	drained.State, drained.DrainUntil, drained.DrainVersion = lease.Draining, past, lease.SetVersion{Generation: 1 << 22}
+	drained.State = lease.Draining
+	drained.DrainUntil = past
+	drained.DrainVersion = lease.SetVersion{Generation: 1 << 22}
 	limited.MaxUntil = past
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{late.Scope, drained.Scope, limited.Scope}},
 		func(store.Loaded) (store.Changes, error) {
@@ -147,7 +149,9 @@ func testPruneKeepsYoungAndLiveRecords(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
 	sc := scopeNamed(t, "pruned")
 	old := b.acquireAndClaim(t, sc, s)
-	old.State, old.EndReason, old.EndedAt = lease.Ended, lease.Released, old.AcquiredAt.Add(-2*time.Hour)
+	old.State = lease.Ended
+	old.EndReason = lease.Released
+	old.EndedAt = old.AcquiredAt.Add(-2 * time.Hour)
 	line := lease.Audit{At: old.EndedAt, Actor: "ann", Action: "force-release", Scope: sc.String(), Epoch: old.Epoch, Reason: "stuck"}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{old}, Audit: []lease.Audit{line}}, nil
@@ -193,7 +197,11 @@ func waitingCases() []Case {
 
 func testQueuesBecomeDue(t *testing.T, b *Bench) {
 	s, silent := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
-	calm, marked, later, late, lost := scopeNamed(t, "calm"), scopeNamed(t, "marked"), scopeNamed(t, "later"), scopeNamed(t, "late"), scopeNamed(t, "lost")
+	calm := scopeNamed(t, "calm")
+	marked := scopeNamed(t, "marked")
+	later := scopeNamed(t, "later")
+	late := scopeNamed(t, "late")
+	lost := scopeNamed(t, "lost")
 	over := b.newWaiter(s, 0, late)
 	over.WaitUntil = b.Start.Now.Add(-time.Second)
 	b.writeWaiters(t, b.newWaiter(s, 0, calm), over, b.newWaiter(silent, 0, lost))
@@ -244,7 +252,10 @@ func testDueLimitStarvesNoScope(t *testing.T, b *Bench) {
 func testSetListsAllWaitingRequests(t *testing.T, b *Bench) {
 	s, other := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	one, two := scopeNamed(t, "one"), scopeNamed(t, "two")
-	both, parked, left, gone := b.newWaiter(s, 0, one, two), b.newWaiter(s, 0, one).Park(one, "blocked"), b.newWaiter(s, 0, one), b.newWaiter(s, 0, one)
+	both := b.newWaiter(s, 0, one, two)
+	parked := b.newWaiter(s, 0, one).Park(one, "blocked")
+	left := b.newWaiter(s, 0, one)
+	gone := b.newWaiter(s, 0, one)
 	b.writeWaiters(t, both, parked, left, gone, b.newWaiter(other, 0, one))
 	b.writeWaiters(t, left.Leave(b.Start.Now, lease.Cancelled, ""), gone.Leave(b.Start.Now, lease.Cancelled, ""))
 	set, err := b.Store.Set(t.Context(), s.ID, []string{left.ID, both.ID})
@@ -294,9 +305,14 @@ func testAheadListsNearestFirst(t *testing.T, b *Bench) {
 
 func testDeadlockCandidates(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
-	one, two, three := scopeNamed(t, "one"), scopeNamed(t, "two"), scopeNamed(t, "three")
+	one := scopeNamed(t, "one")
+	two := scopeNamed(t, "two")
+	three := scopeNamed(t, "three")
 	held, idle := b.acquireForLineage(t, one, s, "run 1"), b.acquireForLineage(t, three, s, "run 3")
-	holder, set, plain, free := b.newWaiter(s, 0, two), b.newWaiter(s, 0, one, two), b.newWaiter(s, 0, one), b.newWaiter(s, 0, one)
+	holder := b.newWaiter(s, 0, two)
+	set := b.newWaiter(s, 0, one, two)
+	plain := b.newWaiter(s, 0, one)
+	free := b.newWaiter(s, 0, one)
 	holder.Lineage, free.Lineage = "run 1", "run 2"
 	b.writeWaiters(t, holder, set, plain, free)
 	waiting, lineageLeases, err := b.Store.Ring(t.Context())
@@ -344,7 +360,9 @@ func (b *Bench) acquireForLineage(t testing.TB, sc scope.Scope, s lease.Session,
 
 func testRouseMakesQueuedScopesDue(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
-	one, two, idle := scopeNamed(t, "one"), scopeNamed(t, "two"), scopeNamed(t, "idle")
+	one := scopeNamed(t, "one")
+	two := scopeNamed(t, "two")
+	idle := scopeNamed(t, "idle")
 	parked, left := b.newWaiter(s, 0, two), b.newWaiter(s, 0, idle)
 	parked = parked.Park(two, "frozen")
 	b.writeWaiters(t, b.newWaiter(s, 0, one), parked, left)
@@ -357,7 +375,9 @@ func testRouseMakesQueuedScopesDue(t *testing.T, b *Bench) {
 func testEndedWaitersArePruned(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
 	sc := scopeNamed(t, "pruned")
-	waits, old, young := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc)
+	waits := b.newWaiter(s, 0, sc)
+	old := b.newWaiter(s, 0, sc)
+	young := b.newWaiter(s, 0, sc)
 	waits.WaitUntil = b.Start.Now.Add(-3 * time.Hour)
 	b.writeWaiters(t, waits, old, young)
 	b.writeWaiters(t, old.Leave(b.Start.Now.Add(-2*time.Hour), lease.WaitOver, ""), young.Serve(b.Start.Now))
@@ -387,7 +407,9 @@ func testCapacitySlotsRoundTrip(t *testing.T, b *Bench) {
 		}))
 	}
 	require.Equal(t, [][]int{{0, 1}, {2}, {}}, [][]int{granted[0].Slots, granted[1].Slots, granted[2].Slots})
-	granted[0].State, granted[0].SupersededBy, granted[0].SupersedeUntil = lease.Live, "run 6", b.Start.Now.Add(time.Minute)
+	granted[0].State = lease.Live
+	granted[0].SupersededBy = "run 6"
+	granted[0].SupersedeUntil = b.Start.Now.Add(time.Minute)
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: granted[:1]}, nil
 	}))

@@ -287,7 +287,10 @@ func leaseMarkCases() []Case {
 
 // endUnsettled ends a lease so that transactions may still write it.
 func (b *Bench) endUnsettled(t *testing.T, l lease.Lease) lease.Lease {
-	l.State, l.EndReason, l.EndedAt, l.Unsettled = lease.Ended, lease.Expired, l.AcquiredAt, true
+	l.State = lease.Ended
+	l.EndReason = lease.Expired
+	l.EndedAt = l.AcquiredAt
+	l.Unsettled = true
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{l.Scope}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
 	}))

@@ -102,7 +102,9 @@ func testNodeChangeIsAuditedOnce(t *testing.T, b *Bench) {
 	require.Empty(t, n.Tenants)
 	change.From, change.To = store.NodeAdmitted, store.NodeRemoved
 	require.ErrorIs(t, b.Store.ChangeNode(t.Context(), change), store.ErrConflict)
-	change.From, change.To, change.Reason = store.NodeRevoked, store.NodeAdmitted, "found again"
+	change.From = store.NodeRevoked
+	change.To = store.NodeAdmitted
+	change.Reason = "found again"
 	require.NoError(t, b.Store.ChangeNode(t.Context(), change))
 	require.Equal(t, store.NodeAdmitted, b.loadOnlyNode(t, "n1").State)
 	refused, err = b.Store.Refused(t.Context())

@@ -31,16 +31,26 @@ func (b *Bench) writeChanges(t *testing.T, batch store.Batch, ch store.Changes) 
 }
 
 func (b *Bench) asExpired(l lease.Lease, unsettled bool) lease.Lease {
-	l.State, l.EndReason, l.EndedAt, l.Unsettled = lease.Ended, lease.Expired, b.Start.Now, unsettled
+	l.State = lease.Ended
+	l.EndReason = lease.Expired
+	l.EndedAt = b.Start.Now
+	l.Unsettled = unsettled
 	return l
 }
 
 func testSurveyReadsLiveRecords(t *testing.T, b *Bench) {
-	open, closed, idle := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL), b.openSession(t, "n3", MaxTTL)
-	held, left, over := b.acquireAndClaim(t, scopeNamed(t, "held"), closed), b.acquireAndClaim(t, scopeNamed(t, "left"), open), b.acquireAndClaim(t, scopeNamed(t, "over"), open)
+	open := b.openSession(t, "n1", MaxTTL)
+	closed := b.openSession(t, "n2", MaxTTL)
+	idle := b.openSession(t, "n3", MaxTTL)
+	held := b.acquireAndClaim(t, scopeNamed(t, "held"), closed)
+	left := b.acquireAndClaim(t, scopeNamed(t, "left"), open)
+	over := b.acquireAndClaim(t, scopeNamed(t, "over"), open)
 	call := newEffect(left, effect.Unknown)
 	require.NoError(t, b.Store.Report(t.Context(), "n1", []effect.Effect{call, newEffect(left, effect.Succeeded), newEffect(over, effect.Unknown)}))
-	closed.End, closed.EndedAt, idle.End, idle.EndedAt = lease.SessionClosed, b.Start.Now, lease.SessionClosed, b.Start.Now
+	closed.End = lease.SessionClosed
+	closed.EndedAt = b.Start.Now
+	idle.End = lease.SessionClosed
+	idle.EndedAt = b.Start.Now
 	blocked := lease.Record{Scope: left.Scope, Epoch: left.Epoch, State: lease.Blocked, Reason: "expired"}
 	b.writeChanges(t, store.Batch{Scopes: []scope.Scope{left.Scope, over.Scope}, Sessions: []string{closed.ID, idle.ID}}, store.Changes{
 		Scopes: []lease.Record{blocked}, Leases: []lease.Lease{b.asExpired(left, true), b.asExpired(over, false)}, Sessions: []lease.Session{closed, idle},

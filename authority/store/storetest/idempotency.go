@@ -108,7 +108,11 @@ func testKeyRoundTrip(t *testing.T, b *Bench) {
 	got, ok := b.loadKeyRecord(t, n)
 	require.True(t, ok)
 	require.Equal(t, rec, got)
-	rec.State, rec.KeepUntil, rec.Late, rec.Resolution, rec.Attempt = idempotency.Unknown, time.Time{}, nil, nil, "A2"
+	rec.State = idempotency.Unknown
+	rec.KeepUntil = time.Time{}
+	rec.Late = nil
+	rec.Resolution = nil
+	rec.Attempt = "A2"
 	write(rec)
 	got, _ = b.loadKeyRecord(t, n)
 	require.Equal(t, rec, got)
@@ -120,8 +124,14 @@ func testKeyRoundTrip(t *testing.T, b *Bench) {
 func requireKeyFilters(t *testing.T, b *Bench, rec idempotency.Record) {
 	t.Helper()
 	older, done := rec, rec
-	older.Name.Key, older.Attempt, older.BegunAt = "older", "A3", rec.BegunAt.Add(-time.Hour)
-	done.Name.Key, done.Name.Tenant, done.Attempt, done.State, done.BegunAt = "done", "umbrella", "A4", idempotency.Succeeded, rec.BegunAt.Add(time.Hour)
+	older.Name.Key = "older"
+	older.Attempt = "A3"
+	older.BegunAt = rec.BegunAt.Add(-time.Hour)
+	done.Name.Key = "done"
+	done.Name.Tenant = "umbrella"
+	done.Attempt = "A4"
+	done.State = idempotency.Succeeded
+	done.BegunAt = rec.BegunAt.Add(time.Hour)
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Keys: []idempotency.Name{older.Name, done.Name}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Keys: []idempotency.Record{older, done}}, nil
 	}))
@@ -249,7 +259,9 @@ func testKeysArePerTenant(t *testing.T, b *Bench) {
 func testKeyOrderCausesNoDeadlock(t *testing.T, b *Bench) {
 	stores := []store.Store{b.Store, b.DB.Open(t)}
 	s := b.openSession(t, "n1", MaxTTL)
-	known, fresh, last := keyNamed("known"), keyNamed("fresh"), keyNamed("last")
+	known := keyNamed("known")
+	fresh := keyNamed("fresh")
+	last := keyNamed("last")
 	b.applyKeyRule(t, s, known, beginRule(s, known, "A0"))
 	orders := [][]idempotency.Name{{known, fresh, last}, {last, fresh, known}}
 	var wg sync.WaitGroup
@@ -285,7 +297,9 @@ func (b *Bench) storeExpiredKey(t testing.TB, s lease.Session, n idempotency.Nam
 
 func testPruneDeletesOnlyExpiredKeys(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
-	running, young, old := keyNamed("running"), keyNamed("young"), keyNamed("old")
+	running := keyNamed("running")
+	young := keyNamed("young")
+	old := keyNamed("old")
 	b.applyKeyRule(t, s, running, beginRule(s, running, "A1"))
 	b.applyKeyRule(t, s, young, beginRule(s, young, "A1"))
 	b.applyKeyRule(t, s, young, completeRule(s, young, "A1", idempotency.Succeeded))

@@ -98,7 +98,10 @@ func testLeaseFilters(t *testing.T, b *Bench) {
 func testWaiterFilters(t *testing.T, b *Bench) {
 	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	prod, secret := scopeNamed(t, "prod"), mustParseScope(t, "beta/environment:secret")
-	gone, both, own, urgent := b.newWaiter(one, 0, prod), b.newWaiter(one, 0, prod, secret), b.newWaiter(two, 0, secret), b.newWaiter(two, 9, prod)
+	gone := b.newWaiter(one, 0, prod)
+	both := b.newWaiter(one, 0, prod, secret)
+	own := b.newWaiter(two, 0, secret)
+	urgent := b.newWaiter(two, 9, prod)
 	both = both.Park(secret, "frozen")
 	own.Holder = lease.Holder{Kind: lease.HolderRelease, ID: `release:Größe "7"`}
 	b.writeWaiters(t, gone, both, own, urgent)
@@ -128,7 +131,9 @@ func testWaiterFilters(t *testing.T, b *Bench) {
 func testReservationFilters(t *testing.T, b *Bench) {
 	eu, us := scopeNamed(t, "eu-1"), scopeNamed(t, "us-1")
 	inEU, inUS := b.newReservation(eu.String(), reservation.Units), b.newReservation(us.String(), reservation.Drain)
-	all, ofUS, foreign := b.newReservation("acme/*", reservation.Freeze), b.newReservation("acme/environment:us-*", reservation.Freeze), b.newReservation("beta/*", reservation.Freeze)
+	all := b.newReservation("acme/*", reservation.Freeze)
+	ofUS := b.newReservation("acme/environment:us-*", reservation.Freeze)
+	foreign := b.newReservation("beta/*", reservation.Freeze)
 	inUS.ExpiresAt = time.Time{}
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(eu, us), writeReservationsDecision(inEU, inUS, all, ofUS, foreign)))
 	type f = store.PromiseFilter
@@ -190,8 +195,13 @@ func readAllClosedPages(t *testing.T, b *Bench, of store.Selection) (all []lease
 }
 
 func testQueuePositions(t *testing.T, b *Bench) {
-	s, one, two := b.openSession(t, "n1", MaxTTL), scopeNamed(t, "one"), scopeNamed(t, "two")
-	gone, parked, both, urgent := b.newWaiter(s, 0, one), b.newWaiter(s, 0, one).Park(one, "frozen"), b.newWaiter(s, 0, one, two), b.newWaiter(s, 9, one)
+	s := b.openSession(t, "n1", MaxTTL)
+	one := scopeNamed(t, "one")
+	two := scopeNamed(t, "two")
+	gone := b.newWaiter(s, 0, one)
+	parked := b.newWaiter(s, 0, one).Park(one, "frozen")
+	both := b.newWaiter(s, 0, one, two)
+	urgent := b.newWaiter(s, 9, one)
 	b.writeWaiters(t, gone, parked, both, urgent)
 	b.writeWaiters(t, gone.Serve(b.Start.Now))
 	got, err := b.Store.Positions(t.Context(), append(waiterIDs(gone, parked, both), "unknown"))
@@ -359,7 +369,9 @@ func testLeasesByTenantScopeAndNode(t *testing.T, b *Bench) {
 	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	foreign, err := scope.New("acme-2", scope.Device, "d_1")
 	require.NoError(t, err)
-	first, second, third := b.acquireAndClaim(t, scopeNamed(t, "a"), one), b.acquireAndClaim(t, scopeNamed(t, "b"), two), b.acquireAndClaim(t, foreign, two)
+	first := b.acquireAndClaim(t, scopeNamed(t, "a"), one)
+	second := b.acquireAndClaim(t, scopeNamed(t, "b"), two)
+	third := b.acquireAndClaim(t, foreign, two)
 	for name, tc := range map[string]struct {
 		filter store.LeaseFilter
 		want   []lease.Lease

@@ -101,9 +101,16 @@ func testWaiterRoundTrip(t *testing.T, b *Bench) {
 	w := b.newWaiter(s, 7, one, two)
 	expected := epoch.Epoch(1) << 41
 	w.Asks[0].Expected, w.Asks[1].Units = &expected, 3
-	w.Purpose, w.Mode, w.Lineage, w.Ordinal, w.Supersedable, w.Heir = lease.Reconcile, lease.ModeCancelPrevious, "run 7", 1<<63+5, true, true
+	w.Purpose = lease.Reconcile
+	w.Mode = lease.ModeCancelPrevious
+	w.Lineage = "run 7"
+	w.Ordinal = 1<<63 + 5
+	w.Supersedable = true
+	w.Heir = true
 	w.Origin = lease.Origin{Link: "https://ci.example.com/runs/7", By: "oncall-1"}
-	w.Replaceable, w.Rollback, w.Asks[0].PassFor = true, true, time.Minute
+	w.Replaceable = true
+	w.Rollback = true
+	w.Asks[0].PassFor = time.Minute
 	w.AskedAt, w.PlacedAt = w.EnqueuedAt.Add(-time.Minute), w.EnqueuedAt.Add(-time.Hour)
 	b.writeWaiters(t, w)
 	read := func(f store.WaiterFilter) []waitqueue.Waiter {
@@ -124,7 +131,9 @@ func testWaiterRoundTrip(t *testing.T, b *Bench) {
 	}
 
 	rec := b.loadBatch(t, batchOn(one)).Scopes[one.ID()]
-	rec.Ordinal, rec.Queued, rec.DueAt = 1<<63+9, 12, b.Start.Now.Add(time.Hour)
+	rec.Ordinal = 1<<63 + 9
+	rec.Queued = 12
+	rec.DueAt = b.Start.Now.Add(time.Hour)
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(one), func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Scopes: []lease.Record{rec}}, nil
 	}))
@@ -156,10 +165,17 @@ func testOnlyQueueHeadsAreLoaded(t *testing.T, b *Bench) {
 }
 
 func testParkedWaitersKeepPosition(t *testing.T, b *Bench) {
-	sc, idle, other := scopeNamed(t, "mixed"), scopeNamed(t, "idle"), scopeNamed(t, "other")
+	sc := scopeNamed(t, "mixed")
+	idle := scopeNamed(t, "idle")
+	other := scopeNamed(t, "other")
 	s := b.openSession(t, "n1", MaxTTL)
-	one, two, three, set := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc, other)
-	one, two, set = one.Park(sc, "blocked"), two.Park(sc, "blocked"), set.Park(other, "blocked")
+	one := b.newWaiter(s, 0, sc)
+	two := b.newWaiter(s, 0, sc)
+	three := b.newWaiter(s, 0, sc)
+	set := b.newWaiter(s, 0, sc, other)
+	one = one.Park(sc, "blocked")
+	two = two.Park(sc, "blocked")
+	set = set.Park(other, "blocked")
 	b.writeWaiters(t, three, two, one, set)
 	l := b.loadBatch(t, batchOn(idle, sc, other))
 	require.Equal(t, map[scope.ID]store.Queue{sc.ID(): {Next: waiterIDs(three), Parked: waiterIDs(one, two)}, other.ID(): {Parked: waiterIDs(set)}}, l.Queues)
@@ -173,7 +189,9 @@ func testParkedWaitersKeepPosition(t *testing.T, b *Bench) {
 func testEndedWaiterStaysOutOfQueue(t *testing.T, b *Bench) {
 	sc := scopeNamed(t, "left")
 	s := b.openSession(t, "n1", MaxTTL)
-	granted, gone, waits := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc)
+	granted := b.newWaiter(s, 0, sc)
+	gone := b.newWaiter(s, 0, sc)
+	waits := b.newWaiter(s, 0, sc)
 	b.writeWaiters(t, granted, gone, waits)
 	b.writeWaiters(t, granted.Serve(granted.EnqueuedAt), gone.Leave(gone.EnqueuedAt, lease.Cancelled, ""))
 	b.writeWaiters(t, gone) // decided upon what was there before
@@ -187,7 +205,9 @@ func testEndedWaiterStaysOutOfQueue(t *testing.T, b *Bench) {
 }
 
 func testMultiScopeWaiterIsInEachQueue(t *testing.T, b *Bench) {
-	one, two, three := scopeNamed(t, "one"), scopeNamed(t, "two"), scopeNamed(t, "three")
+	one := scopeNamed(t, "one")
+	two := scopeNamed(t, "two")
+	three := scopeNamed(t, "three")
 	s := b.openSession(t, "n1", MaxTTL)
 	both, last := b.newWaiter(s, 0, one, two), b.newWaiter(s, 0, two, three)
 	b.writeWaiters(t, both, last)
@@ -256,7 +276,9 @@ func testOverdueWaitersAreLoaded(t *testing.T, b *Bench) {
 func testSetListsOnlyOwnRequests(t *testing.T, b *Bench) {
 	s, other := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	sc := scopeNamed(t, "asked")
-	waits, left, foreign := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(other, 0, sc)
+	waits := b.newWaiter(s, 0, sc)
+	left := b.newWaiter(s, 0, sc)
+	foreign := b.newWaiter(other, 0, sc)
 	b.writeWaiters(t, waits, left, foreign)
 	left = left.Leave(left.EnqueuedAt, lease.WaitOver, "late")
 	b.writeWaiters(t, left)

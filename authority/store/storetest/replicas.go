@@ -372,11 +372,18 @@ func servedTimeCases() []Case {
 func testServedTime(t *testing.T, b *Bench) {
 	db := requireOptional[store.ServedTime](t, b.Store)
 	b.openSession(t, "live", MaxTTL)
-	holder, idle, ended := b.openSession(t, "holder", MaxTTL), b.openSession(t, "idle", MaxTTL), b.openSession(t, "ended", MaxTTL)
+	holder := b.openSession(t, "holder", MaxTTL)
+	idle := b.openSession(t, "idle", MaxTTL)
+	ended := b.openSession(t, "ended", MaxTTL)
 	b.acquireAndClaim(t, scopeNamed(t, "prod"), holder)
 	past := b.Start.Now.Add(-time.Hour).Truncate(time.Microsecond).UTC()
-	holder.ExpiresAt, idle.ExpiresAt, ended.ExpiresAt = past, past.Add(time.Second), past
-	holder.End, holder.EndedAt, ended.End, ended.EndedAt = lease.SessionReplaced, past, lease.SessionReplaced, past
+	holder.ExpiresAt = past
+	idle.ExpiresAt = past.Add(time.Second)
+	ended.ExpiresAt = past
+	holder.End = lease.SessionReplaced
+	holder.EndedAt = past
+	ended.End = lease.SessionReplaced
+	ended.EndedAt = past
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Sessions: []string{holder.ID, idle.ID, ended.ID}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Sessions: []lease.Session{holder, idle, ended}}, nil
 	}))

@@ -53,8 +53,12 @@ func (b *Bench) loadReservations(t *testing.T, sc scope.Scope) (out []reservatio
 func testReservationRoundTrip(t *testing.T, b *Bench) {
 	sc := scopeNamed(t, "full")
 	units, drain := b.newReservation(sc.String(), reservation.Units), b.newReservation(sc.String(), reservation.Drain)
-	units.Units, units.Hard, units.State = 3, true, reservation.Active
-	drain.Cause, drain.Why, drain.ExpiresAt = reservation.Unhealthy, "no console", time.Time{}
+	units.Units = 3
+	units.Hard = true
+	units.State = reservation.Active
+	drain.Cause = reservation.Unhealthy
+	drain.Why = "no console"
+	drain.ExpiresAt = time.Time{}
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(units, drain)))
 	require.Equal(t, []reservation.Reservation{units, drain}, b.loadReservations(t, sc))
 
@@ -98,7 +102,9 @@ func testConsumedReservationLoadsWithLease(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(used)))
 	require.Equal(t, []reservation.Reservation{used}, b.loadReservations(t, sc))
-	l.State, l.EndReason, l.EndedAt = lease.Ended, lease.Released, l.AcquiredAt.Add(time.Second)
+	l.State = lease.Ended
+	l.EndReason = lease.Released
+	l.EndedAt = l.AcquiredAt.Add(time.Second)
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
 	}))
@@ -114,7 +120,10 @@ func testFutureReservationsLoadWhenRelevant(t *testing.T, b *Bench) {
 		r.ExpiresAt = r.StartsAt.Add(time.Hour)
 		return r
 	}
-	next, later, near, far := in(2, false), in(5, false), in(3, true), in(30, true)
+	next := in(2, false)
+	later := in(5, false)
+	near := in(3, true)
+	far := in(30, true)
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(next, later, near, far)))
 	load := func(batch store.Batch) (out []reservation.Reservation) {
 		batch.Scopes = []scope.Scope{sc}

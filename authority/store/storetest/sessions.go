@@ -48,7 +48,9 @@ func loadSession(t testing.TB, s store.Store, id string) lease.Session {
 func testSessionRoundTrip(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", 12345*time.Millisecond)
 	s.Tenants = []string{"acme"}
-	s.Nonce, s.SetVersion, s.Applied = "other", 1<<40, lease.SetVersion{Generation: 1 << 22, Version: 1 << 41}
+	s.Nonce = "other"
+	s.SetVersion = 1 << 40
+	s.Applied = lease.SetVersion{Generation: 1 << 22, Version: 1 << 41}
 	s.ExpiresAt = s.ExpiresAt.Add(time.Minute)
 	putSession(t, b, s)
 	require.Equal(t, s, loadSession(t, b.DB.Open(t), s.ID))
@@ -225,7 +227,11 @@ func testSetHasOnlyOwnTombstones(t *testing.T, b *Bench) {
 	s, other := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	sc := scopeNamed(t, "given-up")
 	l := b.acquireAndClaim(t, sc, s)
-	l.State, l.EndReason, l.EndedBy, l.EndDetail, l.EndedAt = lease.Ended, lease.ForceReleased, "ann", "stuck", l.AcquiredAt
+	l.State = lease.Ended
+	l.EndReason = lease.ForceReleased
+	l.EndedBy = "ann"
+	l.EndDetail = "stuck"
+	l.EndedAt = l.AcquiredAt
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
 	}))
@@ -316,7 +322,9 @@ func testHeartbeatMatchesPureRule(t *testing.T, b *Bench) {
 func testHeartbeatSkipsLockedRow(t *testing.T, b *Bench) {
 	held, free := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	other := b.DB.Open(t)
-	inside, release, ended := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	inside := make(chan struct{})
+	release := make(chan struct{})
+	ended := make(chan error, 1)
 	go func() {
 		entered := false
 		ended <- b.Store.Transact(context.Background(), store.Batch{Sessions: []string{held.ID}}, func(store.Loaded) (store.Changes, error) {

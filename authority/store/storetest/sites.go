@@ -80,7 +80,9 @@ func testOutdatedSiteChangeIsRejected(t *testing.T, b *Bench) {
 }
 
 func testSiteChangeWaitsForGrant(t *testing.T, b *Bench) {
-	c, other, before := b.newSiteChange(t), b.DB.Open(t), b.DB.Waiting(t)
+	c := b.newSiteChange(t)
+	other := b.DB.Open(t)
+	before := b.DB.Waiting(t)
 	var saved atomic.Bool
 	errs := make(chan error, 1)
 	batch := store.Batch{Scopes: []scope.Scope{scopeNamed(t, "granting")}}
@@ -213,7 +215,9 @@ func testKeyOutcomesAreListed(t *testing.T, b *Bench) {
 	write(rec)
 	require.Empty(t, r.readToEnd(t))
 	for _, state := range []idempotency.State{idempotency.FailedTerminal, idempotency.Succeeded} {
-		rec.State, rec.EndedAt, rec.KeepUntil = state, begun, begun.Add(time.Hour)
+		rec.State = state
+		rec.EndedAt = begun
+		rec.KeepUntil = begun.Add(time.Hour)
 		write(rec)
 		got := r.readToEnd(t)
 		require.Len(t, got, 1)

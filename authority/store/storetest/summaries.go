@@ -26,7 +26,9 @@ func summaryCases() []Case {
 }
 
 func testLastLeasesNewestFirst(t *testing.T, b *Bench) {
-	busy, once, never := scopeNamed(t, "busy"), scopeNamed(t, "once"), scopeNamed(t, "never")
+	busy := scopeNamed(t, "busy")
+	once := scopeNamed(t, "once")
+	never := scopeNamed(t, "never")
 	s := b.openSession(t, "n1", MaxTTL)
 	var ids []string
 	for range 3 {
@@ -48,7 +50,9 @@ func testLastLeasesNewestFirst(t *testing.T, b *Bench) {
 
 func testOpenEffectsSkipSettledLeases(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
-	held, settled, unsettled := b.acquireAndClaim(t, scopeNamed(t, "held"), s), b.acquireAndClaim(t, scopeNamed(t, "settled"), s), b.acquireAndClaim(t, scopeNamed(t, "unsettled"), s)
+	held := b.acquireAndClaim(t, scopeNamed(t, "held"), s)
+	settled := b.acquireAndClaim(t, scopeNamed(t, "settled"), s)
+	unsettled := b.acquireAndClaim(t, scopeNamed(t, "unsettled"), s)
 	require.NoError(t, b.Store.Report(t.Context(), "n1", []effect.Effect{
 		newEffect(held, effect.Started), newEffect(held, effect.Succeeded), newEffect(settled, effect.Started),
 	}))

@@ -297,7 +297,11 @@ func testLeaseRoundTrip(t *testing.T, b *Bench) {
 	sc := scopeNamed(t, "full")
 	s := b.openSession(t, "n1", MaxTTL)
 	l := b.acquireAndClaim(t, sc, s)
-	l.State, l.EndReason, l.EndedBy, l.EndDetail, l.Unknown = lease.Draining, lease.ForceReleased, "ann", "stuck", 2
+	l.State = lease.Draining
+	l.EndReason = lease.ForceReleased
+	l.EndedBy = "ann"
+	l.EndDetail = "stuck"
+	l.Unknown = 2
 	l.DrainUntil, l.MaxUntil = l.AcquiredAt.Add(time.Second), l.AcquiredAt.Add(time.Hour)
 	l.DrainVersion = lease.SetVersion{Generation: 7, Version: 1 << 40}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
@@ -382,7 +386,9 @@ func testEndedLeaseIsNotLoaded(t *testing.T, b *Bench) {
 	sc := scopeNamed(t, "over")
 	s := b.openSession(t, "n1", MaxTTL)
 	l := b.acquireAndClaim(t, sc, s)
-	l.State, l.EndReason, l.EndedAt = lease.Ended, lease.Released, l.AcquiredAt.Add(time.Second)
+	l.State = lease.Ended
+	l.EndReason = lease.Released
+	l.EndedAt = l.AcquiredAt.Add(time.Second)
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
 	}))

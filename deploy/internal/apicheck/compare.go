@@ -23,7 +23,9 @@ func findBreaks(released, present module) []string {
 	c := &comparison{module: released.path, paired: map[*types.TypeName]*types.TypeName{}}
 	var values []func()
 	for _, path := range slices.Sorted(maps.Keys(released.packages)) {
-		short, was, is := strings.TrimPrefix(path, released.path+"/"), released.packages[path].Scope(), present.packages[path]
+		short := strings.TrimPrefix(path, released.path+"/")
+		was := released.packages[path].Scope()
+		is := present.packages[path]
 		if is == nil {
 			if slices.ContainsFunc(was.Names(), token.IsExported) { // a folder of tests exports nothing
 				c.report(short, "is removed")

@@ -16,7 +16,9 @@ func (failedTest) Failed() bool { return true }
 func TestOnlyTheLogsOfAFailedTestStay(t *testing.T) {
 	var plain, passed, failed string
 	t.Run("create", func(t *testing.T) {
-		plain, passed, failed = shortdir.New(failedTest{t}), shortdir.NewForLogs(t), shortdir.NewForLogs(failedTest{t})
+		plain = shortdir.New(failedTest{t})
+		passed = shortdir.NewForLogs(t)
+		failed = shortdir.NewForLogs(failedTest{t})
 		require.Less(t, len(plain), 20)
 	})
 	require.NoDirExists(t, plain)

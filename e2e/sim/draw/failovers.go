@@ -233,7 +233,11 @@ func (a *generator) cutPowerAtGrant() {
 // loseRestrictions draws decisions that a restore or a failover loses, and jobs that meet them after the pause.
 // The scope is free, so nothing else keeps them out.
 func (a *generator) loseRestrictions() {
-	const name, lag, lasts = "workflow-group:guarded", 8 * time.Second, 130 * time.Second
+	const (
+		name  = "workflow-group:guarded"
+		lag   = 8 * time.Second
+		lasts = 130 * time.Second
+	)
 	t := a.drawTarget()
 	at, site := min(max(t.at, a.begin+5*time.Second), a.busy-lasts-lag), t.authority.Name
 	a.addLine(0, story.Scope{Name: name})

@@ -102,7 +102,9 @@ func newKilling(t *testing.T, store string) *killRun {
 func (w *killRun) maybeKill() <-chan struct{} {
 	restored := make(chan struct{})
 	victims := []string{"authority", "node-a", "node-b", "postgres"}
-	victim, roll, delay := victims[w.rng.IntN(len(victims))], w.rng.IntN(5), time.Duration(w.rng.IntN(30_000))*time.Microsecond
+	victim := victims[w.rng.IntN(len(victims))]
+	roll := w.rng.IntN(5)
+	delay := time.Duration(w.rng.IntN(30_000)) * time.Microsecond
 	if roll != 0 || (victim == "postgres" && w.postgres == nil) {
 		close(restored)
 		return restored

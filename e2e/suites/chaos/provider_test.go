@@ -64,7 +64,9 @@ func (u *upstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	seen.Scope, seen.Token, seen.Lease = r.Header.Get(guard.HeaderScope), uint64(mark.Epoch), mark.Lease
+	seen.Scope = r.Header.Get(guard.HeaderScope)
+	seen.Token = uint64(mark.Epoch)
+	seen.Lease = mark.Lease
 	err = u.readBody(r)
 	seen.LastByte = now()
 	if at, err := provider.LastByte(r.Context()); err == nil {

@@ -54,7 +54,9 @@ func newGitOps(t *testing.T) *gitOps {
 }
 
 func (g *gitOps) startReplica(name string, isFenced bool) *cluster.Process {
-	kubeconfig, baseURL, proxy := g.kubeconfig, g.readable.url, ""
+	kubeconfig := g.kubeconfig
+	baseURL := g.readable.url
+	proxy := ""
 	roots := []string{g.readable.caFile, g.raw.caFile}
 	if isFenced {
 		_, dir := g.startSidecar(cluster.SidecarConfig{Node: name, Session: patient}, g.tokenFile)

@@ -79,7 +79,10 @@ func (s *stack) startJob(t *testing.T, script string) *job {
 		Name: "run", Path: s.Forgeyard(), Dir: logs,
 		Args: []string{"run", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", waitTimeout.String(), "--", "sh", "-c", twoPauses, "sh", script},
 		Prepare: func(cmd *exec.Cmd) {
-			cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout = s.site.work, s.site.env, theirIn, theirOut
+			cmd.Dir = s.site.work
+			cmd.Env = s.site.env
+			cmd.Stdin = theirIn
+			cmd.Stdout = theirOut
 		},
 	})
 	theirOut.Close()

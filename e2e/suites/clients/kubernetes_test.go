@@ -94,7 +94,9 @@ func startAPIServer(s *site) http.Handler {
 
 // prepareAPIServer runs etcd. start runs kube-apiserver, also again after its end, and waits until it is ready.
 func prepareAPIServer(s *site, moreFlags ...string) (address string, start func() *cluster.Process) {
-	store, peers, address := "http://"+randomLoopbackAddress(), "http://"+randomLoopbackAddress(), randomLoopbackAddress()
+	store := "http://" + randomLoopbackAddress()
+	peers := "http://" + randomLoopbackAddress()
+	address = randomLoopbackAddress()
 	etcd := s.startServer("etcd", "--data-dir", filepath.Join(s.dir, "etcd"), "--listen-client-urls", store, "--advertise-client-urls", store,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
 	s.waitUntilReady(etcd, store+"/health", nil)

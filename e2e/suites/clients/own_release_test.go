@@ -63,7 +63,9 @@ func (p *project) writePackages(version string) {
 		require.NoError(p.t, err)
 		config, err := image.ConfigFile()
 		require.NoError(p.t, err)
-		config.OS, config.Architecture, config.Config = "linux", arch, v1.Config{Labels: labels}
+		config.OS = "linux"
+		config.Architecture = arch
+		config.Config = v1.Config{Labels: labels}
 		image, err = mutate.ConfigFile(image, config)
 		require.NoError(p.t, err)
 		require.NoError(p.t, tarball.WriteToFile(filepath.Join(p.work, "dist", file), name.MustParseReference("forgeyard:latest"), image))

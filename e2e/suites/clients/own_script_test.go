@@ -36,7 +36,11 @@ func (p *project) startScript(runner int, line string, variables ...string) *scr
 	env := slices.Concat(p.env, variables, []string{"FORGEYARD_SOCKET=" + s.runner.Socket, "SIDECAR_CA=" + p.sidecarCA(s.runner.Node), "TMPDIR=" + p.dir})
 	s.Process, err = cluster.Start(cluster.Command{
 		Name: "script", Path: "sh", Args: []string{"-c", `exec "$0"/` + line, p.jobs}, Dir: p.t.TempDir(),
-		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env, cmd.Stdin = p.work, env, theirIn },
+		Prepare: func(cmd *exec.Cmd) {
+			cmd.Dir = p.work
+			cmd.Env = env
+			cmd.Stdin = theirIn
+		},
 	})
 	require.NoError(p.t, err)
 	p.t.Cleanup(func() { in.Close(); s.Stop() })

@@ -144,7 +144,9 @@ func resolveToServers(query []byte) ([]byte, error) {
 	if err := message.Unpack(query); err != nil {
 		return nil, err
 	}
-	message.Response, message.RecursionAvailable, message.Additionals = true, true, nil
+	message.Response = true
+	message.RecursionAvailable = true
+	message.Additionals = nil
 	for _, question := range message.Questions {
 		if question.Type == dnsmessage.TypeA {
 			message.Answers = append(message.Answers, dnsmessage.Resource{

@@ -78,7 +78,9 @@ func (m *machine) runScript(t *testing.T, wrapper []string, script string) (_ re
 	require.NoError(t, os.RemoveAll(folder))
 	var output, stderr strings.Builder
 	cmd := m.command(append(slices.Clip(wrapper), "bash", "-c", "exec 2>&1; mkdir "+folder+"; cd "+folder+"; PATH=$PATH:/srv/scripts\n"+script)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", &output, &stderr
+	cmd.Dir = "/"
+	cmd.Stdout = &output
+	cmd.Stderr = &stderr
 	_ = cmd.Run() // the exit code is compared
 	return result{output: output.String(), exitCode: cmd.ProcessState.ExitCode(), servers: m.servers.takeEvents()}, stderr.String()
 }

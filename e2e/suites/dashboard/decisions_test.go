@@ -37,7 +37,9 @@ func TestAClosedScopeNamesWhoLeftItAndWhoStillHoldsIt(t *testing.T) {
 func TestTheFormForOneHolderShowsOnlyTheRequestsForIt(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{Policy: policyOf(poolRule())})
-	node, first, second := s.startNode("node-a", "", steadySession()), s.signInAs("oncall-1"), s.signInAs("oncall-2")
+	node := s.startNode("node-a", "", steadySession())
+	first := s.signInAs("oncall-1")
+	second := s.signInAs("oncall-2")
 	formOf := func(holder string) string {
 		return "/force-release?s=" + pool + "&epoch=" + strconv.FormatUint(s.acquireScopes(node, holder, pool).GetEpoch(), 10)
 	}

@@ -117,7 +117,9 @@ func (c *scene) readRecords(t require.TestingT) (r records) {
 
 // changesUntil returns what has happened between two readings.
 func (r records) changesUntil(after records) outcome {
-	got, holders, waiting := outcome{}, map[string]bool{}, map[string]bool{}
+	got := outcome{}
+	holders := map[string]bool{}
+	waiting := map[string]bool{}
 	add := func(label, name string, applies bool) {
 		if applies && !slices.Contains(got[label], name) {
 			got[label] = append(got[label], name)

@@ -102,7 +102,9 @@ func (s *stack) startNode(name, place string, session cluster.Session) *cluster.
 
 func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	s.t.Helper()
-	c.Providers, c.Settle, c.CallLimit = []cluster.Provider{{Name: "plans", URL: s.target}}, time.Second, time.Hour
+	c.Providers = []cluster.Provider{{Name: "plans", URL: s.target}}
+	c.Settle = time.Second
+	c.CallLimit = time.Hour
 	return s.StartSidecar(c)
 }
 

@@ -33,7 +33,9 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	token, err := os.ReadFile(dir + "/etc/admin.token")
 	require.NoError(t, err)
 	hash := sha256.Sum256([]byte(strings.TrimSpace(string(token))))
-	nodes, operatorAPI, ops := freeAddress(t), freeAddress(t), freeAddress(t)
+	nodes := freeAddress(t)
+	operatorAPI := freeAddress(t)
+	ops := freeAddress(t)
 	write := func(name, text string) { require.NoError(t, os.WriteFile(dir+"/"+name, []byte(text), 0o600)) }
 
 	write("authority.yaml", filledIn(t, "authority.yaml", map[string]string{

@@ -57,7 +57,9 @@ type mixedFleet struct {
 func startMixedFleet(t *testing.T, mode replication, failover string) *mixedFleet {
 	f := &mixedFleet{fleet: startFleet(t, mode, failover)}
 	f.startOtherJobs()
-	f.goJob, f.controller, f.joinToken = f.startGoJob(), f.startController(), f.createJoinToken()
+	f.goJob = f.startGoJob()
+	f.controller = f.startController()
+	f.joinToken = f.createJoinToken()
 	f.awaitExpiryOfDeadRunner()
 	return f
 }

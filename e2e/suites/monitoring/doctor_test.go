@@ -100,7 +100,9 @@ func TestTheDoctorFindsAWrongClockOfPostgres(t *testing.T) {
 // plantEverywhere plants the faults that both stores can have. They add up.
 func (s *stack) plantEverywhere(db *sql.DB, ignore ...string) {
 	s.plantShortCertificate()
-	a, b, c := s.startSidecar("node-a"), s.startSidecar("node-b"), s.startSidecar("node-c")
+	a := s.startSidecar("node-a")
+	b := s.startSidecar("node-b")
+	c := s.startSidecar("node-c")
 	s.acquireScope(a, "acme/environment:prod")
 	s.acquireScope(b, "acme/environment:staging")
 	s.acquireScope(c, "acme/environment:stolen")

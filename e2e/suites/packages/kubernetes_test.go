@@ -86,7 +86,9 @@ func (k kubernetes) buildImages() {
 
 func (k kubernetes) buildCommand(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = k.dir, k.env, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Dir = k.dir
+	cmd.Env = k.env
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }
 

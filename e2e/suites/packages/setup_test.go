@@ -84,7 +84,9 @@ func copyOfThisMachine(t *testing.T) string {
 	dir := shortdir.New(t)
 	require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, ""))
 	t.Cleanup(func() { require.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
-	upper, work, root := filepath.Join(dir, "upper"), filepath.Join(dir, "work"), filepath.Join(dir, "root")
+	upper := filepath.Join(dir, "upper")
+	work := filepath.Join(dir, "work")
+	root := filepath.Join(dir, "root")
 	for _, d := range []string{upper, work, root} {
 		require.NoError(t, os.Mkdir(d, 0o755))
 	}

@@ -76,7 +76,9 @@ func (m *team) runSection(heading string) (output string) {
 	m.Helper()
 	block := pageBlock.FindStringSubmatch(readSection(m.T, teamPage, heading))
 	require.NotNil(m, block, heading)
-	place, user, script := block[1], block[2], m.pasteJoinLine(block[3])
+	place := block[1]
+	user := block[2]
+	script := m.pasteJoinLine(block[3])
 	require.NotEmpty(m, m.places[place], place)
 	for _, machine := range m.places[place] {
 		m.commands = append(m.commands, strings.Split(strings.TrimSpace(script), "\n")...)

@@ -155,7 +155,9 @@ func (s *site) startMember(f *fleet, node string, session sidecar.SessionConfig,
 	dir := filepath.Join(s.disks, node)
 	require.NoError(s.t, os.MkdirAll(dir, 0o700))
 	cfg := sidecar.DefaultConfig()
-	cfg.Node, cfg.DataDir, cfg.Session = node, dir, session
+	cfg.Node = node
+	cfg.DataDir = dir
+	cfg.Session = session
 	var err error
 	cfg.Authority.Addresses, cfg.Authority.CAFile = s.addresses(), s.Replicas[0].CA
 	cfg.Authority.CertificateFile, cfg.Authority.KeyFile, err = s.Replicas[0].Certify(node, dir)

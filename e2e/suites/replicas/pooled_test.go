@@ -63,7 +63,9 @@ func TestFC53_FiftyWaitersHoldNoTransaction(t *testing.T) {
 	letTimePass(t, time.Second) // all of them have asked
 	// By Postgres' clock: the first look, the last, and since when a transaction was open then.
 	var first, last, open time.Time
-	oldest, idle, polls := time.Duration(0), 0, 0
+	oldest := time.Duration(0)
+	idle := 0
+	polls := 0
 	for began := time.Now(); time.Since(began) < 6*time.Second; polls++ {
 		var inTransaction int
 		s.query(`SELECT count(*) FILTER (WHERE state = 'idle in transaction' AND state_change < clock_timestamp() - interval '500 milliseconds'),

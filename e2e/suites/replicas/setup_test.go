@@ -34,7 +34,9 @@ func steadySession() sidecar.SessionConfig {
 // longSession is one that outlives an outage of seconds, and what a busy machine adds.
 func longSession() sidecar.SessionConfig {
 	s := sidecar.DefaultConfig().Session
-	s.TTL, s.UncertainAfter, s.Margin = 30*time.Second, 20*time.Second, 4*time.Second
+	s.TTL = 30 * time.Second
+	s.UncertainAfter = 20 * time.Second
+	s.Margin = 4 * time.Second
 	return s
 }
 

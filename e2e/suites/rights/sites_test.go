@@ -17,7 +17,11 @@ import (
 
 // siteActions are rows of the table. Its authority is no site, so a rule refuses whoever has the right.
 func siteActions() []action {
-	const service, pattern, request = "SiteService.", `{"pattern":"{scope}"}`, `{"pattern":"{scope}","site":"west","reason":"test"}`
+	const (
+		service = "SiteService."
+		pattern = `{"pattern":"{scope}"}`
+		request = `{"pattern":"{scope}","site":"west","reason":"test"}`
+	)
 	const meeting, message = `{"name":"west","address":"127.0.0.1:1","code":"c"}`, `{"letter":"text"}`
 	rows := append(withRole([]action{
 		{name: "sites", page: "/sites", call: "ListSites", command: "sites", level: anywhere},

@@ -174,7 +174,10 @@ func (j *job) start(program string, args ...string) *job {
 	require.NoError(j.t, err)
 	defer log.Close()
 	j.cmd = exec.Command(program, args...)
-	j.cmd.Dir, j.cmd.Env, j.cmd.Stdout, j.cmd.Stderr = j.path("repo"), j.env, log, log
+	j.cmd.Dir = j.path("repo")
+	j.cmd.Env = j.env
+	j.cmd.Stdout = log
+	j.cmd.Stderr = log
 	j.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	require.NoError(j.t, j.cmd.Start())
 	go func() {

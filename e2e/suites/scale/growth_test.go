@@ -136,7 +136,9 @@ func (q *queue) handOn() error {
 		return err
 	}
 	next := q.waiting[0]
-	q.holder, q.lease, q.waiting = next.node, &pb.LeaseRef{Scope: target, Lease: next.id, Epoch: q.lease.GetEpoch() + 1}, q.waiting[1:]
+	q.holder = next.node
+	q.lease = &pb.LeaseRef{Scope: target, Lease: next.id, Epoch: q.lease.GetEpoch() + 1}
+	q.waiting = q.waiting[1:]
 	if err := q.holder.Claim(q.lease); err != nil {
 		return err
 	}

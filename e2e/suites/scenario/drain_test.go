@@ -33,7 +33,11 @@ func TestStop_ServesUntilTheLastConnectionEndsOrASecondSignalComes(t *testing.T)
 			output, err := job.StdoutPipe()
 			require.NoError(t, err)
 			require.NoError(t, job.Start())
-			t.Cleanup(func() { _, _, _ = input.Close(), job.Process.Kill(), job.Wait() })
+			t.Cleanup(func() {
+				_ = input.Close()
+				_ = job.Process.Kill()
+				_ = job.Wait()
+			})
 			address, err := bufio.NewReader(output).ReadString('\n')
 			require.NoError(t, err)
 			connect := func() (caller, served net.Conn) {

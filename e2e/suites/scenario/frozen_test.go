@@ -59,7 +59,10 @@ func (b *bench) startFreezable(node *cluster.Sidecar, run *exec.Cmd) *freezableR
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { out.Close() })
 	require.NoError(b.t, out.SetReadDeadline(time.Now().Add(3*waitTimeout)))
-	j.in, j.out, j.run.Stdout, j.run.Stderr = in, bufio.NewScanner(out), theirs, theirs
+	j.in = in
+	j.out = bufio.NewScanner(out)
+	j.run.Stdout = theirs
+	j.run.Stderr = theirs
 	require.NoError(b.t, j.run.Start())
 	b.t.Cleanup(func() { // what is paused ends nothing, nor itself
 		j.thawProcess(j.run.Process.Pid)

@@ -63,7 +63,11 @@ func TestFC38_ARollbackPassesAHigherOrdinalAndIsInTheAuditLog(t *testing.T) {
 
 func TestFC34_AShortJobPassesAWaitingSetWhereThePolicyAllowsIt(t *testing.T) {
 	t.Parallel()
-	const qa, prod, db = "acme/test-account:qa", "acme/environment:prod", "acme/migration:db"
+	const (
+		qa   = "acme/test-account:qa"
+		prod = "acme/environment:prod"
+		db   = "acme/migration:db"
+	)
 	q := startRuns(t, "sqlite", map[string]any{"match": qa, "why": "short tests", "pass_for": "30m", "max_hold": "1h"})
 	long := q.startRun(0, "", "--scope", db, "--wait", "1m")
 	long.waitUntilStarted()

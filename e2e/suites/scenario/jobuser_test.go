@@ -57,7 +57,12 @@ func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
 // The holder of the job's scope waits for a scope of another tenant, and for one that the job's node may not acquire.
 func TestAJobLearnsNothingOfScopesThatItsNodeCannotAcquire(t *testing.T) {
 	t.Parallel()
-	const prod, foreign, denied, explain = "acme/environment:prod", "globex/environment:secret", "acme/migration:secret", "forgeyard concurrency explain "
+	const (
+		prod    = "acme/environment:prod"
+		foreign = "globex/environment:secret"
+		denied  = "acme/migration:secret"
+		explain = "forgeyard concurrency explain "
+	)
 	b := startBench(t, "sqlite")
 	require.NoError(t, b.Authority.Reconfigure("nodes", []any{map[string]any{"match": "runner", "acquire": []string{"acme/environment:*"}}}))
 	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
@@ -103,7 +108,12 @@ func TestTheAuthorityRecordsThatNoRequestOfARunWasFenced(t *testing.T) {
 
 func TestATenantListsItsScopes(t *testing.T) {
 	t.Parallel()
-	const prod, held, kept, blocked = "acme/environment:prod", "acme/environment:held", "acme/environment:kept", "acme/environment:blocked"
+	const (
+		prod    = "acme/environment:prod"
+		held    = "acme/environment:held"
+		kept    = "acme/environment:kept"
+		blocked = "acme/environment:blocked"
+	)
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
 	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Tenants: []string{"acme", "globex"}})
 	run := func(code int, args string) string { return b.runScriptAsJob(s, code, "forgeyard run "+args) }

@@ -283,7 +283,9 @@ func (d *lostStore) recoverByRunbook(fate markerFate) {
 func (d *lostStore) checkGrants(began time.Time) {
 	d.retryCommand(d.runLine(d.runner, cutOffScope, "4m"))
 	firstGrant := time.Since(began)
-	reopen, listBlocked, endRecovery := d.nextRunbookCommand("reopen "+hotfixScope), d.nextRunbookCommand("blocked"), d.nextRunbookCommand("--end-recovery")
+	reopen := d.nextRunbookCommand("reopen " + hotfixScope)
+	listBlocked := d.nextRunbookCommand("blocked")
+	endRecovery := d.nextRunbookCommand("--end-recovery")
 	require.Empty(d.t, d.commands)
 	d.requireBlocked(hotfixScope)
 	d.retryCommand(reopen)

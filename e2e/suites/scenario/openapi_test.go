@@ -72,7 +72,10 @@ func (b *bench) restAPI() *restAPI {
 
 // newRequest puts each field where the document wants it, and leaves out those that it does not name.
 func (a *restAPI) newRequest(route *routers.Route, f fields) *http.Request {
-	path, query, header, body := route.Path, url.Values{}, http.Header{"Authorization": {"Bearer " + a.token}}, fields{}
+	path := route.Path
+	query := url.Values{}
+	header := http.Header{"Authorization": {"Bearer " + a.token}}
+	body := fields{}
 	for _, p := range route.Operation.Parameters {
 		switch value, given := f[p.Value.Name]; {
 		case p.Value.In == "header":

@@ -25,7 +25,10 @@ type outageJob struct {
 // startOutageJob returns when the script has printed "began". It can call await_outage.
 func (b *bench) startOutageJob(script string, providers ...cluster.Provider) *outageJob {
 	session := longSession()
-	session.TTL, session.UncertainAfter, session.Margin, session.Grace = 10*time.Second, 3*time.Second, time.Second, 10*time.Minute
+	session.TTL = 10 * time.Second
+	session.UncertainAfter = 3 * time.Second
+	session.Margin = time.Second
+	session.Grace = 10 * time.Minute
 	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers})}
 	script = `cd "$1"; export PATH="$2:$PATH" FORGEYARD_SOCKET="$3" S=acme/environment:prod
 		await_outage() { echo began; until [ -e outage ]; do sleep 0.1; done; }

@@ -162,7 +162,9 @@ func oneHolderAtATime(log []provider.Entry) error {
 		if e.Body != last[e.Scope] && seen[e.Body] {
 			return fmt.Errorf("write %d: lease %s wrote after lease %s had begun", i, e.Body, last[e.Scope])
 		}
-		owner[e.Token], last[e.Scope], seen[e.Body] = e.Body, e.Body, true
+		owner[e.Token] = e.Body
+		last[e.Scope] = e.Body
+		seen[e.Body] = true
 	}
 	return nil
 }

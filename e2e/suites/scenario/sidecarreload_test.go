@@ -61,7 +61,11 @@ func (n *reloadedNode) startJob(scope, variables string) idleJob {
 	output, err := job.StdoutPipe()
 	require.NoError(n.t, err)
 	require.NoError(n.t, job.Start())
-	n.t.Cleanup(func() { _, _, _ = input.Close(), job.Process.Kill(), job.Wait() })
+	n.t.Cleanup(func() {
+		_ = input.Close()
+		_ = job.Process.Kill()
+		_ = job.Wait()
+	})
 	line, err := bufio.NewReader(output).ReadString('\n')
 	require.NoError(n.t, err)
 	return idleJob{values: strings.Fields(line), end: func() error { input.Close(); return job.Wait() }}

@@ -112,7 +112,11 @@ func (x *hostileTextBench) diagnosesAndReopens() {
 func TestUsersTextStaysText(t *testing.T) {
 	t.Parallel()
 	t.Run("sites", textOfSites)
-	const prod, lost, board = "acme/environment:prod", "acme/environment:lost", "acme/device:board"
+	const (
+		prod  = "acme/environment:prod"
+		lost  = "acme/environment:lost"
+		board = "acme/device:board"
+	)
 	x := &hostileTextBench{queue: startBlocking(t)}
 	api := x.b.restAPI()
 

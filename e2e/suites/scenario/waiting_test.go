@@ -330,7 +330,9 @@ func TestAWaitOutlivesTheSidecar(t *testing.T) {
 // leases is no stale one, until its slot is given on.
 func TestFC105_UnitsOfAFleetAreGuardedInTheirSlots(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		t, fleet, prod := q.t, q.parseScope("acme/runner-fleet:big"), q.parseScope("acme/environment:prod")
+		t := q.t
+		fleet := q.parseScope("acme/runner-fleet:big")
+		prod := q.parseScope("acme/environment:prod")
 		older := q.acquire(0, prod, client.With(fleet, 2))
 		runners, err := older.Of(fleet)
 		require.NoError(t, err)

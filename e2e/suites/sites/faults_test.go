@@ -51,7 +51,9 @@ func (r *run) spoilLink(ctx context.Context, dice *rand.Rand) {
 	faults := linkFaults()
 	spoiled := func() int { return r.east.outerRelay.Spoiled() + r.west.outerRelay.Spoiled() }
 	for turn := dice.IntN(len(faults)); sleep(ctx, randomDuration(dice, 8*time.Second, 20*time.Second)); {
-		f, to, before := faults[turn%len(faults)], pickRandom(dice, r.sites()), spoiled()
+		f := faults[turn%len(faults)]
+		to := pickRandom(dice, r.sites())
+		before := spoiled()
 		f.begin(to.outerRelay)
 		if f.both {
 			f.begin(to.other.outerRelay)

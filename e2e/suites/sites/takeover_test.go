@@ -81,7 +81,11 @@ func TestS9_ARestoredStandby(t *testing.T) {
 
 func TestS10_ScopesNeverHeardOfAreClosed(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
-		const used, never, why = "acme/release-channel:stable", "acme/release-channel:never-used", "was taken over"
+		const (
+			used  = "acme/release-channel:stable"
+			never = "acme/release-channel:never-used"
+			why   = "was taken over"
+		)
 		w.east.namesStandby(acme)
 		w.east.requireGrant(used)
 		w.west.takesOver(acme, w.east.kill())

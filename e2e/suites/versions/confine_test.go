@@ -30,7 +30,9 @@ func testConfineReachesProviders(t *testing.T, from release) {
 		t.Cleanup(server.Close)
 		return server.Listener.Addr().String()
 	}
-	plans, console, unlisted := startServer(), startServer(), startServer()
+	plans := startServer()
+	console := startServer()
+	unlisted := startServer()
 	providers := []any{map[string]any{"name": "plans", "url": "http://" + plans}, map[string]any{"name": "console", "url": "tcp://" + console}}
 
 	for _, pair := range []struct{ command, sidecar version }{{old, current}, {current, old}} {

@@ -68,7 +68,10 @@ func (u user) startJob(node *cluster.Sidecar, scope, script string, flags ...str
 	out, theirs, err := os.Pipe()
 	require.NoError(u.t, err)
 	j.pipe = out
-	j.in, j.out, j.cmd.Stdout, j.cmd.Stderr = in, bufio.NewScanner(out), theirs, theirs
+	j.in = in
+	j.out = bufio.NewScanner(out)
+	j.cmd.Stdout = theirs
+	j.cmd.Stderr = theirs
 	require.NoError(u.t, j.cmd.Start())
 	u.t.Cleanup(func() {
 		_ = j.cmd.Process.Kill() // it may have ended

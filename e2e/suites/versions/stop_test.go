@@ -78,7 +78,11 @@ func openConnection(t *testing.T, v version, node *cluster.Sidecar, provider net
 	output, err := run.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, run.Start())
-	t.Cleanup(func() { _, _, _ = input.Close(), run.Process.Kill(), run.Wait() })
+	t.Cleanup(func() {
+		_ = input.Close()
+		_ = run.Process.Kill()
+		_ = run.Wait()
+	})
 	address, err := bufio.NewReader(output).ReadString('\n')
 	require.NoError(t, err)
 	caller, err := net.Dial("tcp", strings.TrimSpace(address))

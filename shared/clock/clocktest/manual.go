@@ -49,7 +49,9 @@ func (m *Manual) Mono() time.Duration {
 func (m *Manual) Advance(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wall, m.boot, m.mono = m.wall.Add(d), m.boot.Add(d), m.mono+d
+	m.wall = m.wall.Add(d)
+	m.boot = m.boot.Add(d)
+	m.mono += d
 	m.fireDueTimersLocked()
 }
 

@@ -39,7 +39,10 @@ func TestTimersFireWhenTheyComeDueAndNotBefore(t *testing.T) {
 func TestAStepOfTheWallMovesNothingElse(t *testing.T) {
 	t.Parallel()
 	m := manual()
-	wall, boot, mono, timer := m.Now(), m.Boot(), m.Mono(), m.NewTimer(time.Minute)
+	wall := m.Now()
+	boot := m.Boot()
+	mono := m.Mono()
+	timer := m.NewTimer(time.Minute)
 	m.StepWall(-time.Hour)
 	require.Equal(t, -time.Hour, m.Now().Sub(wall))
 	require.Equal(t, boot, m.Boot())

@@ -118,7 +118,9 @@ func testWaitingWriterCanCancel(t *testing.T, b *bench) {
 		t.Skip("the service lets one write in at a time, and whoever waits for that cannot give up")
 	}
 	k := slotKeys("big", 0)
-	entered, leave, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	entered := make(chan struct{})
+	leave := make(chan struct{})
+	done := make(chan error, 1)
 	go func() {
 		done <- b.Write(context.Background(), k, newMark(7, "A"), func() error { close(entered); <-leave; return nil })
 	}()

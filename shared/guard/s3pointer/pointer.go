@@ -90,7 +90,9 @@ func (p Pointer) Point(ctx context.Context, keys []guard.Key, m guard.Mark, targ
 				return err
 			}
 		}
-		next.Target, next.Writes, next.Tested = target, now.Writes+1, at.Host
+		next.Target = target
+		next.Writes = now.Writes + 1
+		next.Tested = at.Host
 		if written, err := p.writeIfMatch(ctx, next, etag); written || err != nil {
 			return err
 		}

@@ -30,7 +30,12 @@ func dialFake(ctx context.Context, to netip.Addr) (net.Conn, error) {
 
 func TestDialer_PassesAnAddressThatIsSilent(t *testing.T) {
 	t.Parallel()
-	const works, refuses, silent, silentIPv6 = "192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::3"
+	const (
+		works      = "192.0.2.1"
+		refuses    = "192.0.2.2"
+		silent     = "192.0.2.3"
+		silentIPv6 = "2001:db8::3"
+	)
 	for _, c := range []struct {
 		addresses []string
 		inTurn    bool
@@ -78,7 +83,9 @@ func TestDialer_ClosesAConnectionThatComesSecond(t *testing.T) {
 
 func TestOrder_GivesEachAddressItsTurn(t *testing.T) {
 	t.Parallel()
-	a, b, c := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("2001:db8::3")
+	a := netip.MustParseAddr("192.0.2.1")
+	b := netip.MustParseAddr("192.0.2.2")
+	c := netip.MustParseAddr("2001:db8::3")
 	var order Order
 	var tried []netip.Addr
 	for _, response := range [][]netip.Addr{{a, b, c}, {a, b, c}, {b, a, c}, {c, b, a}, {a, c, b}} {

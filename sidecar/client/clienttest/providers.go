@@ -21,7 +21,9 @@ type providers struct {
 func serveProviders(t *testing.T, handlers map[string]http.Handler) providers {
 	p := providers{listeners: map[string]*pipe.Listener{}}
 	for name, handler := range handlers {
-		address, l, server := name+".invalid:80", pipe.Listen(nil), &http.Server{Handler: handler}
+		address := name + ".invalid:80"
+		l := pipe.Listen(nil)
+		server := &http.Server{Handler: handler}
 		p.list = append(p.list, proxy.Provider{Name: name, URL: &url.URL{Scheme: "http", Host: address}})
 		p.listeners[address] = l
 		go server.Serve(l) // ends with Close

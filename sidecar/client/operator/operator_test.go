@@ -48,7 +48,9 @@ func writeFile(t *testing.T, path, text string) string {
 
 // A token file is broken on purpose, so that the error shows which one was read.
 func TestConnect_FindsPathsFromAnyDirectory(t *testing.T) {
-	home, beside, working := t.TempDir(), t.TempDir(), t.TempDir()
+	home := t.TempDir()
+	beside := t.TempDir()
+	working := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Chdir(working)
 	for _, path := range []string{home + "/both", beside + "/both", working + "/both", beside + "/only"} {

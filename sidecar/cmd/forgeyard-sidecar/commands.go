@@ -44,7 +44,9 @@ func runCLI(ctx context.Context, args, environ []string, out io.Writer) error {
 
 func newRootCommand(environ []string) *cobra.Command {
 	root := cmdline.NewParentCommand("forgeyard-sidecar", "The agent that holds the leases of a machine's jobs and fences their requests")
-	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(sidecar.Software)
+	root.SilenceUsage = true
+	root.SilenceErrors = true
+	root.Version = buildinfo.Software(sidecar.Software)
 	root.AddCommand(newRunCommand(environ), newDevCommand(environ), newCheckConfigCommand(environ), newStatusCommand(environ), newSuperviseHookCommand(environ))
 	root.AddCommand(newInitCommand(), cmdline.NewVersionCommand())
 	return root

@@ -98,7 +98,9 @@ func TestAnAdmittedPushThatStoodStillDoesNotLand(t *testing.T) {
 	t.Parallel()
 	r := guarded(t, `[ "$STOOD" = "" ] || { echo admitted > "$STOOD/entered"; read -r go < "$STOOD/leave"; }`)
 	r.git(t, r.clone(t, "first"), "push", fenced("5", "0"), "origin", "HEAD:main")
-	older, newer, stood := r.clone(t, "old"), r.clone(t, "new"), t.TempDir()
+	older := r.clone(t, "old")
+	newer := r.clone(t, "new")
+	stood := t.TempDir()
 	for _, name := range []string{"entered", "leave"} {
 		require.NoError(t, syscall.Mkfifo(filepath.Join(stood, name), 0o600))
 	}

@@ -135,7 +135,9 @@ func (c commandLine) result(t *testing.T, dir string, words []string) string {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", c.line, "sh"}, words...)...)
 	var errs strings.Builder
-	cmd.Dir, cmd.Stderr, cmd.WaitDelay = dir, &errs, patience
+	cmd.Dir = dir
+	cmd.Stderr = &errs
+	cmd.WaitDelay = patience
 	cmd.Env = []string{asProgram + "=1", "PATH=" + os.Getenv("PATH"), "TMPDIR=" + dir, "GOCOVERDIR=" + dir, quickExit}
 	out, err := cmd.Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); !exited {

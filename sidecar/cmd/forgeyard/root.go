@@ -46,7 +46,9 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root.Example = "  forgeyard dev\n" +
 		"  forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh\n" +
 		"  forgeyard explain acme/environment:prod"
-	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
+	root.SilenceUsage = true
+	root.SilenceErrors = true
+	root.Version = buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()
 	f.StringVarP(&a.Config, "config", "c", a.Env(places.ConfigVariable, ""),
 		"operator's file, as forgeyard-authority add-user writes it. Without the flag: FORGEYARD_CONFIG, then ~/"+places.UserConfig+", then "+places.SystemConfig+", then your dev authority, unless this machine has joined a team")

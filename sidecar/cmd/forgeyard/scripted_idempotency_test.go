@@ -19,11 +19,15 @@ func keyRecord(key, state string) *pb.IdempotencyRecord {
 
 func (scripted) ListIdempotency(_ context.Context, r *pb.ListIdempotencyRequest) (*pb.ListIdempotencyResponse, error) {
 	unknown := keyRecord("build-7", "unknown")
-	unknown.LateState, unknown.LateRef, unknown.LateAt = "succeeded", "web-42", at(9)
+	unknown.LateState = "succeeded"
+	unknown.LateRef = "web-42"
+	unknown.LateAt = at(9)
 	all := &pb.ListIdempotencyResponse{Records: []*pb.IdempotencyRecord{unknown}}
 	if r.GetState() == "" {
 		done := keyRecord("build-6", "succeeded")
-		done.Ref, done.EndedAt, done.KeepUntil = "web-41", at(2), at(59)
+		done.Ref = "web-41"
+		done.EndedAt = at(2)
+		done.KeepUntil = at(59)
 		all.Records = append(all.Records, done)
 	}
 	all.Total = int32(len(all.Records))
@@ -32,7 +36,12 @@ func (scripted) ListIdempotency(_ context.Context, r *pb.ListIdempotencyRequest)
 
 func (scripted) ResolveIdempotency(_ context.Context, r *pb.ResolveIdempotencyRequest) (*pb.ResolveIdempotencyResponse, error) {
 	done := keyRecord("build-7", r.GetState())
-	done.Attempt, done.Ref, done.Seen, done.Rerun, done.ResolvedBy, done.ResolvedAt = r.GetAttempt(), r.GetRef(), r.GetSeen(), r.GetRerun(), "person:ann", at(10)
+	done.Attempt = r.GetAttempt()
+	done.Ref = r.GetRef()
+	done.Seen = r.GetSeen()
+	done.Rerun = r.GetRerun()
+	done.ResolvedBy = "person:ann"
+	done.ResolvedAt = at(10)
 	return &pb.ResolveIdempotencyResponse{Record: done}, nil
 }
 

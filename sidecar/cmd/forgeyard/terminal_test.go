@@ -46,7 +46,9 @@ func startOnTerminal(t *testing.T, path string, args ...string) *onTerminal {
 	user, side := terminal(t)
 	o := &onTerminal{t: t, cmd: exec.Command(path, args...), keyboard: user, screen: bufio.NewScanner(user)}
 	o.cmd.Env = append(os.Environ(), asProgram+"=1")
-	o.cmd.Stdin, o.cmd.Stdout, o.cmd.Stderr = side, side, side
+	o.cmd.Stdin = side
+	o.cmd.Stdout = side
+	o.cmd.Stderr = side
 	o.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	require.NoError(t, o.cmd.Start())
 	require.NoError(t, side.Close())

@@ -62,7 +62,9 @@ func TestWatcher_ServesARepeatedSYNOnce(t *testing.T) {
 
 func TestWatcher_LeavesAConnectionToTheJobsOwnServer(t *testing.T) {
 	t.Parallel()
-	w, own, other := newTestWatcher(t), listFlows()[0], listFlows()[1]
+	w := newTestWatcher(t)
+	own := listFlows()[0]
+	other := listFlows()[1]
 	w.sendOnLoopback(event{kind: synSent, flow: own, sequence: 7})
 	w.sendOnLoopback(event{kind: synSent, flow: other, sequence: 9})
 	w.sendOnLoopback(event{kind: portClosed, flow: other, sequence: 9})

@@ -129,7 +129,9 @@ func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) 
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.HardwareAddr = gatewayInterface, mac
-	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = machine.Name, mac, netlink.NsFd(job)
+	pair.PeerName = machine.Name
+	pair.PeerHardwareAddr = mac
+	pair.PeerNamespace = netlink.NsFd(job)
 	pair.MTU = machine.MTU
 	if err := netlink.LinkAdd(pair); err != nil {
 		return fmt.Errorf("add a veth pair: %w", noteModule("veth", err))

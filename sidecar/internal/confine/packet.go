@@ -163,7 +163,9 @@ func buildUnreachable(sent flow, protocol byte, sequence uint32, why unreachable
 	message[0], message[1] = icmpUnreachable, why.ipv4
 	var pseudoHeader []byte
 	if p.to.Is6() {
-		p.protocol, message[0], message[1] = unix.IPPROTO_ICMPV6, icmpv6Unreachable, why.ipv6
+		p.protocol = unix.IPPROTO_ICMPV6
+		message[0] = icmpv6Unreachable
+		message[1] = why.ipv6
 		pseudoHeader = p.appendPseudoHeader(nil)
 	}
 	binary.BigEndian.PutUint16(message[2:], sumBytes(pseudoHeader, message))

@@ -14,7 +14,11 @@ import (
 func TestEachRefusalNamesItsCause(t *testing.T) {
 	t.Parallel()
 	type files = map[string]string
-	const appArmor, status, filtered = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns", "/proc/self/status", "Name:\tforgeyard\nSeccomp:\t2\n"
+	const (
+		appArmor = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns"
+		status   = "/proc/self/status"
+		filtered = "Name:\tforgeyard\nSeccomp:\t2\n"
+	)
 	for _, c := range []struct {
 		err   unix.Errno
 		root  bool

@@ -100,7 +100,9 @@ func (t *GuardedConn) awaitLease(lease gate.Permit) (isOpen bool) {
 func (t *GuardedConn) BeginWrite(socket syscall.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.socket, t.hasSent, t.isWriting = socket, true, true
+	t.socket = socket
+	t.hasSent = true
+	t.isWriting = true
 	if t.unwatch == nil && !t.isEnded {
 		t.armWatchdogLocked()
 	}

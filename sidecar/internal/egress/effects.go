@@ -287,7 +287,9 @@ func (l *RunningEffect) Done() { l.Permit.Done() }
 // withHoldAndID returns e as a new effect of a hold.
 func (x Effects) withHoldAndID(t ownership.Term, e effect.Effect) effect.Effect {
 	e.ID, e.StartedAt = clock.ULID(x.Clock), x.Clock.Now()
-	e.Lease, e.Scope, e.Epoch = t.Lease, t.Scope, t.Epoch
+	e.Lease = t.Lease
+	e.Scope = t.Scope
+	e.Epoch = t.Epoch
 	return e
 }
 

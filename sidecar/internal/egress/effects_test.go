@@ -61,7 +61,9 @@ func hold(t *testing.T) (*gate.Gate, ownership.Key) {
 	t.Helper()
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	now, g, key := clock.System().Boot(), gate.New(clock.System()), ownership.NewKey()
+	now := clock.System().Boot()
+	g := gate.New(clock.System())
+	key := ownership.NewKey()
 	g.Publish(node.Entry{Term: ownership.Term{
 		Key: key, Scope: sc, Lease: "L1", Epoch: 42, State: ownership.Owned, UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
 	}})

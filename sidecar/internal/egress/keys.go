@@ -69,7 +69,9 @@ func (k *Keys) Take(e *effect.Effect, r RetryPolicy, t ownership.Term) (free fun
 		}
 		switch {
 		case ruling.Next == effect.Repeat:
-			e.ID, e.StartedAt, e.Repeats = earlier.ID, earlier.StartedAt, earlier.Repeats+1
+			e.ID = earlier.ID
+			e.StartedAt = earlier.StartedAt
+			e.Repeats = earlier.Repeats + 1
 		case ruling.Next != effect.Stands: // the key is free again
 		case r.Replays && earlier.State == effect.Succeeded:
 			e.Key, e.Operation = "", e.Operation+" (repeat)"

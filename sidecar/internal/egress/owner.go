@@ -125,7 +125,12 @@ func formatProcNetAddress(a *net.TCPAddr) string {
 // findOwnerInTable reads a table of /proc/net up to the socket between two addresses, and returns its user.
 // One that its process has closed has no owner any more.
 func findOwnerInTable(table, local, remote string) (owner SocketOwner, ok bool, err error) {
-	const localField, remoteField, uidField, inodeField = 1, 2, 7, 9
+	const (
+		localField  = 1
+		remoteField = 2
+		uidField    = 7
+		inodeField  = 9
+	)
 	f, err := os.Open(table)
 	if err != nil {
 		return owner, false, err

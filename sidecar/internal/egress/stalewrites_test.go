@@ -92,7 +92,9 @@ func TestRefuse_LimitsTheLinesOfRequestsThatNoLeaseCounts(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		clk := clocktest.New(time.Now())
 		x := newEffects(&record{}).WithRead(c.isRead)
-		x.Stale, x.Log, x.Clock = stale.NewCounter(), zap.New(core), clk
+		x.Stale = stale.NewCounter()
+		x.Log = zap.New(core)
+		x.Clock = clk
 		registry := prometheus.NewRegistry()
 		x.Metrics = egress.NewMetrics(registry)
 		rejectRequests(x, c.gate, c.key, 200)

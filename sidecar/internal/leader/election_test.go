@@ -240,7 +240,9 @@ func TestOtherProvidersAreFencedByTheLease(t *testing.T) {
 
 // sendFromTest makes the test's process the caller.
 func (f *fixture) sendFromTest(r request) response {
-	r.URL, r.Roots, r.Fresh = "https://"+f.settings.Listen+r.URL, f.roots, true
+	r.URL = "https://" + f.settings.Listen + r.URL
+	r.Roots = f.roots
+	r.Fresh = true
 	return roundTrip(newTransport(r), r)
 }
 

@@ -177,7 +177,9 @@ func (s *Server) withCaller(ctx context.Context, conn net.Conn) context.Context 
 	}
 	found := &caller{}
 	if c, ok := conn.(interceptedConn); ok {
-		found.conn, found.intercepted, found.openedUnder = c.TCPConn, c.provider, c.openedUnder
+		found.conn = c.TCPConn
+		found.intercepted = c.provider
+		found.openedUnder = c.openedUnder
 	} else {
 		found.conn, found.openedUnder = conn.(*net.TCPConn), s.election.findLeader()
 	}

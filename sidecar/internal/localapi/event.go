@@ -68,7 +68,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		setQueuePosition(e, *t.Place)
 	}
 	if t.State.IsHeld() || t.State == ownership.Releasing {
-		e.UncertainIn, e.KillIn, e.DeadlineIn = remainingDuration(t.UncertainAt, now), remainingDuration(t.KillAt, now), remainingDuration(t.Deadline, now)
+		e.UncertainIn = remainingDuration(t.UncertainAt, now)
+		e.KillIn = remainingDuration(t.KillAt, now)
+		e.DeadlineIn = remainingDuration(t.Deadline, now)
 		e.KillAtBoottime, e.DeadlineAtBoottime = int64(t.KillAt), int64(t.Deadline)
 		e.Fence, e.Warning = string(t.Grant.Fence), t.Grant.Warning
 		for _, slot := range t.Grant.Slots.List() {
@@ -100,7 +102,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 }
 
 func setQueuePosition(e *pb.HoldEvent, p ownership.Place) {
-	e.Request, e.Position, e.Parked = p.Request, int32(p.Position), p.Parked
+	e.Request = p.Request
+	e.Position = int32(p.Position)
+	e.Parked = p.Parked
 	e.ParkedReason = string(p.ParkedFor)
 	if p.BlockID != "" {
 		e.BlockId = new(p.BlockID)

@@ -123,7 +123,9 @@ func (o Options) Enrol(ctx context.Context) (Identity, error) {
 		return Identity{}, err
 	}
 	defer os.RemoveAll(staging)
-	ca, token, data := filepath.Join(staging, CAFile), filepath.Join(staging, tokenFile), filepath.Join(staging, "data")
+	ca := filepath.Join(staging, CAFile)
+	token := filepath.Join(staging, tokenFile)
+	data := filepath.Join(staging, "data")
 	if err := errors.Join(os.WriteFile(ca, o.CA, 0o600), os.WriteFile(token, []byte(o.JoinToken), 0o600), os.Mkdir(data, 0o700)); err != nil {
 		return Identity{}, err
 	}

@@ -156,7 +156,9 @@ func (o Options) withValuesOf(config []byte) (_ Options, ok bool) {
 		return o, false
 	}
 	// An address that cannot be split renders as another one.
-	o.Node, o.Providers, o.Hosts = file.Node, file.Providers, nil
+	o.Node = file.Node
+	o.Providers = file.Providers
+	o.Hosts = nil
 	_, o.OperatorPort, _ = net.SplitHostPort(file.Authority.PeopleAddress)
 	for _, address := range file.Authority.Addresses {
 		host, port, _ := net.SplitHostPort(address)

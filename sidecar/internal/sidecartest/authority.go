@@ -52,7 +52,9 @@ func (c replicaClock) Now() time.Time { return c.node.Now() }
 // newAuthority returns an authority whose clock shows now, and whose expiry pause has passed.
 func newAuthority(t T, opts Options, nodeClock clock.Clock, now time.Time) *Authority {
 	timing := inmemory.DefaultTiming()
-	timing.MaxTTL, timing.LockDelay, timing.SweepGrace = opts.Budget.TTL, opts.Budget.LockDelay, 0
+	timing.MaxTTL = opts.Budget.TTL
+	timing.LockDelay = opts.Budget.LockDelay
+	timing.SweepGrace = 0
 	timing.Interval = 24 * time.Hour // a step of the clock must not look like a stalled replica
 	startPause := timing.MaxTTL + timing.LockDelay
 	manual := clocktest.New(now.Add(-startPause))

@@ -63,7 +63,9 @@ func (a *Authority) ExpireSession() {
 func (a *Authority) RevokeSession() {
 	a.update(func() {
 		a.closeConn()
-		ctx, admin, decision := context.Background(), inmemory.Admin("test"), inmemory.NodeDecision{Node: thisNode, Reason: "test"}
+		ctx := context.Background()
+		admin := inmemory.Admin("test")
+		decision := inmemory.NodeDecision{Node: thisNode, Reason: "test"}
 		_, err := a.replica.People.RevokeNode(ctx, admin, decision)
 		require.NoError(a.t, err)
 		require.NoError(a.t, a.replica.People.RestoreNode(ctx, admin, decision))

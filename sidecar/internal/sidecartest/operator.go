@@ -56,7 +56,9 @@ func (o Operator) ForceRelease(s scope.Scope, reason string) {
 // Reopen opens a blocked scope. It records outcome for every effect that has none.
 func (o Operator) Reopen(s scope.Scope, outcome effect.State) {
 	const seen = "checked by the test"
-	ctx, r, admin := context.Background(), o.Replica, inmemory.Admin(o.Name)
+	ctx := context.Background()
+	r := o.Replica
+	admin := inmemory.Admin(o.Name)
 	o.requireAccepted(r.People.Reconcile(ctx, admin, inmemory.PersonClaim{CommandID: r.NewID(), Scope: s.String(), Reason: seen}))
 	evidence, err := r.People.Evidence(ctx, admin, s.String())
 	require.NoError(o.T, err)

@@ -33,7 +33,9 @@ func (a *Authority) openSession(name string) session {
 }
 
 func (s session) send(cmd node.Command) lease.Answer {
-	cmd.ID, cmd.Session, cmd.Nonce = s.a.replica.NewID(), s.beat.Session, s.beat.Nonce
+	cmd.ID = s.a.replica.NewID()
+	cmd.Session = s.beat.Session
+	cmd.Nonce = s.beat.Nonce
 	s.a.time.Advance(time.Millisecond)
 	response, err := s.conn.Do(context.Background(), cmd)
 	Operator{T: s.a.t}.requireAccepted(response, false, err)
@@ -89,7 +91,9 @@ func (a *Authority) Block(s scope.Scope, effects ...effect.Effect) {
 		l := a.operator("test").ListLeases(s)[0]
 		beat := node.Beat{Beat: other.beat}
 		for _, e := range effects {
-			e.Scope, e.Lease, e.Epoch = s, l.ID, l.Epoch
+			e.Scope = s
+			e.Lease = l.ID
+			e.Epoch = l.Epoch
 			beat.Effects = append(beat.Effects, e)
 		}
 		response, err := other.conn.Heartbeat(context.Background(), beat)

@@ -20,7 +20,9 @@ const Stall = 7 * time.Second
 // Lasting is a budget that outlasts every test, so a lease that ends has not expired.
 func Lasting() lease.Budget {
 	b := lease.DefaultBudget()
-	b.TTL, b.UncertainAfter, b.LockDelay = 10*time.Minute, 5*time.Minute, 3*time.Minute
+	b.TTL = 10 * time.Minute
+	b.UncertainAfter = 5 * time.Minute
+	b.LockDelay = 3 * time.Minute
 	return b
 }
 

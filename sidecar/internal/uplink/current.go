@@ -118,7 +118,9 @@ func (u *Uplink) Address() string {
 func (u *Uplink) awaitConn(ctx context.Context, wait bool) (*conn, error) {
 	for {
 		u.mu.Lock()
-		c, changed, joining := u.current, u.changed, u.joining
+		c := u.current
+		changed := u.changed
+		joining := u.joining
 		u.mu.Unlock()
 		if c != nil && !c.isClosed() { // one that has ended is still there until Run has seen it
 			return c, nil

@@ -92,7 +92,9 @@ func TestAnExpiredCertificateIsTold(t *testing.T) {
 	require.NoError(t, err)
 	f := run(t, pki, newRegistrar(), deadAddress(t), r.addr)
 	f.credential.change(func(c *fixed) {
-		c.pair.Certificate, c.pair.PrivateKey, c.problem = chain, key, "the certificate of node node-a expired on some day"
+		c.pair.Certificate = chain
+		c.pair.PrivateKey = key
+		c.problem = "the certificate of node node-a expired on some day"
 	})
 	for range 4 { // both addresses, twice
 		f.pass()

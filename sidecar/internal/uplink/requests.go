@@ -68,7 +68,9 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 	if a.GetRenewCertificate() {
 		u.cfg.Credential.RenewSoon()
 	}
-	c.session, c.nonce, c.abilities = a.GetSession(), r.Nonce, a.GetAbilities()
+	c.session = a.GetSession()
+	c.nonce = r.Nonce
+	c.abilities = a.GetAbilities()
 	c.needed = c.needed.Beyond(c.abilities)
 	u.markJoining()
 	u.recordGeneration(a.GetVersion())

@@ -25,10 +25,14 @@ func (r *replica) answerRegistration(t *testing.T, a *pb.Registered) *stream {
 func TestAnotherSiteIsLeftForTheNextAddress(t *testing.T) {
 	t.Parallel()
 	pki := tunneltest.NewPKI(t)
-	west, old, east := serveReplica(t, pki), serveReplica(t, pki), serveReplica(t, pki)
+	west := serveReplica(t, pki)
+	old := serveReplica(t, pki)
+	east := serveReplica(t, pki)
 	found := make(chan string, 16)
 	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) {
-		c.Addresses, c.Site, c.WrongSite = []string{west.addr, old.addr, east.addr}, "east", func(site string) { found <- site }
+		c.Addresses = []string{west.addr, old.addr, east.addr}
+		c.Site = "east"
+		c.WrongSite = func(site string) { found <- site }
 	})
 	f.passAll()
 

@@ -87,7 +87,9 @@ func TestARuleThatFixesNoOwnerKeepsItsNamesAndHidesNoOtherRule(t *testing.T) {
 	t.Parallel()
 	key := jointest.NewKey(t, "one")
 	open, closed := podRule(key.WriteSet()), podRule(key.WriteSet())
-	open.Issuer, open.Claims, open.Nodes = github, map[string]string{"repository": "acme*"}, []string{"deploy-*", "build-*"}
+	open.Issuer = github
+	open.Claims = map[string]string{"repository": "acme*"}
+	open.Nodes = []string{"deploy-*", "build-*"}
 	closed.Issuer, closed.Claims = github, map[string]string{"repository": "acme/*"}
 	rules, _ := newRules(t, open, closed)
 	got, err := rules.Verify(t.Context(), key.Sign(podClaims(map[string]any{"iss": github, "repository": "acme/shop"})), "deploy-1")

@@ -130,7 +130,9 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	}
 	s := decide.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
 	if r.Waited > 0 {
-		s.Former, s.MissedTurn, s.MaxPriority = r.FormerRequest, r.MissedTurn, c.findMaxPriority(w)
+		s.Former = r.FormerRequest
+		s.MissedTurn = r.MissedTurn
+		s.MaxPriority = c.findMaxPriority(w)
 	}
 	if s.GivesUp, err = parseGiveUps(r.GivesUp); err != nil {
 		return errorPlan(err)
@@ -191,7 +193,10 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		w.Asks = []waitqueue.Ask{{Scope: wanted.Asks[0].Scope}}
 		return w, 0, err
 	}
-	w.Mode, w.Priority, w.Supersedable, w.Replaceable = found.Mode, found.Priority, found.Supersedable, found.Replaceable
+	w.Mode = found.Mode
+	w.Priority = found.Priority
+	w.Supersedable = found.Supersedable
+	w.Replaceable = found.Replaceable
 	for _, d := range found.Scopes {
 		wantedScope := byScope[d.Scope]
 		w.Asks = append(w.Asks, waitqueue.Ask{

@@ -167,7 +167,9 @@ func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Invent
 		row := &rows[i]
 		facts := c.collectDeviceFacts(f, records, row.Device)
 		state, reason := facts.deriveState()
-		row.State, row.Reason, row.Leases = state, view.Text(reason), facts.leases
+		row.State = state
+		row.Reason = view.Text(reason)
+		row.Leases = facts.leases
 		row.isOutOfService = facts.isOutOfService(state)
 		row.hasFault = facts.deriveFault().Cause != ""
 	}

@@ -45,7 +45,9 @@ func (c *Coordinator) Keys(ctx context.Context, p access.Person, q KeyQuery) (no
 	if f.Open() {
 		return c.listOpenKeys(ctx, f, q, current)
 	}
-	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.storeLimit()
+	f.AsOf = pg.asOf
+	f.After = pg.after
+	f.Limit = pg.storeLimit()
 	rows, err := c.cfg.Store.Keys(ctx, f)
 	if err != nil {
 		return none, err

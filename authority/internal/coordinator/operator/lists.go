@@ -145,7 +145,9 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 	f, err := q.toStoreFilter(p)
 	pg, errPage := c.parsePageRequest(page.Named("leases", q), q.Page)
 	pg.asOf = time.Time{} // a lease keeps its place when it ends
-	f.State, f.After, f.Limit = lease.State(q.State), pg.after, pg.storeLimit()
+	f.State = lease.State(q.State)
+	f.After = pg.after
+	f.Limit = pg.storeLimit()
 	if err := cmp.Or(err, input.CheckFilter("state", f.State, []lease.State{lease.Granted, lease.Live, lease.Draining, lease.Ended}), errPage); err != nil {
 		return none, err
 	}
@@ -311,7 +313,9 @@ func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuer
 	if err := cmp.Or(err, errPage); err != nil {
 		return none, err
 	}
-	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.storeLimit()
+	f.AsOf = pg.asOf
+	f.After = pg.after
+	f.Limit = pg.storeLimit()
 	rows, err := c.cfg.Store.Waiters(ctx, f)
 	if err != nil {
 		return none, err

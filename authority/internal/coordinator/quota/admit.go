@@ -88,7 +88,9 @@ func (l *Limiter) Admit(r Request) Ticket {
 		l.buckets.takeToken(s.bucket, s.rule, now)
 	}
 	if rules.counted {
-		t.waiter, t.pending, t.waits = r.Waiter, &e, r.Waits && !t.OnlyWaiting
+		t.waiter = r.Waiter
+		t.pending = &e
+		t.waits = r.Waits && !t.OnlyWaiting
 		l.pending.addEntry(e, t.waits, 1)
 	}
 	return t

@@ -35,7 +35,9 @@ func (l *Limiter) offerExcess(t *Ticket, r Request, e entry, subjects []subject,
 		}
 	}
 	l.undecided[x.operation] += len(e.tenants)
-	t.Depth, t.waiter, t.beyond = depth, r.Waiter, &x
+	t.Depth = depth
+	t.waiter = r.Waiter
+	t.beyond = &x
 }
 
 // depthNeeded returns how often a count needs its quota again, beyond the first time.

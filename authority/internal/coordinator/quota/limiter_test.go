@@ -126,7 +126,10 @@ func TestARecountKeepsWhatChangedWhileItRead(t *testing.T) {
 	t.Parallel()
 	b := setup(t, tenants(quota.Rule{Match: "acme", MaxLeases: new(10)}))
 	use := func(r quota.Request) store.Use { return store.Use{ID: r.Waiter.Asks[0].Lease, Tenant: "acme"} }
-	ends, endedElsewhere, seen, unseen := request("n", "acme"), request("n", "acme"), request("n", "acme"), request("n", "acme")
+	ends := request("n", "acme")
+	endedElsewhere := request("n", "acme")
+	seen := request("n", "acme")
+	unseen := request("n", "acme")
 	b.acquire(ends, lease.Acquired)
 	b.acquire(endedElsewhere, lease.Acquired)
 	b.read = func() ([]store.Use, error) {

@@ -114,7 +114,9 @@ func (b *Board) Events() []Case {
 	}
 	for i := range out {
 		slices.SortFunc(out[i].Scopes, (*Scope).Compare)
-		out[i].State, out[i].Waiting, out[i].Nodes = out[i].Scopes[0].State, WaitingFor(out[i].Scopes), b.listUnreportedNodes(out[i].Scopes)
+		out[i].State = out[i].Scopes[0].State
+		out[i].Waiting = WaitingFor(out[i].Scopes)
+		out[i].Nodes = b.listUnreportedNodes(out[i].Scopes)
 	}
 	slices.SortStableFunc(out, func(x, y Case) int { return x.Scopes[0].Compare(y.Scopes[0]) })
 	return out

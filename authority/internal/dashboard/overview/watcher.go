@@ -162,12 +162,16 @@ func (w *Watcher) runRead(r *storeRead) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if r.err == nil {
-		w.good, r.pause, result = r, max(minReadPause, pauseFactor*took), "ok"
+		w.good = r
+		r.pause = max(minReadPause, pauseFactor*took)
+		result = "ok"
 	} else if w.last == w.good {
 		w.log.Warn("the dashboard cannot read the store", zap.Error(r.err))
 	}
 	w.took.WithLabelValues(result).Observe(took.Seconds())
-	w.last, w.running, w.next = r, w.next, nil
+	w.last = r
+	w.running = w.next
+	w.next = nil
 	close(r.done)
 	if w.running != nil {
 		go w.runRead(w.running)

@@ -201,7 +201,9 @@ func TestCookieWithoutProviderGivesNoName(t *testing.T) {
 	require.False(t, isAcceptedBy(b))
 	require.False(t, isAcceptedBy(setup(t)), "a replica without a provider")
 	hash := access.Hash(token)
-	old.Token, old.Name, old.Groups = hash[:], "", nil
+	old.Token = hash[:]
+	old.Name = ""
+	old.Groups = nil
 	require.True(t, isAcceptedBy(b))
 }
 

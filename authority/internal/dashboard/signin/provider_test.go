@@ -98,7 +98,9 @@ func (s scenario) serveUserInfo(w http.ResponseWriter, r *http.Request) {
 
 func (b bench) signIn(t *testing.T, s scenario) outcome {
 	provider, cfg := s.startProvider(t), s.cfg
-	cfg.Issuer, cfg.Client, cfg.ClientID = provider.URL, provider.Client(), "forgeyard"
+	cfg.Issuer = provider.URL
+	cfg.Client = provider.Client()
+	cfg.ClientID = "forgeyard"
 	cfg.NameClaim, cfg.GroupsClaim = cmp.Or(cfg.NameClaim, "email"), cmp.Or(cfg.GroupsClaim, "groups")
 	core, log := observer.New(zap.InfoLevel)
 	flow, begun := signin.NewOIDC(cfg, b.Sessions, zap.New(core)), httptest.NewRecorder()

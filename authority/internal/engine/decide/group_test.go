@@ -358,7 +358,9 @@ func TestI8_NothingIsHandedToAWaiterForMore(t *testing.T) {
 func TestASetIsReplacedInOneStepOrStaysAsItIs(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	x, y, z := w.addScope("x", 1), w.addScope("y", 1), w.addScope("z", 1)
+	x := w.addScope("x", 1)
+	y := w.addScope("y", 1)
+	z := w.addScope("z", 1)
 	w.openSessions("a", "b")
 	_, held := w.submitWaiting("a", nil, x)
 	w.claimLease(*held.Lease)

@@ -48,7 +48,11 @@ func TestTheNextJobOfAPipelineGoesBeforeAllWhoWait(t *testing.T) {
 		w.policies[prod] = p
 
 		w.releaseWithKeep(plan, time.Hour)
-		_, apply := w.submitWaiting("b", func(v *waitqueue.Waiter) { v.Lineage, v.IfKept, v.Mode = "p77", true, mode }, prod)
+		_, apply := w.submitWaiting("b", func(v *waitqueue.Waiter) {
+			v.Lineage = "p77"
+			v.IfKept = true
+			v.Mode = mode
+		}, prod)
 		require.Equal(t, lease.Acquired, apply.Code, "%s: %s", mode, apply.Detail)
 		require.Len(t, w.waitersOf(prod), p.QueueLimit, "it has replaced nobody")
 
@@ -81,7 +85,12 @@ func TestAJobThatDemandsAKeepWaitsForItsPipelineInEveryMode(t *testing.T) {
 		running := *w.claimLease(*a.Lease).Lease
 		other, _ := w.submitWaiting("c", func(v *waitqueue.Waiter) { v.Supersedable = true }, prod)
 
-		next, a := w.submitWaiting("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir, v.IfKept, v.Mode = "p77", true, true, mode }, prod)
+		next, a := w.submitWaiting("b", func(v *waitqueue.Waiter) {
+			v.Lineage = "p77"
+			v.Heir = true
+			v.IfKept = true
+			v.Mode = mode
+		}, prod)
 		require.Equal(t, lease.Queued, a.Code, "%s: %s", mode, a.Detail)
 		require.Empty(t, w.leasesOf(prod)[0].SupersededBy)
 
@@ -96,7 +105,11 @@ func TestAJobThatWaitsForItsPipelineIsRefusedWhenNothingIsKept(t *testing.T) {
 	w.openSessions("a", "b")
 	prod := w.addScope("prod", 1)
 	plan := w.runFirstJob("p77", prod)
-	successor, a := w.submitWaiting("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir, v.IfKept = "p77", true, true }, prod)
+	successor, a := w.submitWaiting("b", func(v *waitqueue.Waiter) {
+		v.Lineage = "p77"
+		v.Heir = true
+		v.IfKept = true
+	}, prod)
 	require.Equal(t, lease.Queued, a.Code)
 
 	w.releaseLease(plan)

@@ -47,7 +47,9 @@ func TestI9_ARequestThatIsSentAgainKeepsItsPositionAndGainsNone(t *testing.T) {
 			c.change(w, &former)
 		}
 		w.waiters["former"], job.ID = former, "again"
-		c.again.Waiter, c.again.Nonce, c.again.Wait = job, "nonce-b", time.Hour
+		c.again.Waiter = job
+		c.again.Nonce = "nonce-b"
+		c.again.Wait = time.Hour
 
 		require.Equal(t, lease.Queued, w.runActions(decide.Submit(c.again))[0].Code, name)
 		require.Equal(t, c.position, 1+slices.IndexFunc(w.waitersOf(prod), func(v waitqueue.Waiter) bool { return v.ID == "again" }), name)

@@ -245,7 +245,9 @@ func TestAParkedWaiterHoldsUpNobodyAndComesBack(t *testing.T) {
 	require.Regexp(t, "^blocked: .*lease L1 ended: expired", w.waiters[set].Parked, "older sidecars read the reason before the colon")
 	require.Equal(t, waitqueue.Granted, w.waiters[behind].State)
 	closed = w.scopeRecord(y)
-	closed.State, closed.Reason, closed.DueAt = lease.Open, "", w.now // as Rouse marks it
+	closed.State = lease.Open
+	closed.Reason = ""
+	closed.DueAt = w.now // as Rouse marks it
 	w.records[y.ID()] = closed
 	w.runActions(decide.Serve([]scope.Scope{y}))
 	w.runFollowUps()
@@ -296,7 +298,9 @@ func TestPriorityGoesFirstWithinItsBound(t *testing.T) {
 func TestWhoIsParkedIsOutOfTheWayInAllOfItsQueues(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	y, closes, q := w.addScope("y", 1), w.addScope("closes", 1), w.addScope("q", 1)
+	y := w.addScope("y", 1)
+	closes := w.addScope("closes", 1)
+	q := w.addScope("q", 1)
 	p := w.policies[closes]
 	p.OnUncleanEnd = lease.ReconcileAfter
 	w.policies[closes] = p
@@ -394,7 +398,10 @@ func TestFC90_ARequestThatIsSentTwiceIsGrantedOnce(t *testing.T) {
 	require.Equal(t, lease.Queued, queued.Code)
 	again := decide.Submit(decide.Submission{Waiter: w.waiters[id], Nonce: "nonce-a", Wait: time.Hour})
 	held, newcomer := w.leasesOf(wanted)[0], w.waiters[id]
-	newcomer.ID, newcomer.Session, newcomer.Node, newcomer.Asks = "R-new", "b", "node-b", []waitqueue.Ask{{Scope: wanted, Units: 1, Lease: "L-new"}}
+	newcomer.ID = "R-new"
+	newcomer.Session = "b"
+	newcomer.Node = "node-b"
+	newcomer.Asks = []waitqueue.Ask{{Scope: wanted, Units: 1, Lease: "L-new"}}
 	answers := w.runActions(
 		decide.Release(wanted, lease.ReleaseRequest{Ref: refOf(held), Why: lease.Released}),
 		decide.Submit(decide.Submission{Waiter: newcomer, Nonce: "nonce-b", Wait: time.Hour}), again, // it serves the queue first

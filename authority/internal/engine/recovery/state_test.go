@@ -13,8 +13,10 @@ import (
 func TestState_FollowsItsTable(t *testing.T) {
 	t.Parallel()
 	const (
-		starting, applying, serving = recovery.Starting, recovery.Applying, recovery.Serving
-		recovering, declaring       = recovery.Recovering, recovery.DeclaringLoss
+		starting              = recovery.Starting
+		applying              = recovery.Applying
+		serving               = recovery.Serving
+		recovering, declaring = recovery.Recovering, recovery.DeclaringLoss
 	)
 	events := []recovery.Event{recovery.NewGeneration, recovery.Applied, recovery.Admitted, recovery.FailedOver, recovery.GaveUp, recovery.DeclarationFailed}
 	for from, want := range map[recovery.State][]recovery.State{
@@ -31,7 +33,11 @@ func TestState_FollowsItsTable(t *testing.T) {
 	}
 }
 
-const ownID, otherID, knownGeneration = "own", "other", 7
+const (
+	ownID           = "own"
+	otherID         = "other"
+	knownGeneration = 7
+)
 
 func ownConfig() recovery.Config {
 	return recovery.Config{Replica: ownID, Live: 10 * time.Second, Pause: time.Minute}

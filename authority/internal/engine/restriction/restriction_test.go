@@ -188,7 +188,11 @@ func TestFact_NeedsANewIDIfItsRowCannotTakeIt(t *testing.T) {
 
 func TestMergeNode_OrdersDecisions(t *testing.T) {
 	t.Parallel()
-	const admitted, revoked, removed = store.NodeAdmitted, store.NodeRevoked, store.NodeRemoved
+	const (
+		admitted = store.NodeAdmitted
+		revoked  = store.NodeRevoked
+		removed  = store.NodeRemoved
+	)
 	acme := []string{"acme"}
 	row := func(s store.NodeState, at time.Time, tenants []string) []store.Node {
 		return []store.Node{{Name: "a", Tenants: tenants, State: s, ChangedAt: at}}
@@ -226,7 +230,11 @@ func TestMergeNode_OrdersDecisions(t *testing.T) {
 
 func TestMergeNode_KeepsARemovalBesideALaterDecision(t *testing.T) {
 	t.Parallel()
-	const admitted, revoked, removed = store.NodeAdmitted, store.NodeRevoked, store.NodeRemoved
+	const (
+		admitted = store.NodeAdmitted
+		revoked  = store.NodeRevoked
+		removed  = store.NodeRemoved
+	)
 	removedAt := atMinute(2).Add(time.Second / 2)
 	for name, c := range map[string]struct {
 		known restriction.Node

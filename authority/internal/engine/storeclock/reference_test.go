@@ -40,7 +40,9 @@ func TestReference_DoubtsAClockThatAnotherContradicts(t *testing.T) {
 			var reference storeclock.Reference
 			var got doubt
 			for _, r := range c.readings {
-				store, own, at := wall.Add(r.boot+r.storeError), wall.Add(r.boot+r.ownError), boottime.Instant(r.boot)
+				store := wall.Add(r.boot + r.storeError)
+				own := wall.Add(r.boot + r.ownError)
+				at := boottime.Instant(r.boot)
 				reference = reference.Observe(store, own, at)
 				got = reference.Doubt(store, own, at)
 			}

@@ -42,7 +42,9 @@ func TestOffers_AgreeWithAScan(t *testing.T) {
 		}
 		devices, _ := inventory.Parse(entries)
 		inv := inventory.New(devices)
-		queue, list, free := inv.QueueOf(devices[0]), inventory.NewFreeList(inv), slices.Clone(devices)
+		queue := inv.QueueOf(devices[0])
+		list := inventory.NewFreeList(inv)
+		free := slices.Clone(devices)
 		for _, d := range devices {
 			list.Record(inventory.Observation{Device: d, Free: true})
 		}

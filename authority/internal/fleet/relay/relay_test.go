@@ -105,7 +105,9 @@ func inspect(r *Relay, timeout time.Duration, nodes ...connections.Node) (Result
 func TestInspect_ReachesTheNodesOfEveryReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, effects := &database{}, newEffects(t, 1000)
-		a, b, c := db.addReplica("a"), db.addReplica("b"), db.addReplica("c")
+		a := db.addReplica("a")
+		b := db.addReplica("b")
+		c := db.addReplica("c")
 		near := connect(a, "near", sidecar{})
 		far := connect(b, "far", sidecar{effects: effects})
 		moving := connect(b, "moving", sidecar{})

@@ -89,7 +89,11 @@ func (r replica) verify(kept chain.Head) audit.Verification {
 func TestReplicasMakeOneChain(t *testing.T) {
 	t.Parallel()
 	url := migrated(t)
-	const replicas, writers, transactions = 3, 2, 15
+	const (
+		replicas     = 3
+		writers      = 2
+		transactions = 15
+	)
 	var all []replica
 	for i := range replicas {
 		all = append(all, onPostgres(t, url, fmt.Sprint(i)))

@@ -115,7 +115,9 @@ func checkQueueGrowth(f *facts) verdict {
 		v.summary = fmt.Sprintf("Checked the length of %s. Their growth is known %s after the start of this replica.", formatCount(len(f.queues), "queue"), formatDuration(f.limits.QueueWindow))
 	}
 	for s, queue := range f.queues {
-		now, half, before := len(queue), f.queuesHalfway[s], f.queuesBefore[s]
+		now := len(queue)
+		half := f.queuesHalfway[s]
+		before := f.queuesBefore[s]
 		if now < minQueueGrowth {
 			continue
 		}

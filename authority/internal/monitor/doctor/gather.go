@@ -44,7 +44,11 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	others := d.readReplicas(ctx, f, &this)
 	if f.storeErr != nil {
 		f.Now = d.core.Clock.Now().UTC()
-		f.recordsErr, f.databaseErr, f.probeErr, f.auditErr, f.echoErr = errNoStore, errNoStore, errNoStore, errNoStore, errNoStore
+		f.recordsErr = errNoStore
+		f.databaseErr = errNoStore
+		f.probeErr = errNoStore
+		f.auditErr = errNoStore
+		f.echoErr = errNoStore
 		f.peers, f.sites.err = []peer{this}, errNoStore
 		return f
 	}
@@ -155,7 +159,9 @@ func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer 
 	if f.storeErr != nil {
 		return nil
 	}
-	f.Now, f.schema, this.Schema = all.Now, all.Schema, all.KnownSchema
+	f.Now = all.Now
+	f.schema = all.Schema
+	this.Schema = all.KnownSchema
 	// The store read its clock between the two readings, so a slow response is no difference.
 	this.ClockAhead = max(asked.Sub(all.Now), 0) + min(answered.Sub(all.Now), 0)
 	live := d.cfg.Timing.Live()
@@ -229,7 +235,9 @@ func (d *Doctor) readSites(ctx context.Context, f *siteFacts) {
 		return err
 	})
 	if f.err == nil {
-		f.sharedFor, f.generationTies, f.restoreMarkerErr = d.carried.trackPartnerAges(d.core.Clock.Boot(), f.State), cache.Ties(), cache.MarkerErr()
+		f.sharedFor = d.carried.trackPartnerAges(d.core.Clock.Boot(), f.State)
+		f.generationTies = cache.Ties()
+		f.restoreMarkerErr = cache.MarkerErr()
 	}
 }
 

@@ -55,7 +55,9 @@ func (g gauges) updateFromFacts(f *facts) {
 	if f.recordsErr != nil {
 		return
 	}
-	waiting, leases, oldest := map[scope.Kind]int{}, map[scope.Kind]int{}, map[scope.Kind]time.Duration{}
+	waiting := map[scope.Kind]int{}
+	leases := map[scope.Kind]int{}
+	oldest := map[scope.Kind]time.Duration{}
 	for _, w := range f.Waiters {
 		kind := w.Asks[0].Scope.Kind()
 		waiting[kind]++

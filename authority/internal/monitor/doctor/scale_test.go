@@ -43,7 +43,9 @@ func (b *bench) fill(nodes int) {
 		for j := range 5 {
 			l := b.held
 			l.Scope, _ = scope.Parse(fmt.Sprintf("acme/environment:s-%d-%d", i, j))
-			l.ID, l.Session, l.Node = fmt.Sprint("L", i, "-", j), n.Session, n.Node
+			l.ID = fmt.Sprint("L", i, "-", j)
+			l.Session = n.Session
+			l.Node = n.Node
 			batch.Scopes, ch.Leases = append(batch.Scopes, l.Scope), append(ch.Leases, l)
 			ch.Scopes = append(ch.Scopes, lease.Record{Scope: l.Scope, Epoch: l.Epoch, State: lease.Open})
 			if (i+j)%2 == 0 {

@@ -92,7 +92,9 @@ func newBench(t *testing.T, db replicatest.Database) *bench {
 // startOn ignores the checks of the machine that runs the test, and of its shared Postgres.
 func startOn(t *testing.T, db replicatest.Database, s fullstore.Store, c replicatest.Config) *bench {
 	b := &bench{t: t, db: db, store: s, clock: &shiftedClock{Clock: clock.System()}, engine: &shiftedClock{Clock: clock.System()}}
-	c.Store, c.Clock, c.Rules = s, b.engine, rules(3)
+	c.Store = s
+	c.Clock = b.engine
+	c.Rules = rules(3)
 	b.Replica = replicatest.Start(t, c)
 	timing := b.Timing
 	timing.Sweep = 6 * time.Second // nothing sweeps, and a replica counts as live for a minute

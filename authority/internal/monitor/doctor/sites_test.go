@@ -47,7 +47,10 @@ func asItIs(*domain.Row, time.Time) {}
 
 func handedOver(ago time.Duration, fetched bool) func(*domain.Row, time.Time) {
 	return func(r *domain.Row, now time.Time) {
-		r.Site, r.Standby, r.Exit, r.Unfetched = "west", "east", domain.ExitDone, !fetched
+		r.Site = "west"
+		r.Standby = "east"
+		r.Exit = domain.ExitDone
+		r.Unfetched = !fetched
 		r.Last = domain.Move{Action: domain.HandedOver, At: now.Add(-ago)}
 	}
 }

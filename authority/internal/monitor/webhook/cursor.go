@@ -32,7 +32,10 @@ type Status struct {
 }
 
 func (s *Status) clearFailures() {
-	s.Failures, s.Rejections, s.Error, s.NotBefore = 0, 0, "", time.Time{}
+	s.Failures = 0
+	s.Rejections = 0
+	s.Error = ""
+	s.NotBefore = time.Time{}
 }
 
 // cursor is a stored cursor with its state decoded.

@@ -82,7 +82,9 @@ func (s *Sender) attemptDelivery(ctx context.Context, to Endpoint, r round) {
 // scheduleRetry records a failure, and returns the time until the next attempt.
 func (c *cursor) scheduleRetry(failure *deliveryError) time.Duration {
 	delay := max(min(time.Second<<min(c.Failures, 10), maxBackoff), min(failure.retryAfter, maxRetryAfter))
-	c.Failures, c.Error, c.NotBefore = c.Failures+1, failure.reason, c.Now.Add(delay)
+	c.Failures++
+	c.Error = failure.reason
+	c.NotBefore = c.Now.Add(delay)
 	if failure.rejected {
 		c.Rejections++
 	}

@@ -102,7 +102,9 @@ func (s *Sender) collectEvents(ctx context.Context, to Endpoint, r *round, lines
 			return err
 		case ev == nil || line.Seq == c.SentAhead:
 		case len(r.events) == 0 && c.Now.Sub(line.At) > maxEventAge:
-			r.expired, c.DroppedAt, c.DropReason = append(r.expired, ev), c.Now, expiredReason
+			r.expired = append(r.expired, ev)
+			c.DroppedAt = c.Now
+			c.DropReason = expiredReason
 		case len(r.events) > 0 && ev.kind != r.events[0].kind:
 			return nil
 		default:

@@ -74,7 +74,9 @@ func (f *fleet) closeScopeByDataLoss() {
 	require.NoError(f.t, err)
 	require.NoError(f.t, f.store.Transact(f.t.Context(), store.Batch{Scopes: []scope.Scope{prod}}, func(l store.Loaded) (store.Changes, error) {
 		rec := l.Scopes[prod.ID()]
-		rec.State, rec.Forgotten, rec.ForgottenAt = lease.Blocked, true, l.Now.Add(-time.Second)
+		rec.State = lease.Blocked
+		rec.Forgotten = true
+		rec.ForgottenAt = l.Now.Add(-time.Second)
 		return store.Changes{Scopes: []lease.Record{rec}}, nil
 	}))
 }

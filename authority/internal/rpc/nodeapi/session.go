@@ -147,7 +147,9 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		RenewCertificate: s.service.Coordinator.Outdated(s.caller()), Abilities: ability.List(), Site: s.service.Site,
 	}
 	if (a.Code == lease.Registered || a.Code == lease.Resumed) && a.Session != nil {
-		s.session, s.nonce, answer.Session = a.Session.ID, r.GetNonce(), a.Session.ID
+		s.session = a.Session.ID
+		s.nonce = r.GetNonce()
+		answer.Session = a.Session.ID
 		s.joinGeneration = a.Version.Generation
 		remote := s.peer.Remote
 		if takesNews {

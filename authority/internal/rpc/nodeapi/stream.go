@@ -349,7 +349,9 @@ func spanFactsOf(f *pb.UpFrame, down *pb.DownFrame) tracing.Facts {
 	if key := f.GetIdempotency(); key != nil {
 		return wire.KeyFacts(key.GetName().GetOperation(), down.GetIdempotency())
 	}
-	c, a, beat := f.GetCommand(), down.GetAnswer(), down.GetHeartbeat()
+	c := f.GetCommand()
+	a := down.GetAnswer()
+	beat := down.GetHeartbeat()
 	ref := cmp.Or(c.GetRelease().GetLease(), c.GetCleaned().GetRelease().GetLease(), f.GetConfirm().GetLease())
 	facts := tracing.Facts{
 		Result: cmp.Or(a.GetCode(), beat.GetCode()), Reason: cmp.Or(a.GetReason(), beat.GetReason()),

@@ -114,7 +114,9 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		Scope: x.Scope.String(), State: x.State, Epoch: uint64(x.Epoch), Reason: x.Reason,
 		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
-	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
+	out.Queued = int32(x.Queued)
+	out.Queue = s.toWaitingList(x.Queue)
+	out.PendingForceReleases = toPendingForces(x.Forces)
 	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
 	out.PolicyValues = rpc.ToPolicyValues(x.PolicyValues)
 	out.Finished = wire.ToReportedEffects(x.Finished)

@@ -177,7 +177,9 @@ func TestOnlyALetterOfTheSignerOpens(t *testing.T) {
 
 func TestTheMostDomainsFitIntoAQuestion(t *testing.T) {
 	t.Parallel()
-	east, name, words := link(t, 1, 2, 3, 4), strings.Repeat("s", 63), strings.Repeat("w", 1024)
+	east := link(t, 1, 2, 3, 4)
+	name := strings.Repeat("s", 63)
+	words := strings.Repeat("w", 1024)
 	q := newMessage(east)
 	for i := range domain.MaxDomains {
 		pattern := domain.Pattern(fmt.Sprintf("%s/environment:%0200d", name, i))

@@ -17,7 +17,9 @@ func ScanChange(r Row) (c store.ChangedRecord, err error) {
 	}
 	if row.name != "" {
 		rec, err := scopeTable.fromRow(&row)
-		c.Scope, c.Ordinal, c.OrdinalState = rec.Scope, rec.Ordinal, rec.OrdinalState()
+		c.Scope = rec.Scope
+		c.Ordinal = rec.Ordinal
+		c.OrdinalState = rec.OrdinalState()
 		return c, err
 	}
 	if body != "" {

@@ -13,7 +13,11 @@ func callGitHub(ctx context.Context, call string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	const owner, repo, sha = "acme", "shop", "aa218f56b14c9653891f9e74264a383fa43fefbd"
+	const (
+		owner = "acme"
+		repo  = "shop"
+		sha   = "aa218f56b14c9653891f9e74264a383fa43fefbd"
+	)
 	switch call {
 	case "get-ref":
 		ref, _, err := client.Git.GetRef(ctx, owner, repo, "heads/main")

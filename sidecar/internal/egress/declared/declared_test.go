@@ -282,7 +282,11 @@ func (b *bench) giveGrace(command string) {
 
 func (b *bench) suspend() {
 	now := clock.System().Boot()
-	b.publish(func(x *ownership.Term) { x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now })
+	b.publish(func(x *ownership.Term) {
+		x.State = ownership.Uncertain
+		x.UncertainAt = now
+		x.Deadline = now
+	})
 	b.gate.Suspend(b.hold.Term.Key)
 }
 

@@ -62,7 +62,9 @@ func chooseAmong(matches []match, holds []ownership.Term, host string, port int)
 	if refused := m.check(holds); refused != nil {
 		return reading{dest: w, refused: refused}
 	}
-	w.hold, w.provider, w.peers = *m.hold, m.provider, m.listPeers(matches)
+	w.hold = *m.hold
+	w.provider = m.provider
+	w.peers = m.listPeers(matches)
 	return reading{dest: w}
 }
 

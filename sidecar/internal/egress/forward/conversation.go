@@ -135,7 +135,9 @@ func (c *conversation) noteReceived(data []byte, hasCallerClosed bool, now boott
 	}
 	c.sentBytes, c.plainBytes = 0, 0
 	c.silences = 0
-	c.lastSentAt, c.hasRequest, c.hasWaited = 0, false, false
+	c.lastSentAt = 0
+	c.hasRequest = false
+	c.hasWaited = false
 }
 
 func (c *conversation) noteCallerClosed(now boottime.Instant) {

@@ -32,7 +32,9 @@ func records(sizes ...int) string {
 func TestConversation_HasGivenUp(t *testing.T) {
 	t.Parallel()
 	request := sent(strings.Repeat("x", 200))
-	hello, welcome, alert := sent(records(500)), received(records(900)), records(tlsHiddenAlertBytes)
+	hello := sent(records(500))
+	welcome := received(records(900))
+	alert := records(tlsHiddenAlertBytes)
 	for name, c := range map[string]struct {
 		steps                    []any
 		closed, reset, stillOpen bool
@@ -69,7 +71,9 @@ func playUntilCallerCloses(t *testing.T, steps []any) conversation {
 
 func TestConversation_TakesALateAlertOfTLSForNoResponse(t *testing.T) {
 	t.Parallel()
-	hello, welcome, request := sent(records(500)), received(records(900)), sent(records(300))
+	hello := sent(records(500))
+	welcome := received(records(900))
+	request := sent(records(300))
 	alert := received(records(tlsHiddenAlertBytes))
 	for name, c := range map[string]struct {
 		steps     []any

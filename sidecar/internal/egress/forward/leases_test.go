@@ -22,7 +22,9 @@ func (b *bench) addLease(name string) *bench {
 	other := *b
 	sc, err := scope.Parse(name)
 	require.NoError(b.t, err)
-	other.hold.Term.Key, other.hold.Term.Scope, other.hold.Term.Lease = ownership.NewKey(), sc, "L2"
+	other.hold.Term.Key = ownership.NewKey()
+	other.hold.Term.Scope = sc
+	other.hold.Term.Lease = "L2"
 	b.hold.Job = &node.JobLeases{Held: []ownership.Key{b.hold.Term.Key, other.hold.Term.Key}}
 	other.hold.Job = b.hold.Job
 	b.gate.Publish(b.hold, other.hold)

@@ -46,7 +46,11 @@ func (o outage) holdBack(job *net.TCPConn, text string) {
 // suspend is what the keeper does at the hard deadline.
 func (o outage) suspend() {
 	now := clock.System().Boot()
-	o.publish(func(x *ownership.Term) { x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now })
+	o.publish(func(x *ownership.Term) {
+		x.State = ownership.Uncertain
+		x.UncertainAt = now
+		x.Deadline = now
+	})
 	o.gate.Suspend(o.hold.Term.Key)
 }
 

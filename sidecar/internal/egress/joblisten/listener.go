@@ -129,7 +129,9 @@ func (l *listener) Close() error {
 	for _, c := range l.accepted {
 		egress.ResetConn(c)
 	}
-	l.sockets, l.accepted, l.isClosed = nil, nil, true
+	l.sockets = nil
+	l.accepted = nil
+	l.isClosed = true
 	l.changed.Broadcast()
 	return l.own.Close()
 }

@@ -78,7 +78,11 @@ func TestI4_APauseAfterTheConfirmationIsNoticedAtTheWrite(t *testing.T) {
 	up := startRecorder(t, nil)
 	var b *bench
 	b = setup(t, up.addr, options{confirm: func(context.Context, ownership.Term, effect.Effect) error {
-		b.publishHold(func(t *ownership.Term) { t.Confirm, t.State, t.Reason = true, ownership.Lost, ownership.Expired })
+		b.publishHold(func(t *ownership.Term) {
+			t.Confirm = true
+			t.State = ownership.Lost
+			t.Reason = ownership.Expired
+		})
 		return nil
 	}})
 	b.publishHold(requireConfirmation)

@@ -136,7 +136,9 @@ func setupCountedAPIServer(t *testing.T) (*bench, *connCounter) {
 	t.Cleanup(up.Close)
 	conns := &connCounter{}
 	o := optionsFromProfile(t, "kubernetes")
-	o.roots, o.form, o.dial = x509.NewCertPool(), errorform.Kubernetes, conns.dialAndCount
+	o.roots = x509.NewCertPool()
+	o.form = errorform.Kubernetes
+	o.dial = conns.dialAndCount
 	o.roots.AddCert(up.Certificate())
 	return setup(t, up.Listener.Addr().String(), o), conns
 }

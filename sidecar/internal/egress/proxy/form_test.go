@@ -15,7 +15,11 @@ func TestAPreconditionCanBeAFieldOfAForm(t *testing.T) {
 	b := setup(t, up.addr, options{routes: []route.Route{{
 		Name: "merge", Path: "/merge", Kind: route.Mutation, Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfForm, Name: "sha"}}},
 	}}})
-	const encoded, parts, end = "application/x-www-form-urlencoded; charset=utf-8", "multipart/form-data; boundary=b", "--b--\r\n"
+	const (
+		encoded = "application/x-www-form-urlencoded; charset=utf-8"
+		parts   = "multipart/form-data; boundary=b"
+		end     = "--b--\r\n"
+	)
 	part := func(name string) string {
 		return "--b\r\nContent-Disposition: form-data; name=" + name + "\r\n\r\n6dcb09b\r\n"
 	}

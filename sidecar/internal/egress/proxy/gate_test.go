@@ -85,7 +85,11 @@ func TestFC60_AStaleHolderIsRefusedWithTheSuccessor(t *testing.T) {
 		code   string
 		status int
 	}{
-		{func(x *ownership.Term) { x.State, x.Reason, x.Successor = ownership.Lost, ownership.Superseded, next }, "superseded", 412},
+		{func(x *ownership.Term) {
+			x.State = ownership.Lost
+			x.Reason = ownership.Superseded
+			x.Successor = next
+		}, "superseded", 412},
 		{func(x *ownership.Term) { x.State, x.Reason = ownership.Lost, ownership.Revoked }, "lost", 412},
 		{func(x *ownership.Term) { x.Deadline = clock.System().Boot() }, "lost", 412},
 		{func(x *ownership.Term) { x.UncertainAt = clock.System().Boot() }, "uncertain", 423},

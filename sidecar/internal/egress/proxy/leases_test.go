@@ -21,7 +21,9 @@ func (b *bench) addLease() node.Entry {
 	other := b.hold
 	sc, err := scope.Parse("acme/environment:other")
 	require.NoError(b.t, err)
-	other.Term.Key, other.Term.Scope, other.Term.Lease = ownership.NewKey(), sc, "L2"
+	other.Term.Key = ownership.NewKey()
+	other.Term.Scope = sc
+	other.Term.Lease = "L2"
 	b.hold.Job = &node.JobLeases{Held: []ownership.Key{b.hold.Term.Key, other.Term.Key}}
 	b.gate.Publish(b.hold, other)
 	return other

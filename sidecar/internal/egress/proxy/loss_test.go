@@ -26,7 +26,9 @@ import (
 func TestFC65_AtTheLossEveryConnectionOfTheHoldIsClosed(t *testing.T) {
 	t.Parallel()
 	const upload = 32 << 20
-	began, ended, cut := make(chan string, 3), make(chan string, 3), make(chan struct{})
+	began := make(chan string, 3)
+	ended := make(chan string, 3)
+	cut := make(chan struct{})
 	up := startTCPProvider(t, func(_ int64, c *net.TCPConn) {
 		in := bufio.NewReader(c)
 		r, err := http.ReadRequest(in)

@@ -78,7 +78,9 @@ func setupAPIServer(t *testing.T, protocol string, limits proxy.SilenceLimits) (
 	up.StartTLS()
 	t.Cleanup(func() { up.Config.Close() })
 	o := optionsFromProfile(t, "kubernetes")
-	o.roots, o.form, o.silence = x509.NewCertPool(), errorform.Kubernetes, limits
+	o.roots = x509.NewCertPool()
+	o.form = errorform.Kubernetes
+	o.silence = limits
 	o.roots.AddCert(up.Certificate())
 	return setup(t, server.Addr().String(), o), server
 }

@@ -54,11 +54,13 @@ func (s probeCase) checkProbeResult(t *testing.T, profile string) {
 func TestFC62_AProbeTellsTheObjectFromItsName(t *testing.T) {
 	t.Parallel()
 	const (
-		pod, jobs, named = "/api/v1/namespaces/shop/pods/web-0", "/apis/batch/v1/namespaces/shop/jobs", `{"metadata":{"name":"a"}}`
-		same, anew       = `{"metadata":{"uid":"u-1"}}`, `{"metadata":{"uid":"u-2"}}`
-		ending           = `{"metadata":{"uid":"u-1","deletionTimestamp":"2026-01-01T00:00:00Z"}}`
-		byUID            = `{"preconditions":{"uid":"u-1"}}`
-		tags, manifest   = "/-/package/@acme%2fshop/dist-tags", "/v2/shop/manifests/1"
+		pod            = "/api/v1/namespaces/shop/pods/web-0"
+		jobs           = "/apis/batch/v1/namespaces/shop/jobs"
+		named          = `{"metadata":{"name":"a"}}`
+		same, anew     = `{"metadata":{"uid":"u-1"}}`, `{"metadata":{"uid":"u-2"}}`
+		ending         = `{"metadata":{"uid":"u-1","deletionTimestamp":"2026-01-01T00:00:00Z"}}`
+		byUID          = `{"preconditions":{"uid":"u-1"}}`
+		tags, manifest = "/-/package/@acme%2fshop/dist-tags", "/v2/shop/manifests/1"
 	)
 	for profile, sights := range map[string][]probeCase{
 		"kubernetes": {

@@ -45,7 +45,9 @@ func TestTheProxyIsTransparent(t *testing.T) {
 			}
 		}
 		table += fmt.Sprintf(format, group.name, tried, equal, listed)
-		allTried, allEqual, allListed = allTried+tried, allEqual+equal, allListed+listed
+		allTried += tried
+		allEqual += equal
+		allListed += listed
 	}
 	t.Log("\n" + table + fmt.Sprintf(format, "all", allTried, allEqual, allListed))
 	require.ElementsMatch(t, readListedDifferences(t), explained, "the rows of "+differencesPage)

@@ -38,7 +38,11 @@ func (b *bench) giveGrace(policy lease.OnUncleanEnd) {
 // suspendHold does what the keeper does at the hard deadline.
 func (b *bench) suspendHold() {
 	now := clock.System().Boot()
-	b.publishHold(func(x *ownership.Term) { x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now })
+	b.publishHold(func(x *ownership.Term) {
+		x.State = ownership.Uncertain
+		x.UncertainAt = now
+		x.Deadline = now
+	})
 	b.gate.Suspend(b.hold.Term.Key)
 }
 

@@ -84,7 +84,9 @@ func (c Condition) accepts(value string) bool {
 // matchesConditions reports whether a request fulfils all conditions of a route whose path it matches.
 func (r *compiledRoute) matchesConditions(req Request, path decodedPath) bool {
 	for _, c := range r.When {
-		value, there, err := "", true, error(nil)
+		value := ""
+		there := true
+		err := error(nil)
 		if c.Segment == "" {
 			value, there, err = req.valueAt(c.At)
 		} else {

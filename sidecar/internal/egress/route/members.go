@@ -71,7 +71,9 @@ func (n *jsonStack) trackToken(token json.Token) (name string, isValue bool) {
 			l.named = true
 			return "", false
 		}
-		name, isValue, l.named = l.name, true, false
+		name = l.name
+		isValue = true
+		l.named = false
 	}
 	if d, ok := token.(json.Delim); ok {
 		*n = append(*n, level{object: d == '{'})

@@ -72,7 +72,9 @@ func (p Process) addToBuildkiteRedactor(key string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), redactorTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, agent, "redactor", "add")
-	cmd.Env, cmd.Stdin, cmd.WaitDelay = p.Environ, strings.NewReader(key), time.Second
+	cmd.Env = p.Environ
+	cmd.Stdin = strings.NewReader(key)
+	cmd.WaitDelay = time.Second
 	apparmor.CallUnconfined(func() { err = cmd.Run() })
 	return err
 }

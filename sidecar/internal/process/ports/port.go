@@ -35,7 +35,15 @@ func (d deviceNumber) leadsToOneDevice() bool {
 	case terminalMajor:
 		return d.minor != 0
 	case miscMajor:
-		const hwrng, tun, fuse, kvm, loopControl, vhostNet, vhostVsock = 183, 200, 229, 232, 237, 238, 241
+		const (
+			hwrng       = 183
+			tun         = 200
+			fuse        = 229
+			kvm         = 232
+			loopControl = 237
+			vhostNet    = 238
+			vhostVsock  = 241
+		)
 		return !slices.Contains([]uint32{hwrng, tun, fuse, kvm, loopControl, vhostNet, vhostVsock}, d.minor)
 	}
 	return true

@@ -48,7 +48,9 @@ func hidesDevicesOrHomes(mounts string) bool {
 		if len(fields) < 6 {
 			continue
 		}
-		root, mountPoint, options := fields[3], fields[4], strings.Split(fields[5], ",")
+		root := fields[3]
+		mountPoint := fields[4]
+		options := strings.Split(fields[5], ",")
 		if mountPoint == "/dev" && slices.Contains(options, "ro") {
 			return true
 		}

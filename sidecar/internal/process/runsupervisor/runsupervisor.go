@@ -52,7 +52,9 @@ func runInner(args []string, spec supervise.Spec) (code int, err error) {
 	if err != nil || keepErr != nil {
 		return ExitNotStarted, fmt.Errorf("%w: pid %q and descriptor %q must be numbers", ErrUsage, args[0], args[1])
 	}
-	spec.Args, spec.Files, spec.Keep = args[2:], StandardFiles(), uintptr(keep)
+	spec.Args = args[2:]
+	spec.Files = StandardFiles()
+	spec.Keep = uintptr(keep)
 	code, err = supervise.Inner(outer, spec)
 	switch {
 	case errors.Is(err, supervise.ErrOrphaned):

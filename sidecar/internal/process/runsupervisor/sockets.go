@@ -59,7 +59,9 @@ func RunConfined(args, env []string) (code int, err error) {
 		}
 		unix.CloseOnExec(fds[i])
 	}
-	forJob, forGateway, gateway := fds[0], fds[1], fds[2]
+	forJob := fds[0]
+	forGateway := fds[1]
+	gateway := fds[2]
 	runtime.LockOSThread() // so the main thread, whose namespace /proc shows, stays in that of the job
 	entered := make(chan error)
 	go func() {

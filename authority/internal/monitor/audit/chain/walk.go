@@ -90,7 +90,9 @@ func (w *Walk) Check(l store.AuditLink, lines Lines) {
 	head, entries, genuine := w.hasher.verifyAndDecodeLink(l)
 	if !genuine {
 		w.Report(LinkChanged, w.firstUncheckedLine(), "link %d was changed, or made with another receipt key; its lines from %d on cannot be checked", l.Number, w.firstUncheckedLine())
-		w.Link, w.Hash, w.Forged = l.Number, nil, true
+		w.Link = l.Number
+		w.Hash = nil
+		w.Forged = true
 		return
 	}
 	after := w.Through
@@ -104,7 +106,10 @@ func (w *Walk) Check(l store.AuditLink, lines Lines) {
 	if line := w.advanceToLine(after, l.Through, lines); line != nil { // a link without lines
 		w.reportInserted(*line)
 	}
-	w.Link, w.Through, w.Hash, w.Forged = l.Number, l.Through, l.Hash, false
+	w.Link = l.Number
+	w.Through = l.Through
+	w.Hash = l.Hash
+	w.Forged = false
 }
 
 func (w *Walk) firstUncheckedLine() int64 { return max(w.Through, 0) + 1 }

@@ -45,7 +45,11 @@ func noteTexts(r plan.Result) (texts []string) {
 // Each template converts without a note if its % is removed. Each addition then gives its note.
 func TestWhatALineDoesNotCoverIsNoted(t *testing.T) {
 	t.Parallel()
-	const unwrapped, unknown, syntax = "runs without the scope: ", "settings that are not converted: ", "several commands or shell syntax"
+	const (
+		unwrapped = "runs without the scope: "
+		unknown   = "settings that are not converted: "
+		syntax    = "several commands or shell syntax"
+	)
 	for _, c := range []struct {
 		system    plan.System
 		template  string

@@ -54,7 +54,9 @@ func newReconcileCommand(a *cli.App) *cobra.Command {
 			"concurrency.admin. The claim ends after --for.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.CommandId, r.Scope, r.KeepFor = ulid.Make().String(), args[0], durationpb.New(keep)
+			r.CommandId = ulid.Make().String()
+			r.Scope = args[0]
+			r.KeepFor = durationpb.New(keep)
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				got, err := c.ReconcileScope(cmd.Context(), r)
 				if err != nil {

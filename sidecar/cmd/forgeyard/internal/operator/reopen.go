@@ -184,7 +184,10 @@ func (r *reopenRun) checkArguments(args []string) (err error) {
 
 // findScopes turns the arguments into scopes with their epochs.
 func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) error {
-	r.listed, r.checked, r.chosen = nil, nil, nil // after a redirect, drop what the first site has listed
+	// After a redirect, drop what the first site has listed.
+	r.listed = nil
+	r.checked = nil
+	r.chosen = nil
 	for _, arg := range args {
 		list, err := cli.ReadPages(ctx, cli.Pages{}, &pb.ListBlockedRequest{Scope: arg}, c.ListBlocked)
 		if err != nil {

@@ -190,7 +190,9 @@ func newRenewReservationCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cmdline.Usagef("--until %w", err)
 			}
-			r.CommandId, r.Reservation, r.ExpiresAt = ulid.Make().String(), args[0], timestamppb.New(end)
+			r.CommandId = ulid.Make().String()
+			r.Reservation = args[0]
+			r.ExpiresAt = timestamppb.New(end)
 			return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
 				longer, err := c.RenewReservation(cmd.Context(), r)
 				return longer, longer.GetReservation(), err

@@ -19,7 +19,9 @@ import (
 // retryWhileAway lets each attempt fail after 30 s, until the outage is over. Then it gets the result.
 func retryWhileAway(t *testing.T, socket string, outage time.Duration, result error) (attempts int, err error) {
 	manual := clocktest.New(time.Unix(0, 0))
-	done, failed, said := make(chan error), make(chan struct{}), make(chan struct{})
+	done := make(chan error)
+	failed := make(chan struct{})
+	said := make(chan struct{})
 	go func() {
 		done <- RetryThroughOutage(t.Context(), manual, func(string, ...any) { close(said) }, socket, func(context.Context) error {
 			attempts++

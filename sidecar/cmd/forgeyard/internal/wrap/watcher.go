@@ -131,8 +131,12 @@ func (w *Watcher) UpdateHold(e client.Event) {
 	}
 	last := w.Timeline.Hold
 	if e.Deadline == 0 {
-		e.UncertainAt, e.KillAt, e.Deadline = last.UncertainAt, last.KillAt, last.Deadline
-		e.EndsAt, e.EndsWhy, e.GraceUntil = last.EndsAt, last.EndsWhy, last.GraceUntil
+		e.UncertainAt = last.UncertainAt
+		e.KillAt = last.KillAt
+		e.Deadline = last.Deadline
+		e.EndsAt = last.EndsAt
+		e.EndsWhy = last.EndsWhy
+		e.GraceUntil = last.GraceUntil
 	}
 	w.Timeline.Hold = e
 }
@@ -178,7 +182,9 @@ func (w *Watcher) terminateIfEndedEarly(why ownership.Reason, successor *lease.S
 	if !early || !w.Hold.Awaited || t.endBy != 0 || t.mustKillNow() || t.pause.isActive() || t.exited != 0 || !now.Before(t.Hold.Deadline) {
 		return
 	}
-	t.endBy, t.terminating, w.Termed = min(now.Add(t.killGrace()), t.Hold.Deadline), true, true
+	t.endBy = min(now.Add(t.killGrace()), t.Hold.Deadline)
+	t.terminating = true
+	w.Termed = true
 	w.say("the authority has ended the lease of %s: TERM to the command, KILL in %s", w.Hold.Scopes, t.endBy.Sub(now).Round(time.Millisecond))
 }
 
@@ -395,7 +401,9 @@ func (w *Watcher) holdLossError() error {
 	switch {
 	case errors.As(cause, &lost):
 	case last.State == ownership.Lost: // the cause is the newer run, or comes a moment later
-		lost.Reason, lost.Detail, lost.Successor = string(last.Reason), last.Detail, last.Successor
+		lost.Reason = string(last.Reason)
+		lost.Detail = last.Detail
+		lost.Successor = last.Successor
 		if w.yields {
 			lost.Reason = string(ownership.Superseded)
 		}

@@ -79,7 +79,9 @@ func (c *pipelineConfig) interruptibleSetting(job string) *yamltree.Node {
 
 // findProtectors returns, for each of jobs, an uninterruptible job that can start before it has ended.
 func (c *pipelineConfig) findProtectors(uninterruptible []string, jobs map[string]*yamltree.Node) map[string]string {
-	positions, open, out := c.stagePositions(), map[string]int{}, map[string]string{}
+	positions := c.stagePositions()
+	open := map[string]int{}
+	out := map[string]string{}
 	stage := func(job string) int { return positions[cmp.Or(c.resolveValue(job, "stage").Text(), "test")] }
 	for name := range jobs {
 		open[name] = stage(name)

@@ -39,7 +39,9 @@ func parseCallAt(tokens []token, i int) (call, bool) {
 		return c, false
 	}
 	if len(rest) > 0 && rest[0].opensWith('{') {
-		c.body, c.hasBody, rest = rest[0].inner, true, rest[1:]
+		c.body = rest[0].inner
+		c.hasBody = true
+		rest = rest[1:]
 	}
 	c.length = len(tokens) - i - len(rest)
 	return c, true

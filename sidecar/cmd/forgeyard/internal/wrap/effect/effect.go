@@ -98,7 +98,9 @@ func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) 
 	if !slices.Contains(effect.Declarable(), effect.Safety(f.safety)) {
 		return nil, fmt.Errorf("--retry-safety %q: must be one of %v", f.safety, effect.Declarable())
 	}
-	f.what.Safety, f.what.Content, f.what.Supervised = effect.Safety(f.safety), encodeArgsForComparison(args), true
+	f.what.Safety = effect.Safety(f.safety)
+	f.what.Content = encodeArgsForComparison(args)
+	f.what.Supervised = true
 	key, acquired, err := findHoldInEnv(a, f.scope)
 	return &effectRun{app: a, flags: f, key: key, scope: acquired, args: args, clock: clock.System()}, err
 }

@@ -291,7 +291,9 @@ type extension map[string][]*pb.HoldEvent
 // planExtension finds the earlier holds on the scopes of the request. If there are any, the request takes
 // the lineage of the job, so that one `forgeyard release` ends all of them.
 func (r *scopeRun) planExtension(holds []*pb.HoldEvent) extension {
-	outer, leases, earlier := r.app.Env(wrap.LineageVariable, ""), r.inheritedLeases(), extension{}
+	outer := r.app.Env(wrap.LineageVariable, "")
+	leases := r.inheritedLeases()
+	earlier := extension{}
 	if r.flags.lineage != "" && r.flags.lineage != outer {
 		return nil
 	}

@@ -136,7 +136,9 @@ func (c *checker) isWorthChecking(parkedFor lease.Reason) bool {
 // sendRequest asks for the lease of a check in the background, after a delay.
 func (c *checker) sendRequest(ctx context.Context, delay time.Duration) {
 	ctx, c.cancel = context.WithCancel(ctx)
-	c.events, c.result, c.askAgain = make(chan client.Event, 1), make(chan checkGrant, 1), false
+	c.events = make(chan client.Event, 1)
+	c.result = make(chan checkGrant, 1)
+	c.askAgain = false
 	sendAt := c.job.clock.Boot().Add(delay)
 	request := checkRequest{job: c.job, asked: c.request.withRemainingWait(c.began, sendAt), sidecar: c.at.Client, events: c.events}
 	go func(result chan<- checkGrant) {

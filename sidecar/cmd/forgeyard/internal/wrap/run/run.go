@@ -482,7 +482,9 @@ func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
 }
 
 func addScopeVariables(own map[string]string, prefix string, p client.Part) {
-	own[prefix+"SCOPE"], own[prefix+"LEASE"], own[prefix+"EPOCH"] = p.Scope().String(), p.Lease(), p.Token().String()
+	own[prefix+"SCOPE"] = p.Scope().String()
+	own[prefix+"LEASE"] = p.Lease()
+	own[prefix+"EPOCH"] = p.Token().String()
 	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
 	var slots []string
 	for _, slot := range p.Slots() {

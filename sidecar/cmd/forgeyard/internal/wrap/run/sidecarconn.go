@@ -47,7 +47,9 @@ func (r *scopeRun) newSidecarConn() (*sidecarConn, error) {
 // acquireAtOwningSite retries at the sidecar of the site that owns the scopes. It replaces at then,
 // and the command finds that sidecar in its environment.
 func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, signals <-chan os.Signal) (hold *client.Hold, err error) {
-	first, began, retries := r.request, r.clock.Boot(), false
+	first := r.request
+	began := r.clock.Boot()
+	retries := false
 	follower := wrap.SiteFollower{Route: r.app.SidecarRoute(first.routeScopes()...), Say: r.app.Say, Clock: r.clock, Wait: first.wait, FindSocket: r.app.FindSocketAgain}
 	if r.flags.skip.ifBusy {
 		follower.Say = func(string, ...any) {}
@@ -64,7 +66,9 @@ func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, sig
 			}
 			at.Close()
 			at.dialer.closeSharedFD()
-			*at, r.request, r.status.Request = *next, first.withRemainingWait(began, r.clock.Boot()), ""
+			*at = *next
+			r.request = first.withRemainingWait(began, r.clock.Boot())
+			r.status.Request = ""
 		}
 		retries = true
 		hold, err = r.acquireOrCheck(ctx, at, signals)

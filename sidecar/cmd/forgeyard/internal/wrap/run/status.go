@@ -81,7 +81,9 @@ func (r *scopeRun) reportRunning(g *supervise.Group) {
 // finishWithStatus writes the status file and makes the exit code. Our own codes come
 // with a line on standard error.
 func (r *scopeRun) finishWithStatus(code int, reason, detail string) error {
-	r.status.ExitCode, r.status.Reason, r.status.Detail = &code, reason, detail
+	r.status.ExitCode = &code
+	r.status.Reason = reason
+	r.status.Detail = detail
 	r.writeStatusOrWarn()
 	if code == 0 {
 		return nil
