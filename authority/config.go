@@ -165,11 +165,14 @@ func (c Config) readRoles(p *conffile.Problems) roles {
 	more, err := readRolesFile(c.RolesFile)
 	p.Add(source, err)
 	more.validate(p, source+": ")
-	all = roles{Nodes: slices.Concat(all.Nodes, more.Nodes), People: access.Directory{
-		Tokens: slices.Concat(all.People.Tokens, more.People.Tokens),
-		Users:  slices.Concat(all.People.Users, more.People.Users),
-		Groups: slices.Concat(all.People.Groups, more.People.Groups),
-	}}
+	all = roles{
+		Nodes: slices.Concat(all.Nodes, more.Nodes),
+		People: access.Directory{
+			Tokens: slices.Concat(all.People.Tokens, more.People.Tokens),
+			Users:  slices.Concat(all.People.Users, more.People.Users),
+			Groups: slices.Concat(all.People.Groups, more.People.Groups),
+		},
+	}
 	if p.Err() == nil {
 		for _, twice := range all.People.Problems() { // each file is valid by itself, so a token is in both
 			p.Add(source, errors.New(twice.Text))

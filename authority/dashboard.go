@@ -79,9 +79,14 @@ func parseHTTPSOrigin(text string) (*url.URL, bool) {
 func (c OIDCConfig) loadSigninConfig(address string) (signin.OIDCConfig, error) {
 	transport := lookup.NewTransport(nil)
 	out := signin.OIDCConfig{
-		Issuer: c.Issuer, ClientID: c.ClientID, Callback: address + dashboard.CallbackPath, Scopes: c.Scopes,
-		NameClaim: cmp.Or(c.NameClaim, "email"), GroupsClaim: cmp.Or(c.GroupsClaim, "groups"), TrustEmail: c.TrustEmail,
-		Client: &http.Client{Transport: lookup.TimedTransport{Transport: transport, Timeout: providerTimeout}},
+		Issuer:      c.Issuer,
+		ClientID:    c.ClientID,
+		Callback:    address + dashboard.CallbackPath,
+		Scopes:      c.Scopes,
+		NameClaim:   cmp.Or(c.NameClaim, "email"),
+		GroupsClaim: cmp.Or(c.GroupsClaim, "groups"),
+		TrustEmail:  c.TrustEmail,
+		Client:      &http.Client{Transport: lookup.TimedTransport{Transport: transport, Timeout: providerTimeout}},
 	}
 	if len(out.Scopes) == 0 {
 		out.Scopes = []string{"email", "profile"}
@@ -110,8 +115,15 @@ func (a *Authority) newDashboard(core *coordinator.Core, operatorCoordinator *op
 		return nil, nil
 	}
 	cfg := dashboard.Config{
-		Operator: operatorCoordinator, Users: a.users, Overview: overview.New(core, operatorCoordinator), Doctor: checks, Sites: site.service, EmbedIn: c.EmbedIn,
-		Clock: a.clock, Log: a.log.Named("dashboard"), Metrics: a.registry,
+		Operator: operatorCoordinator,
+		Users:    a.users,
+		Overview: overview.New(core, operatorCoordinator),
+		Doctor:   checks,
+		Sites:    site.service,
+		EmbedIn:  c.EmbedIn,
+		Clock:    a.clock,
+		Log:      a.log.Named("dashboard"),
+		Metrics:  a.registry,
 	}
 	cfg.URL, _ = parseHTTPSOrigin(c.URL)
 	key := core.Config().Sealer.Key

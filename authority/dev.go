@@ -154,7 +154,10 @@ func (d *Dev) configureStore(cfg *Config) error {
 		}
 	}
 	cfg.Store = StoreConfig{
-		Kind: StoreSQLite, Path: d.pathInDir("store", "authority.db"), MemoryPath: d.pathInDir("memory", "outside.db"), MaxConns: cfg.Store.MaxConns,
+		Kind:       StoreSQLite,
+		Path:       d.pathInDir("store", "authority.db"),
+		MemoryPath: d.pathInDir("memory", "outside.db"),
+		MaxConns:   cfg.Store.MaxConns,
 	}
 	return nil
 }
@@ -210,8 +213,15 @@ func (d *Dev) readOrCreateSecret(path, fresh string) (string, error) {
 // and then ready.json.
 func (d *Dev) Announce(at Addresses) error {
 	r := places.DevAuthority{
-		Nodes: at.Nodes, People: at.People, Ops: at.Ops, CA: d.pathInDir("pki", "ca.pem"), Tenants: d.tenants, PID: os.Getpid(),
-		JoinTokenFile: d.pathInDir("join.token"), AdminTokenFile: d.AdminTokenFile(), OperatorConfig: d.OperatorConfig(),
+		Nodes:          at.Nodes,
+		People:         at.People,
+		Ops:            at.Ops,
+		CA:             d.pathInDir("pki", "ca.pem"),
+		Tenants:        d.tenants,
+		PID:            os.Getpid(),
+		JoinTokenFile:  d.pathInDir("join.token"),
+		AdminTokenFile: d.AdminTokenFile(),
+		OperatorConfig: d.OperatorConfig(),
 	}
 	text, err := setup.OperatorFile(r.People, r.CA, r.AdminTokenFile)
 	if err != nil {
@@ -245,7 +255,11 @@ func (d *Dev) JoinToken(ctx context.Context, cfg Config) error {
 	defer s.Close()
 	text := access.NewSecret()
 	err = s.PutJoinToken(ctx, store.JoinToken{
-		Hash: access.Hash(text), Tenants: d.tenants, UsesLeft: devUses, ExpiresAt: time.Now().Add(devValid), MadeBy: "dev",
+		Hash:      access.Hash(text),
+		Tenants:   d.tenants,
+		UsesLeft:  devUses,
+		ExpiresAt: time.Now().Add(devValid),
+		MadeBy:    "dev",
 	})
 	if err != nil {
 		return fmt.Errorf("store join token: %w", err)

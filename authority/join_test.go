@@ -15,8 +15,11 @@ func TestAJoinRuleThatFixesNoOwnerFailsTheCheckAndStopsNoServer(t *testing.T) {
 	withClaim := func(name, pattern string) Config {
 		cfg := s.cfg
 		cfg.Join = []join.Rule{{
-			Issuer: "https://gitlab.com", Audience: "forgeyard", Claims: map[string]string{name: pattern},
-			Tenants: []string{"acme"}, Nodes: []string{"job-*"},
+			Issuer:   "https://gitlab.com",
+			Audience: "forgeyard",
+			Claims:   map[string]string{name: pattern},
+			Tenants:  []string{"acme"},
+			Nodes:    []string{"job-*"},
 		}}
 		return cfg
 	}

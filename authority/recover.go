@@ -89,8 +89,14 @@ func openStoreToRecover(ctx context.Context, cfg Config) (s *openedStore, isEmpt
 func newRecoveryEngine(s fullstore.Store, cfg Config, log *zap.Logger) *engine.Engine {
 	policies := replica.NewPolicies(cfg.Policy, cfg.Timing)
 	return engine.New(s, engine.Options{
-		Clock: clock.System(), MaxTTL: cfg.Timing.MaxTTL, LockDelay: cfg.Timing.LockDelay, Interval: cfg.Timing.Interval,
-		Incarnation: ulid.Make().String(), Live: cfg.Timing.Live(), Policies: policies.Of, Log: log,
+		Clock:       clock.System(),
+		MaxTTL:      cfg.Timing.MaxTTL,
+		LockDelay:   cfg.Timing.LockDelay,
+		Interval:    cfg.Timing.Interval,
+		Incarnation: ulid.Make().String(),
+		Live:        cfg.Timing.Live(),
+		Policies:    policies.Of,
+		Log:         log,
 	})
 }
 

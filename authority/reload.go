@@ -58,7 +58,8 @@ func newReloadMetrics(reg prometheus.Registerer) reloadMetrics {
 		version: f.NewGauge(prometheus.GaugeOpts{Name: "forgeyard_policy_version", Help: "Version of the policies in force, as the configuration says it."}),
 		reloads: f.NewCounterVec(prometheus.CounterOpts{Name: "forgeyard_policy_reloads_total", Help: "Reloads of the policies, by result."}, []string{"result"}),
 		refused: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_policy_refused", Help: "Problems of the policies that the last reload rejected; the former policies stay in force.",
+			Name: "forgeyard_policy_refused",
+			Help: "Problems of the policies that the last reload rejected; the former policies stay in force.",
 		}, []string{"field", "problem"}),
 	}
 	for _, result := range reloadResults() {
@@ -188,10 +189,12 @@ func (a *Authority) newRights(s fullstore.Store) *rights {
 		clock:   a.clock,
 		log:     log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_rights_reloads_total", Help: "Reloads of roles, join rules, quotas, devices, webhooks and the server certificate, by result.",
+			Name: "forgeyard_rights_reloads_total",
+			Help: "Reloads of roles, join rules, quotas, devices, webhooks and the server certificate, by result.",
 		}, []string{"part", "result"}),
 		stale: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_rights_refused", Help: "1 if the last reload rejected this part of the configuration; the former one stays in force.",
+			Name: "forgeyard_rights_refused",
+			Help: "1 if the last reload rejected this part of the configuration; the former one stays in force.",
 		}, []string{"part"}),
 	}
 	for _, part := range []string{partRoles, partQuotas, partJoin, partDevices, partWebhooks, partCertificate} {

@@ -45,8 +45,16 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
 	operatorCoordinator := operator.New(core)
 	sessions := &nodeapi.Sessions{
-		Coordinator: nodes.New(core), Connections: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
-		Site: a.cfg.Site.Name, Health: health.Note, Operator: operatorCoordinator, Tracer: a.traces.Tracer(),
+		Coordinator: nodes.New(core),
+		Connections: connected,
+		AuthorityID: authorityID,
+		LockDelay:   a.cfg.Timing.LockDelay,
+		Clock:       a.clock,
+		Log:         a.log.Named("sessions"),
+		Site:        a.cfg.Site.Name,
+		Health:      health.Note,
+		Operator:    operatorCoordinator,
+		Tracer:      a.traces.Tracer(),
 	}
 	pages, err := a.newDashboard(core, operatorCoordinator, checks, site)
 	if err != nil {
@@ -73,8 +81,14 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	if err := a.enableTokenSigning(sessions, operatorServer); err != nil {
 		return servers{}, err
 	}
-	return servers{doctor: checks, sessions: sessions, health: health, operators: operatorServer, nodes: nodeapi.NewServer(
-		a.certs.NewNodeTLSConfig(), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
+	return servers{
+		doctor:    checks,
+		sessions:  sessions,
+		health:    health,
+		operators: operatorServer,
+		nodes: nodeapi.NewServer(
+			a.certs.NewNodeTLSConfig(), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes")),
+	}, nil
 }
 
 // describeJoinEndpoint returns what a new node must know.

@@ -82,9 +82,17 @@ func (a *Authority) newSite(core *coordinator.Core) (site, error) {
 	if err != nil {
 		return site{}, fmt.Errorf("site: %w", err)
 	}
-	return site{link: link, service: sites.New(core, sites.Config{
-		Name: a.cfg.Site.Name, Credentials: link.Credentials(), Link: link, Reach: link.Reach, Live: a.cfg.Timing.Live(), DownFor: a.cfg.Site.DownFor,
-	})}, nil
+	return site{
+		link: link,
+		service: sites.New(core, sites.Config{
+			Name:        a.cfg.Site.Name,
+			Credentials: link.Credentials(),
+			Link:        link,
+			Reach:       link.Reach,
+			Live:        a.cfg.Timing.Live(),
+			DownFor:     a.cfg.Site.DownFor,
+		}),
+	}, nil
 }
 
 func (a *Authority) newSiteTransport() (_ *transport.Link, err error) {

@@ -60,7 +60,10 @@ func openUncheckedStore(ctx context.Context, cfg Config, clk clock.Clock) (*open
 	maxTTL := cfg.Timing.MaxTTL + cfg.Timing.LockDelay
 	if cfg.Store.Kind == StorePostgres {
 		s, err := postgres.Open(ctx, postgres.Config{
-			URL: cfg.Store.URL, MaxConns: cfg.Store.MaxConns, MaxTTL: maxTTL, MemoryPath: cfg.Store.restoreMarkerPath(),
+			URL:        cfg.Store.URL,
+			MaxConns:   cfg.Store.MaxConns,
+			MaxTTL:     maxTTL,
+			MemoryPath: cfg.Store.restoreMarkerPath(),
 		})
 		if err != nil {
 			return nil, err
@@ -69,7 +72,10 @@ func openUncheckedStore(ctx context.Context, cfg Config, clk clock.Clock) (*open
 		return &openedStore{Store: fullstore.Complete(s), markerChecker: s, notices: notices, messages: notices}, nil
 	}
 	s, err := sqlite.Open(ctx, sqlite.Config{
-		Path: cfg.Store.Path, MemoryPath: cfg.Store.restoreMarkerPath(), Clock: clk, MaxTTL: maxTTL,
+		Path:       cfg.Store.Path,
+		MemoryPath: cfg.Store.restoreMarkerPath(),
+		Clock:      clk,
+		MaxTTL:     maxTTL,
 	})
 	if err != nil {
 		return nil, err

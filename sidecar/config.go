@@ -129,7 +129,11 @@ func DefaultConfig() Config {
 	b := lease.DefaultBudget()
 	return Config{
 		Session: SessionConfig{
-			TTL: b.TTL, Interval: b.Interval, UncertainAfter: b.UncertainAfter, KillGrace: b.KillGrace, Margin: b.Margin,
+			TTL:            b.TTL,
+			Interval:       b.Interval,
+			UncertainAfter: b.UncertainAfter,
+			KillGrace:      b.KillGrace,
+			Margin:         b.Margin,
 		},
 		SettleTimeout: 30 * time.Second,
 		Proxy:         ProxyConfig{Listen: "127.0.0.1:0", CallLimit: 15 * time.Minute, BodyLimit: 1 << 30},
@@ -143,8 +147,11 @@ func DefaultConfig() Config {
 // registration.
 func (c Config) sessionBudget() lease.Budget {
 	b := lease.Budget{
-		TTL: c.Session.TTL, Interval: c.Session.Interval, UncertainAfter: c.Session.UncertainAfter,
-		KillGrace: c.Session.KillGrace, Margin: c.Session.Margin,
+		TTL:            c.Session.TTL,
+		Interval:       c.Session.Interval,
+		UncertainAfter: c.Session.UncertainAfter,
+		KillGrace:      c.Session.KillGrace,
+		Margin:         c.Session.Margin,
 	}
 	b.LockDelay = max(lease.MarginFloor+b.TTL/5-b.Margin, 0)
 	return b

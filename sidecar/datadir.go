@@ -87,7 +87,8 @@ func (s *Sidecar) markStoppedIfAsked(ctx context.Context) {
 // newCacheLogReporter returns the function that reports when the cache loses its log, and has one again.
 func (s *Sidecar) newCacheLogReporter() func(error) {
 	works := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "forgeyard_sidecar_cache_log_works", Help: "1 if the cache has its log, 0 if each write goes to the file, which is slower.",
+		Name: "forgeyard_sidecar_cache_log_works",
+		Help: "1 if the cache has its log, 0 if each write goes to the file, which is slower.",
 	})
 	s.reg.MustRegister(works)
 	failed := false

@@ -22,7 +22,11 @@ func devAuthority(t *testing.T) string {
 	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
 	write(t, filepath.Join(dir, places.ReadyFile), places.DevAuthority{
-		Nodes: "127.0.0.1:1", People: "127.0.0.1:2", Ops: l.Addr().String(), CA: "/ca.pem", JoinTokenFile: "/join.token",
+		Nodes:         "127.0.0.1:1",
+		People:        "127.0.0.1:2",
+		Ops:           l.Addr().String(),
+		CA:            "/ca.pem",
+		JoinTokenFile: "/join.token",
 	})
 	return dir
 }

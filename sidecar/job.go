@@ -94,9 +94,13 @@ func (s *Sidecar) awaitJob(ctx context.Context, stop <-chan struct{}) error {
 func (s *Sidecar) newJob(ctx context.Context) onejob.Job {
 	c := s.cfg.Job
 	return onejob.Job{
-		PIDFile: c.PIDFile, StartTimeout: c.StartTimeout, StopTimeout: c.StopTimeout, Clock: s.clock, Log: s.log,
-		Busy:     func() bool { return s.hasActiveCallers(ctx) },
-		IsOutage: s.isOutageInGrace,
+		PIDFile:      c.PIDFile,
+		StartTimeout: c.StartTimeout,
+		StopTimeout:  c.StopTimeout,
+		Clock:        s.clock,
+		Log:          s.log,
+		Busy:         func() bool { return s.hasActiveCallers(ctx) },
+		IsOutage:     s.isOutageInGrace,
 		Follow: func(pid int) func() bool {
 			job, _ := observe.Identify(pid) // one that /proc hides runs while its pid is in use
 			return func() bool { return job.State() != observe.Gone }

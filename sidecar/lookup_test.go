@@ -49,8 +49,10 @@ func runEnrolledSidecar(t *testing.T, authority string) {
 	cfg.Node = "n1"
 	cfg.DataDir = filepath.Join(dir, "data")
 	cfg.Authority = AuthorityConfig{
-		Addresses: []string{authority},
-		CAFile:    filepath.Join(dir, "ca.pem"), CertificateFile: filepath.Join(dir, "node.pem"), KeyFile: filepath.Join(dir, "node.key"),
+		Addresses:       []string{authority},
+		CAFile:          filepath.Join(dir, "ca.pem"),
+		CertificateFile: filepath.Join(dir, "node.pem"),
+		KeyFile:         filepath.Join(dir, "node.key"),
 	}
 	pki := tunneltest.NewPKI(t)
 	own := pki.Node(t, identity.Node{Name: cfg.Node, Tenants: []string{"acme"}})

@@ -89,7 +89,8 @@ func (s *Sidecar) TrySwitch(ctx context.Context) {
 		return
 	}
 	works := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "forgeyard_sidecar_kill_timer_works", Help: "1 if the kernel ends this sidecar when it is frozen, 0 if requests can then outlive their lease.",
+		Name: "forgeyard_sidecar_kill_timer_works",
+		Help: "1 if the kernel ends this sidecar when it is frozen, 0 if requests can then outlive their lease.",
 	})
 	s.reg.MustRegister(works)
 	if err == nil {

@@ -346,10 +346,20 @@ func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
 			continue
 		}
 		server, err := leader.Open(leader.Config{
-			Settings: *conf.Leader, Provider: conf.Name, CAFile: filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
+			Settings:      *conf.Leader,
+			Provider:      conf.Name,
+			CAFile:        filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
 			StateFile:     filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+".json"),
-			ClusterCAFile: conf.CAFile, Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.first.interception,
-			Listen: s.listenForLeader, Entrance: s.entrance, Clock: s.clock, Log: s.log,
+			ClusterCAFile: conf.CAFile,
+			Keeper:        s.keeper,
+			Gate:          s.gate,
+			Proxy:         s.proxy,
+			Forwarder:     s.forward,
+			Interception:  s.first.interception,
+			Listen:        s.listenForLeader,
+			Entrance:      s.entrance,
+			Clock:         s.clock,
+			Log:           s.log,
 		})
 		if err != nil {
 			return nil, fmt.Errorf("provider %q: %w", conf.Name, err)

@@ -38,7 +38,13 @@ func (d *heldDevice) grant(name string) node.Entry {
 	require.NoError(d.t, err)
 	later := d.last.clock.Boot().Add(time.Hour)
 	e := node.Entry{Term: ownership.Term{
-		Key: ownership.NewKey(), Scope: of, Lease: "L-" + name, UID: uint32(os.Getuid()), State: ownership.Owned, UncertainAt: later, Deadline: later,
+		Key:         ownership.NewKey(),
+		Scope:       of,
+		Lease:       "L-" + name,
+		UID:         uint32(os.Getuid()),
+		State:       ownership.Owned,
+		UncertainAt: later,
+		Deadline:    later,
 	}}
 	d.last.gate.Publish(e)
 	return e
@@ -117,9 +123,18 @@ func TestReload_KeepsTheFormerCATrustedWhileALeaseNeedsIt(t *testing.T) {
 
 func TestReload_LeavesALeaderItsProviders(t *testing.T) {
 	t.Parallel()
-	cluster := ProviderConfig{Name: "k8s", URL: "https://127.0.0.1:1", Profile: "kubernetes", Leader: &leader.Settings{
-		Scope: "acme/device:led", Lease: "ns/name", Listen: "127.0.0.1:16443", ProxyListen: "127.0.0.1:16444", Dir: t.TempDir(),
-	}}
+	cluster := ProviderConfig{
+		Name:    "k8s",
+		URL:     "https://127.0.0.1:1",
+		Profile: "kubernetes",
+		Leader: &leader.Settings{
+			Scope:       "acme/device:led",
+			Lease:       "ns/name",
+			Listen:      "127.0.0.1:16443",
+			ProxyListen: "127.0.0.1:16444",
+			Dir:         t.TempDir(),
+		},
+	}
 	db := forDevice("db", "http://127.0.0.1:2", "led")
 	d := newHeldDevice(t, withProviders(cluster, db))
 	require.Empty(t, d.reload(withProviders(cluster, db, forDevice("other", "http://127.0.0.1:3", "a"))))

@@ -51,8 +51,14 @@ func (s *Sidecar) newResetHookRunner() (*resethook.Runner, error) {
 		return nil, err
 	}
 	return resethook.New(required.Fields(resethook.Config{
-		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: self.PID, StartTime: self.StartTime},
-		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.watchHoldDeadline, FindFormerHook: s.findFormerHook,
+		Node:           s.cfg.Node,
+		Hooks:          hooks,
+		Self:           node.Binding{PID: self.PID, StartTime: self.StartTime},
+		Clock:          s.clock,
+		Log:            s.log,
+		Registerer:     s.reg,
+		ArmWatchdog:    s.watchHoldDeadline,
+		FindFormerHook: s.findFormerHook,
 	})), nil
 }
 

@@ -22,7 +22,9 @@ func TestTheStatusWarnsOfAFullDisk(t *testing.T) {
 	var full atomic.Bool
 	dir := t.TempDir()
 	j, err := journal.Open(journal.Config{
-		Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zap.NewNop(),
+		Path:  filepath.Join(dir, "journal.db"),
+		Clock: clock.System(),
+		Log:   zap.NewNop(),
 		Commit: func(commit func() error) error {
 			if full.Load() {
 				return syscall.ENOSPC

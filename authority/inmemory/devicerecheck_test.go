@@ -146,7 +146,11 @@ func TestDeviceWaiters_FollowAFreezeThatEndsByTime(t *testing.T) {
 	s.acquireDevices("next", time.Hour, "a")
 	w.passRecheck(s)
 	a, _, err := s.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), inmemory.Promise{
-		CommandID: s.at.NewID(), Kind: reservation.Freeze, On: "acme/device:a*", Why: "demo", For: 40 * time.Second,
+		CommandID: s.at.NewID(),
+		Kind:      reservation.Freeze,
+		On:        "acme/device:a*",
+		Why:       "demo",
+		For:       40 * time.Second,
 	})
 	require.NoError(t, err)
 	require.Equal(t, lease.Done, a.Code, a.Detail)

@@ -75,7 +75,11 @@ func (s session) holders() map[string]string {
 
 func (s session) drain(name string) {
 	a, _, err := s.at.People.CreateReservation(s.t.Context(), inmemory.Admin("sre"), inmemory.Promise{
-		CommandID: s.at.NewID(), Kind: reservation.Drain, On: "acme/device:" + name, Cause: reservation.Maintenance, Why: "new cable",
+		CommandID: s.at.NewID(),
+		Kind:      reservation.Drain,
+		On:        "acme/device:" + name,
+		Cause:     reservation.Maintenance,
+		Why:       "new cable",
 	})
 	require.NoError(s.t, err)
 	require.NotEqual(s.t, lease.Rejected, a.Code, a.Detail)

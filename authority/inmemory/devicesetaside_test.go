@@ -40,7 +40,12 @@ func TestSetAside_PassesOverAJobWhoseInstrumentIsReserved(t *testing.T) {
 	w := newWorld(t)
 	s := w.register(w.start(labOf("b1", "o1", "p1")), "lab")
 	_, _, err := s.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), inmemory.Promise{
-		CommandID: s.at.NewID(), Kind: reservation.Units, On: "acme/device:o1", Units: 1, Why: "demo", For: time.Minute,
+		CommandID: s.at.NewID(),
+		Kind:      reservation.Units,
+		On:        "acme/device:o1",
+		Units:     1,
+		Why:       "demo",
+		For:       time.Minute,
 	})
 	require.NoError(t, err)
 	s.acquireDevices("holder", 0, "p")
@@ -68,7 +73,11 @@ func startLabWithHook(w *world, hook store.ResetHook) (session, *lease.Lease) {
 	cfg.Policy.Rules = nil
 	s := w.register(w.start(cfg), "lab")
 	a, _, err := s.at.Nodes.Register(w.t.Context(), s.caller, inmemory.Registration{
-		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: []store.ResetHook{hook},
+		CommandID:  s.at.NewID(),
+		Nonce:      "nonce",
+		BootID:     "boot",
+		TTL:        ttl,
+		ResetHooks: []store.ResetHook{hook},
 	})
 	require.NoError(w.t, err)
 	s.id = a.Session.ID

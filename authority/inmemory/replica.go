@@ -60,13 +60,27 @@ func New(cfg Config) (*Replica, error) {
 		domains = cfg.Domains
 	}
 	e, core := replica.Assemble(replica.Config{
-		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
-		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains, Recovers: cfg.Recovers, Lossless: cfg.Lossless,
+		Policies:          replica.NewPolicies(cfg.Policy, cfg.Timing),
+		Retention:         replica.DefaultRetention(),
+		Scheduler:         cfg.Scheduler,
+		Committed:         cfg.Committed,
+		DomainMarker:      domains,
+		Recovers:          cfg.Recovers,
+		Lossless:          cfg.Lossless,
 		RestrictionMarker: cfg.Restrictions.asEngineMarker(),
 		Core: coordinator.Config{
-			Store: fullstore.Complete(r.store), Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
-			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
-			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas, NodeGrants: grants,
+			Store:       fullstore.Complete(r.store),
+			Connections: r.connections,
+			NotifyMoved: r.notifyMoved,
+			Clock:       cfg.Clock,
+			Log:         cfg.Log,
+			NewID:       r.NewID,
+			Sealer:      decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
+			Replica:     fmt.Sprint("replica-", r.store.Number()),
+			Incarnation: r.NewID(),
+			StoreKind:   "memory",
+			Quotas:      r.quotas,
+			NodeGrants:  grants,
 		},
 	})
 	r.engine = e

@@ -82,13 +82,16 @@ func TestTwoReplicasGrantAScopeOnce(t *testing.T) {
 func TestACommandWhoseAnswerIsLostRunsOnce(t *testing.T) {
 	w, lose := newWorld(t), false
 	var last inmemory.Outcome
-	n := w.register(w.start(inmemory.Config{Committed: func(o inmemory.Outcome) { last = o }, Hook: func(p memory.Point) error {
-		if lose && p.Call == "Transact" && p.Step == memory.StepAnswer {
-			lose = false
-			return io.EOF
-		}
-		return nil
-	}}), "node")
+	n := w.register(w.start(inmemory.Config{
+		Committed: func(o inmemory.Outcome) { last = o },
+		Hook: func(p memory.Point) error {
+			if lose && p.Call == "Transact" && p.Step == memory.StepAnswer {
+				lose = false
+				return io.EOF
+			}
+			return nil
+		},
+	}), "node")
 	lose = true
 	require.Equal(t, lease.Acquired, n.acquire(0, "lock").Code)
 	require.True(t, last.Results[0].Replayed)

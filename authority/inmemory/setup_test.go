@@ -25,9 +25,12 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	w := &world{t: t, clock: clocktest.New(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
-	w.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: w.clock.Now, Committed: func(c memory.Commit) {
-		w.commits, w.grants = append(w.commits, c), w.grants+len(c.Granted)
-	}})
+	w.db = inmemory.NewDatabase(inmemory.DatabaseConfig{
+		Now: w.clock.Now,
+		Committed: func(c memory.Commit) {
+			w.commits, w.grants = append(w.commits, c), w.grants+len(c.Granted)
+		},
+	})
 	return w
 }
 
@@ -65,7 +68,11 @@ func (s session) acquire(wait time.Duration, names ...string) lease.Answer {
 		wanted = append(wanted, inmemory.Ask{Scope: "acme/custom:" + name, Lease: s.at.NewID()})
 	}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, inmemory.Acquisition{
-		Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: wait, Asks: wanted,
+		Request: s.request(),
+		ID:      s.at.NewID(),
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Wait:    wait,
+		Asks:    wanted,
 	})
 	require.NoError(s.t, err)
 	return a

@@ -97,8 +97,12 @@ func TestKeysAndWaitersAfterATakeOverWaitForAPerson(t *testing.T) {
 	n, request := west.node("n"), west.NewID()
 	require.Equal(t, lease.SiteWaits, n.beginKey("v1").Reason)
 	_, _, err := west.Nodes.Acquire(t.Context(), n.caller, inmemory.Acquisition{
-		Request: n.request(), ID: request, Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: time.Hour, Patient: true,
-		Asks: []inmemory.Ask{{Scope: "acme/environment:new", Lease: west.NewID()}},
+		Request: n.request(),
+		ID:      request,
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Wait:    time.Hour,
+		Patient: true,
+		Asks:    []inmemory.Ask{{Scope: "acme/environment:new", Lease: west.NewID()}},
 	})
 	require.NoError(t, err)
 	c.pass(west.domain("acme/*").Pause.For + 2*time.Second)

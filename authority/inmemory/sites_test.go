@@ -163,8 +163,10 @@ func (s session) beat() error {
 // take asks for a scope of the tenant acme without waiting, and claims a grant.
 func (s session) take(kindAndName string) lease.Answer {
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, inmemory.Acquisition{
-		Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"},
-		Asks: []inmemory.Ask{{Scope: "acme/" + kindAndName, Lease: s.at.NewID()}},
+		Request: s.request(),
+		ID:      s.at.NewID(),
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Asks:    []inmemory.Ask{{Scope: "acme/" + kindAndName, Lease: s.at.NewID()}},
 	})
 	require.NoError(s.t, err)
 	if a.Code == lease.Acquired {

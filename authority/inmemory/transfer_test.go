@@ -108,8 +108,16 @@ func TestS16_ManyKeysGoInAnswersOfBoundedSizeAndTheDomainComesWithTheLast(t *tes
 	for i := range keys {
 		caller, now := session{}.key(fmt.Sprint("v", i)), c.clock.Now()
 		b.Keys = append(b.Keys, caller.Name)
-		records = append(records, idempotency.Record{Name: caller.Name, Digest: caller.Digest, State: idempotency.Succeeded,
-			Ref: strings.Repeat("<", idempotency.MaxRef), Attempt: east.NewID(), BegunAt: now, EndedAt: now, KeepUntil: now.Add(time.Hour)})
+		records = append(records, idempotency.Record{
+			Name:      caller.Name,
+			Digest:    caller.Digest,
+			State:     idempotency.Succeeded,
+			Ref:       strings.Repeat("<", idempotency.MaxRef),
+			Attempt:   east.NewID(),
+			BegunAt:   now,
+			EndedAt:   now,
+			KeepUntil: now.Add(time.Hour),
+		})
 	}
 	direct := east.db.Open(memory.Options{})
 	require.NoError(t, direct.Transact(t.Context(), b, func(store.Loaded) (store.Changes, error) { return store.Changes{Keys: records}, nil }))

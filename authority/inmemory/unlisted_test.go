@@ -26,7 +26,11 @@ func newLabWithHook(t *testing.T, cfg inmemory.Config) lab {
 	w := newWorld(t)
 	s := session{t: t, at: w.start(cfg), caller: inmemory.Caller{Node: "lab", Tenants: []string{"acme"}}}
 	a, _, err := s.at.Nodes.Register(t.Context(), s.caller, inmemory.Registration{
-		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: []store.ResetHook{{Match: anyDevices[0]}},
+		CommandID:  s.at.NewID(),
+		Nonce:      "nonce",
+		BootID:     "boot",
+		TTL:        ttl,
+		ResetHooks: []store.ResetHook{{Match: anyDevices[0]}},
 	})
 	require.NoError(t, err)
 	s.id = a.Session.ID

@@ -80,7 +80,10 @@ func TestReopen_OpensAnUnseenScopeOnlyWithoutItsSilentNodes(t *testing.T) {
 	require.Equal(t, lease.NotBlocked, east.reopen("acme/custom:free").Reason)
 
 	_, err := east.People.Reopen(t.Context(), admin(), operator.Reopening{
-		CommandID: east.NewID(), Scopes: []operator.Checked{{Scope: "acme/environment:new"}}, Seen: "nothing runs", Without: []string{"dead"},
+		CommandID: east.NewID(),
+		Scopes:    []operator.Checked{{Scope: "acme/environment:new"}},
+		Seen:      "nothing runs",
+		Without:   []string{"dead"},
 	})
 	require.NoError(t, err)
 	require.Empty(t, n.try("environment:new"))

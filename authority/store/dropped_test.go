@@ -43,8 +43,10 @@ func openMemory(*testing.T) (store.Store, error) {
 
 func openSQLite(t *testing.T) (store.Store, error) {
 	return sqlitetest.Open(t.Context(), sqlite.Config{
-		Path: filepath.Join(t.TempDir(), "authority.db"), MemoryPath: filepath.Join(t.TempDir(), "memory.json"),
-		Clock: clock.System(), MaxTTL: storetest.MaxTTL,
+		Path:       filepath.Join(t.TempDir(), "authority.db"),
+		MemoryPath: filepath.Join(t.TempDir(), "memory.json"),
+		Clock:      clock.System(),
+		MaxTTL:     storetest.MaxTTL,
 	})
 }
 

@@ -13,9 +13,12 @@ const someCommit = "042209796585d0e4c9f00112233445566778899a"
 
 // recordedBuild is what the go command records in a git checkout.
 func recordedBuild(version, commitTime, modified string) *debug.BuildInfo {
-	return &debug.BuildInfo{Main: debug.Module{Version: version}, Settings: []debug.BuildSetting{
-		{Key: "vcs.revision", Value: someCommit}, {Key: "vcs.time", Value: commitTime}, {Key: "vcs.modified", Value: modified},
-	}}
+	return &debug.BuildInfo{
+		Main: debug.Module{Version: version},
+		Settings: []debug.BuildSetting{
+			{Key: "vcs.revision", Value: someCommit}, {Key: "vcs.time", Value: commitTime}, {Key: "vcs.modified", Value: modified},
+		},
+	}
 }
 
 // debianVersion is the version in the file name of a Debian package.

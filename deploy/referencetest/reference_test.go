@@ -74,9 +74,17 @@ func policyDefaults() policy.Config {
 	p := policy.Default(scope.Custom)
 	keys := idempotency.DefaultPolicy()
 	c.Rules = []policy.Rule{{
-		Requirement: p.Requirement, MinTTL: p.MinTTL, MaxTTL: p.MaxTTL, LockDelay: p.LockDelay, ClaimTimeout: p.ClaimTimeout,
-		Mode: p.Mode, SupersedeTimeout: p.SupersedeTimeout, QueueLimit: p.QueueLimit, WaitTimeout: p.WaitTimeout,
-		MaxPriority: &p.MaxPriority, MaxReservation: p.MaxReservation,
+		Requirement:      p.Requirement,
+		MinTTL:           p.MinTTL,
+		MaxTTL:           p.MaxTTL,
+		LockDelay:        p.LockDelay,
+		ClaimTimeout:     p.ClaimTimeout,
+		Mode:             p.Mode,
+		SupersedeTimeout: p.SupersedeTimeout,
+		QueueLimit:       p.QueueLimit,
+		WaitTimeout:      p.WaitTimeout,
+		MaxPriority:      &p.MaxPriority,
+		MaxReservation:   p.MaxReservation,
 	}}
 	c.Operations = []policy.OperationRule{{Retention: keys.Retention, OnDuplicate: keys.OnDuplicate}}
 	return c

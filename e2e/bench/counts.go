@@ -312,16 +312,19 @@ func startCounted(ctx context.Context, l *lab) (*countedProduct, error) {
 		return nil, err
 	}
 	l.atClose(func() { db.Close(ctx) })
-	return &countedProduct{product: p, counters: []counter{
-		// Each request of a node that is not a heartbeat is one command.
-		{name: roundTrips, exact: true, read: metricReader(p.authority.Ops, "forgeyard_engine_batch_commands_sum")},
-		// Transaction ids would count subtransactions too, and pg_stat_database lags by up to a second.
-		{name: transactions, exact: true, read: metricReader(p.authority.Ops, "forgeyard_engine_transaction_seconds_count")},
-		{name: fsyncs, exact: true, read: syncReader(syncLog)},
-		{name: walBytes, read: queryReader(db, "select (pg_current_wal_insert_lsn() - '0/0')::float8")},
-		{name: sidecarAllocations, read: metricReader(p.sidecars[0].Ops, "go_memstats_mallocs_total")},
-		{name: authorityAllocations, read: metricReader(p.authority.Ops, "go_memstats_mallocs_total")},
-	}}, nil
+	return &countedProduct{
+		product: p,
+		counters: []counter{
+			// Each request of a node that is not a heartbeat is one command.
+			{name: roundTrips, exact: true, read: metricReader(p.authority.Ops, "forgeyard_engine_batch_commands_sum")},
+			// Transaction ids would count subtransactions too, and pg_stat_database lags by up to a second.
+			{name: transactions, exact: true, read: metricReader(p.authority.Ops, "forgeyard_engine_transaction_seconds_count")},
+			{name: fsyncs, exact: true, read: syncReader(syncLog)},
+			{name: walBytes, read: queryReader(db, "select (pg_current_wal_insert_lsn() - '0/0')::float8")},
+			{name: sidecarAllocations, read: metricReader(p.sidecars[0].Ops, "go_memstats_mallocs_total")},
+			{name: authorityAllocations, read: metricReader(p.authority.Ops, "go_memstats_mallocs_total")},
+		},
+	}, nil
 }
 
 func metricReader(ops, name string) func(context.Context) (float64, error) {

@@ -151,7 +151,10 @@ func freeAddress() (string, error) {
 // startServer starts a program, and blocks until it accepts connections at the address.
 func (l *lab) startServer(ctx context.Context, address, program string, args ...string) (*server, error) {
 	p, err := cluster.Start(cluster.Command{
-		Name: filepath.Base(program), Path: program, Args: args, Dir: l.dir,
+		Name: filepath.Base(program),
+		Path: program,
+		Args: args,
+		Dir:  l.dir,
 		// If this program is killed, nginx must still end its workers.
 		Prepare: func(c *exec.Cmd) { c.SysProcAttr.Pdeathsig = syscall.SIGTERM },
 	})

@@ -73,7 +73,9 @@ func startReusingSidecar(ctx context.Context, l *lab) (*product, error) {
 
 func (l *lab) sidecarConfig(node string, target *provider, more ...cluster.Provider) cluster.SidecarConfig {
 	return cluster.SidecarConfig{
-		Node: node, More: l.commonConfig(), Providers: append([]cluster.Provider{
+		Node: node,
+		More: l.commonConfig(),
+		Providers: append([]cluster.Provider{
 			{Name: providerName, URL: "http://" + target.address},
 			{Name: idempotentProvider, URL: "http://" + target.address, Routes: []map[string]any{
 				{"name": "put", "methods": []string{"PUT"}, "path": "/**", "kind": "mutation", "retry_safety": "idempotent"},

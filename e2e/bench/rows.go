@@ -93,13 +93,18 @@ func allRows() []row {
 }
 
 func leaseRow(k kind, callers int) row {
-	r := row{kind: k, callers: callers, peer: "etcd", contenders: []contender{
-		{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
-		{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
-		{name: "default", prepare: leaseWorkload(defaultScopes, releaseAndWait)},
-		{name: "free-nowait", prepare: leaseWorkload(freeScopes, releaseWithoutWaiting)},
-		{name: "default-nowait", prepare: leaseWorkload(defaultScopes, releaseWithoutWaiting)},
-	}}
+	r := row{
+		kind:    k,
+		callers: callers,
+		peer:    "etcd",
+		contenders: []contender{
+			{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
+			{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
+			{name: "default", prepare: leaseWorkload(defaultScopes, releaseAndWait)},
+			{name: "free-nowait", prepare: leaseWorkload(freeScopes, releaseWithoutWaiting)},
+			{name: "default-nowait", prepare: leaseWorkload(defaultScopes, releaseWithoutWaiting)},
+		},
+	}
 	if k == pairs { // Redis has no queue, and a scope with waiters is not delegated
 		r.contenders = append(r.contenders,
 			contender{name: "delegated", prepare: leaseWorkload(delegatedScopes, releaseAndWait)},
@@ -111,10 +116,15 @@ func leaseRow(k kind, callers int) row {
 
 // fullLabRow compares a lab in which many jobs wait for any device with the same lab without them.
 func fullLabRow(k kind, goals ...goal) row {
-	return row{kind: k, callers: 1, peer: "usual", contenders: []contender{
-		{name: "usual", prepare: inFullLab(0)},
-		{name: "waiters", prepare: inFullLab(waiterCount), goals: goals},
-	}}
+	return row{
+		kind:    k,
+		callers: 1,
+		peer:    "usual",
+		contenders: []contender{
+			{name: "usual", prepare: inFullLab(0)},
+			{name: "waiters", prepare: inFullLab(waiterCount), goals: goals},
+		},
+	}
 }
 
 // jobContender asks as `forgeyard run` does: under the default policy, and with a lineage.
@@ -124,35 +134,55 @@ func jobContender(g goal) contender {
 
 // coldRow has a target for the rate of jobs, with etcd-job = 1.
 func coldRow(callers int, target measure.Target) row {
-	return row{kind: cold, callers: callers, peer: "etcd", contenders: []contender{
-		{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
-		{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
-		{name: "etcd-job", prepare: etcdJobs, isWithoutForgeyard: true},
-		jobContender(ratioGoal("operations a second", rate, "etcd-job", target)),
-	}}
+	return row{
+		kind:    cold,
+		callers: callers,
+		peer:    "etcd",
+		contenders: []contender{
+			{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
+			{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
+			{name: "etcd-job", prepare: etcdJobs, isWithoutForgeyard: true},
+			jobContender(ratioGoal("operations a second", rate, "etcd-job", target)),
+		},
+	}
 }
 
 // acquireRow has a target for the acquire of a job, in round trips.
 func acquireRow(target measure.Target) row {
-	return row{kind: acquires, callers: 1, peer: "etcd", contenders: []contender{
-		{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
-		{name: "etcd-job", prepare: etcdJobs, isWithoutForgeyard: true},
-		jobContender(roundTripGoal(target)),
-	}}
+	return row{
+		kind:    acquires,
+		callers: 1,
+		peer:    "etcd",
+		contenders: []contender{
+			{name: "etcd", prepare: etcdLocks, isWithoutForgeyard: true},
+			{name: "etcd-job", prepare: etcdJobs, isWithoutForgeyard: true},
+			jobContender(roundTripGoal(target)),
+		},
+	}
 }
 
 func commandRow() row {
-	return row{kind: command, callers: 1, peer: "etcdctl", contenders: []contender{
-		{name: "etcdctl", prepare: etcdctlLock, isWithoutForgeyard: true},
-		{name: "forgeyard", prepare: forgeyardRun},
-	}}
+	return row{
+		kind:    command,
+		callers: 1,
+		peer:    "etcdctl",
+		contenders: []contender{
+			{name: "etcdctl", prepare: etcdctlLock, isWithoutForgeyard: true},
+			{name: "forgeyard", prepare: forgeyardRun},
+		},
+	}
 }
 
 func proxyRow(k kind, callers int) row {
-	r := row{kind: k, callers: callers, peer: "nginx", contenders: []contender{
-		{name: "nginx", prepare: throughNginx("/"), isWithoutForgeyard: true},
-		{name: "forgeyard", prepare: throughSidecar(providerName)},
-	}}
+	r := row{
+		kind:    k,
+		callers: callers,
+		peer:    "nginx",
+		contenders: []contender{
+			{name: "nginx", prepare: throughNginx("/"), isWithoutForgeyard: true},
+			{name: "forgeyard", prepare: throughSidecar(providerName)},
+		},
+	}
 	if k == changes {
 		r.contenders = append(r.contenders, contender{name: "idempotent", prepare: throughSidecar(idempotentProvider)})
 	}
@@ -161,11 +191,16 @@ func proxyRow(k kind, callers int) row {
 
 // httpsRow has changes to a provider with TLS.
 func httpsRow(callers int) row {
-	return row{kind: changes, callers: callers, peer: "nginx-https", contenders: []contender{
-		{name: "nginx-https", prepare: throughNginx("/https/"), isWithoutForgeyard: true},
-		{name: "https", prepare: throughSidecar(httpsProvider)},
-		{name: "https-reuse", prepare: throughSidecar(reuseProvider)},
-	}}
+	return row{
+		kind:    changes,
+		callers: callers,
+		peer:    "nginx-https",
+		contenders: []contender{
+			{name: "nginx-https", prepare: throughNginx("/https/"), isWithoutForgeyard: true},
+			{name: "https", prepare: throughSidecar(httpsProvider)},
+			{name: "https-reuse", prepare: throughSidecar(reuseProvider)},
+		},
+	}
 }
 
 // distantRow puts a link into a row, and reports the duration of each contender in its round trips.
@@ -181,10 +216,15 @@ func distantRow(r row) row {
 
 // confineRow compares a job under --confine with the same job without it.
 func confineRow(k kind, peer string, job jobWork, goals ...goal) row {
-	return row{kind: k, callers: 1, peer: peer, contenders: []contender{
-		{name: peer, prepare: job.prepare(false), isWithoutForgeyard: peer == "direct"},
-		{name: "confined", prepare: job.prepare(true), goals: goals},
-	}}
+	return row{
+		kind:    k,
+		callers: 1,
+		peer:    peer,
+		contenders: []contender{
+			{name: peer, prepare: job.prepare(false), isWithoutForgeyard: peer == "direct"},
+			{name: "confined", prepare: job.prepare(true), goals: goals},
+		},
+	}
 }
 
 // selectRows keeps the turns whose names match. With peers, it also keeps those that they are compared with.

@@ -45,16 +45,19 @@ type meter struct {
 
 // newProcessMeter returns a meter for processes and all their descendants.
 func newProcessMeter(name string, pids ...int) meter {
-	return meter{name: name, read: func() (sum time.Duration, err error) {
-		for _, pid := range pids {
-			t, err := measure.TreeTime(pid)
-			if err != nil {
-				return 0, fmt.Errorf("%s: %w", name, err)
+	return meter{
+		name: name,
+		read: func() (sum time.Duration, err error) {
+			for _, pid := range pids {
+				t, err := measure.TreeTime(pid)
+				if err != nil {
+					return 0, fmt.Errorf("%s: %w", name, err)
+				}
+				sum += t
 			}
-			sum += t
-		}
-		return sum, nil
-	}}
+			return sum, nil
+		},
+	}
 }
 
 // result is what one turn measured.

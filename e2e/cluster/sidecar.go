@@ -38,8 +38,12 @@ type Session struct {
 func InstalledSession() Session {
 	times := lease.DefaultBudget()
 	return Session{
-		TTL: times.TTL, Interval: times.Interval, UncertainAfter: times.UncertainAfter,
-		KillGrace: times.KillGrace, Margin: times.Margin, Grace: 2 * time.Minute,
+		TTL:            times.TTL,
+		Interval:       times.Interval,
+		UncertainAfter: times.UncertainAfter,
+		KillGrace:      times.KillGrace,
+		Margin:         times.Margin,
+		Grace:          2 * time.Minute,
 	}
 }
 
@@ -153,8 +157,13 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 		}
 	}
 	p, err := Start(Command{
-		Name: filepath.Base(s.dir), Path: s.opts.programPath("forgeyard-sidecar"), Args: []string{"run", "--config", s.configPath()},
-		Dir: s.opts.Dir, Detached: s.opts.Detached, Network: s.network, Contained: s.contained,
+		Name:      filepath.Base(s.dir),
+		Path:      s.opts.programPath("forgeyard-sidecar"),
+		Args:      []string{"run", "--config", s.configPath()},
+		Dir:       s.opts.Dir,
+		Detached:  s.opts.Detached,
+		Network:   s.network,
+		Contained: s.contained,
 	})
 	if err != nil {
 		return err

@@ -57,9 +57,15 @@ func (c *Collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func spanOf(service string, s *trace.Span) Span {
 	return Span{
-		Trace: hex.EncodeToString(s.GetTraceId()), ID: hex.EncodeToString(s.GetSpanId()), Parent: hex.EncodeToString(s.GetParentSpanId()),
-		Service: service, Name: s.GetName(), Failed: s.GetStatus().GetCode() == trace.Status_STATUS_CODE_ERROR, Attributes: attributeStrings(s.GetAttributes()),
-		Start: time.Unix(0, int64(s.GetStartTimeUnixNano())), Took: time.Duration(s.GetEndTimeUnixNano() - s.GetStartTimeUnixNano()),
+		Trace:      hex.EncodeToString(s.GetTraceId()),
+		ID:         hex.EncodeToString(s.GetSpanId()),
+		Parent:     hex.EncodeToString(s.GetParentSpanId()),
+		Service:    service,
+		Name:       s.GetName(),
+		Failed:     s.GetStatus().GetCode() == trace.Status_STATUS_CODE_ERROR,
+		Attributes: attributeStrings(s.GetAttributes()),
+		Start:      time.Unix(0, int64(s.GetStartTimeUnixNano())),
+		Took:       time.Duration(s.GetEndTimeUnixNano() - s.GetStartTimeUnixNano()),
 	}
 }
 

@@ -61,8 +61,15 @@ func connectNode(ctx context.Context, name, address string, identity *tls.Config
 
 func (n *Node) register(ttl time.Duration) error {
 	f, err := n.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: &pb.Register{
-		ProtocolMin: 1, ProtocolMax: 1, Nonce: n.nonce, BootId: n.Name, LockDevice: 1, LockInode: 1, Ttl: durationpb.New(ttl),
-		Software: "crowd", CommandId: ulid.Make().String(),
+		ProtocolMin: 1,
+		ProtocolMax: 1,
+		Nonce:       n.nonce,
+		BootId:      n.Name,
+		LockDevice:  1,
+		LockInode:   1,
+		Ttl:         durationpb.New(ttl),
+		Software:    "crowd",
+		CommandId:   ulid.Make().String(),
 	}}})
 	n.session = f.GetRegistered().GetSession()
 	n.applied = f.GetRegistered().GetVersion()
@@ -112,7 +119,10 @@ func (n *Node) sendCommand(c *pb.Command, want string) (*pb.Answer, error) {
 
 func newAcquireCommand(scope, holder string, wait time.Duration) *pb.Command {
 	return &pb.Command{Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
-		Scope: scope, Holder: &pb.Holder{Kind: "deployment", Id: holder}, LeaseId: ulid.Make().String(), Wait: durationpb.New(wait),
+		Scope:   scope,
+		Holder:  &pb.Holder{Kind: "deployment", Id: holder},
+		LeaseId: ulid.Make().String(),
+		Wait:    durationpb.New(wait),
 	}}}
 }
 

@@ -64,8 +64,11 @@ func (s *stack) startJob(name string, node *cluster.Sidecar, api string, args ..
 	j := &job{input: input, statusFile: filepath.Join(s.opts.Dir, name+".json")}
 	flags := []string{"run", "--socket", node.Socket, "--scope", prod, "--wait", waitTimeout.String(), "--status-file", j.statusFile}
 	j.Process, err = cluster.Start(cluster.Command{
-		Name: name, Path: filepath.Join(s.opts.Bin, "forgeyard"), Args: append(flags, args...), Dir: s.opts.Dir,
-		Env: []string{"API=" + api, "CURL_HOME=" + s.opts.Dir},
+		Name: name,
+		Path: filepath.Join(s.opts.Bin, "forgeyard"),
+		Args: append(flags, args...),
+		Dir:  s.opts.Dir,
+		Env:  []string{"API=" + api, "CURL_HOME=" + s.opts.Dir},
 		Prepare: func(c *exec.Cmd) {
 			c.Dir, c.Stdin = s.opts.Dir, stdin
 			c.SysProcAttr.Setpgid, c.SysProcAttr.Setsid = false, true // a job in CI has no terminal

@@ -16,15 +16,21 @@ const board = "acme/device:board-1"
 // wait long for its expiry; B has time for an authority that restarts.
 func sessionA() cluster.Session {
 	return cluster.Session{
-		TTL: 4 * time.Second, Interval: time.Second, UncertainAfter: 2 * time.Second,
-		KillGrace: 500 * time.Millisecond, Margin: time.Second,
+		TTL:            4 * time.Second,
+		Interval:       time.Second,
+		UncertainAfter: 2 * time.Second,
+		KillGrace:      500 * time.Millisecond,
+		Margin:         time.Second,
 	}
 }
 
 func sessionB() cluster.Session {
 	return cluster.Session{
-		TTL: 30 * time.Second, Interval: time.Second, UncertainAfter: 3 * time.Second,
-		KillGrace: time.Second, Margin: 4 * time.Second,
+		TTL:            30 * time.Second,
+		Interval:       time.Second,
+		UncertainAfter: 3 * time.Second,
+		KillGrace:      time.Second,
+		Margin:         4 * time.Second,
 	}
 }
 

@@ -43,8 +43,10 @@ func confinedMode() mode {
 func baseURLMode() mode {
 	const command = `API=$FORGEYARD_URL_PLANS ./deploy.sh "$0"`
 	return mode{
-		title: "With the fence", shown: "-- ./deploy.sh\n(--confine finds no user namespaces here, so $API is set to the sidecar's base URL instead.)",
-		args: []string{"--", "sh", "-c", command}, fenced: true,
+		title:  "With the fence",
+		shown:  "-- ./deploy.sh\n(--confine finds no user namespaces here, so $API is set to the sidecar's base URL instead.)",
+		args:   []string{"--", "sh", "-c", command},
+		fenced: true,
 	}
 }
 

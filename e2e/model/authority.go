@@ -122,9 +122,14 @@ func (a *authority) start(maxTTL time.Duration) {
 	timing.Interval = 24 * time.Hour // it sweeps once for each Pass, which must not look like an outage
 	timing.Sweep = time.Nanosecond   // the former replica counts as dead at once, so a start raises the generation
 	a.replica = must(inmemory.New(inmemory.Config{
-		Database: a.db, Clock: &a.clocks, Timing: timing, Outside: &a.restoreMarker,
-		Policy: policy.Config{Rules: []policy.Rule{rule}}, Committed: a.checkDefects,
-		Recovers: a.cfg.Recovers, Scheduler: instantScheduler{},
+		Database:  a.db,
+		Clock:     &a.clocks,
+		Timing:    timing,
+		Outside:   &a.restoreMarker,
+		Policy:    policy.Config{Rules: []policy.Rule{rule}},
+		Committed: a.checkDefects,
+		Recovers:  a.cfg.Recovers,
+		Scheduler: instantScheduler{},
 	}))
 	a.conns = map[connection]*nodetest.Conn{}
 	a.recordError(a.replica.Start(context.Background()))

@@ -95,9 +95,15 @@ func (m *machine) restartProcess() {
 	m.starts++
 	m.connections++
 	cfg := node.Config{
-		Node: m.Name, Budget: m.Budget, SettleTimeout: m.Budget.TTL, Journal: fmt.Sprint("journal-", m.index),
-		BootID: fmt.Sprint("boot-", m.boots), LockFile: lease.LockFile{Device: 1, Inode: uint64(m.index)},
-		Nonce: fmt.Sprintf("nonce-%d-%d", m.index, m.starts), Seed: [32]byte{byte(m.index), byte(m.starts)}, Grace: m.Grace,
+		Node:          m.Name,
+		Budget:        m.Budget,
+		SettleTimeout: m.Budget.TTL,
+		Journal:       fmt.Sprint("journal-", m.index),
+		BootID:        fmt.Sprint("boot-", m.boots),
+		LockFile:      lease.LockFile{Device: 1, Inode: uint64(m.index)},
+		Nonce:         fmt.Sprintf("nonce-%d-%d", m.index, m.starts),
+		Seed:          [32]byte{byte(m.index), byte(m.starts)},
+		Grace:         m.Grace,
 	}
 	if m.off.LockFile {
 		cfg.LockFile.Inode = 0
@@ -107,10 +113,14 @@ func (m *machine) restartProcess() {
 
 func (m *machine) nextCaller() node.Start {
 	m.asked++
-	return node.Start{Keys: []ownership.Key{m.holdKey(m.asked)}, Request: node.Request{
-		Ask: node.Ask{Scope: must(scope.Parse(scopeName))}, Wait: m.Wait,
-		Holder: lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("job-%d-%d", m.index, m.asked)},
-	}}
+	return node.Start{
+		Keys: []ownership.Key{m.holdKey(m.asked)},
+		Request: node.Request{
+			Ask:    node.Ask{Scope: must(scope.Parse(scopeName))},
+			Wait:   m.Wait,
+			Holder: lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("job-%d-%d", m.index, m.asked)},
+		},
+	}
 }
 
 func (m *machine) holdKey(caller byte) ownership.Key { return ownership.Key{byte(m.index), caller} }

@@ -20,8 +20,9 @@ const tick = 2 * time.Second
 func smallConfig() Config {
 	b := lease.Budget{TTL: 5 * time.Second, Interval: 1500 * time.Millisecond, UncertainAfter: 2 * tick, Margin: lease.MarginFloor}
 	return Config{
-		Nodes: []Node{{Name: "node-0", Budget: b}, {Name: "node-1", Budget: b}}, MaxTTL: b.TTL,
-		Rule: policy.Rule{MinTTL: lease.TTLFloor, LockDelay: time.Second, ClaimTimeout: 2 * tick, OnUncleanEnd: lease.FreeAfter},
+		Nodes:  []Node{{Name: "node-0", Budget: b}, {Name: "node-1", Budget: b}},
+		MaxTTL: b.TTL,
+		Rule:   policy.Rule{MinTTL: lease.TTLFloor, LockDelay: time.Second, ClaimTimeout: 2 * tick, OnUncleanEnd: lease.FreeAfter},
 	}
 }
 

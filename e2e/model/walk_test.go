@@ -22,7 +22,9 @@ func anyConfig(t *rapid.T) Config {
 	cfg.Rule.ClaimTimeout, cfg.Rule.MaxHold = ttl/2, oneOf("max hold", 0, ttl, 3*ttl)
 	for i := range 3 {
 		cfg.Nodes = append(cfg.Nodes, Node{
-			Name: fmt.Sprint("node-", i), Drift: rapid.Float64Range(-0.04, 0.04).Draw(t, "drift"), Wait: oneOf("wait", 0, 3*ttl),
+			Name:   fmt.Sprint("node-", i),
+			Drift:  rapid.Float64Range(-0.04, 0.04).Draw(t, "drift"),
+			Wait:   oneOf("wait", 0, 3*ttl),
 			Budget: lease.Budget{TTL: ttl, Margin: margin, Interval: ttl / 5, UncertainAfter: (ttl - margin) * 3 / 4},
 		})
 	}

@@ -12,7 +12,7 @@ func reclaimRules() []mutant {
 		{"only a failover gives a lost grant back", lostGrant, "case !f.Failover || f.Domains", "case f.Domains", story("reclaim-of-a-lost-grant-at-older-replicas")},
 		{"a lost grant settles its predecessor", lostGrant, "l.Unsettled = false", "l.Unsettled = true", story("reclaim-after-its-predecessor")},
 		{"a lost grant consumes its reservation", lostGrant, "Reservation: reservationID}", `Reservation: ""}`, story("reclaim-consumes-its-reservation")},
-		{"FC-38: a lost grant keeps its ordinal", lostGrant, " Ordinal: held.Ordinal,", "", storyBreaks("reclaim-and-an-older-build", "acknowledged")},
+		{"FC-38: a lost grant keeps its ordinal", lostGrant, "Ordinal:      held.Ordinal,", "", storyBreaks("reclaim-and-an-older-build", "acknowledged")},
 		{"a node repeats a lost release as clean", "sidecar/node/accounts.go", " || n.released.has[id]", "", story("reports-of-a-lost-release")},
 		{"a node accounts for a grant that it has not stored", "sidecar/node/accounts.go", " || n.unopened.has[id]", "", story("data-loss-ends-the-grant-of-a-finished-wait")},
 		{"a data loss ends no wait", "sidecar/node/losses.go", " || end == lease.HistoryWasCut", "", story("data-loss-ends-an-unused-grant")},

@@ -130,8 +130,15 @@ func (c *cluster) startReplica(r *replica) {
 	rules.Rules = []policy.Rule{{Match: shared, MaxTTL: r.maxTTL}, {Match: freeScope, OnUncleanEnd: lease.FreeAfter}}
 	var err error
 	r.Replica, err = inmemory.New(inmemory.Config{
-		Database: r.site.db, Clock: r.site.clock, Timing: timing, Policy: rules, Hook: r.onDatabaseStep,
-		Site: r.site.name, Link: c, Outside: &r.files.restoreMarker, Domains: &r.files.domains,
+		Database: r.site.db,
+		Clock:    r.site.clock,
+		Timing:   timing,
+		Policy:   rules,
+		Hook:     r.onDatabaseStep,
+		Site:     r.site.name,
+		Link:     c,
+		Outside:  &r.files.restoreMarker,
+		Domains:  &r.files.domains,
 	})
 	require.NoError(c.t, err)
 	require.NoError(c.t, r.Start(c.ctx))

@@ -113,8 +113,11 @@ func (c Config) ttl(site uint8) uint8 {
 
 func (r *rules) facts(c call) domain.Facts {
 	return domain.Facts{
-		Now:   origin.Add(time.Duration(c.clock+skew*uint16(c.site)) * 5 * time.Minute),
-		Nonce: nonceText(fresh), Generation: 1, Pausing: c.pausing, Silence: time.Duration(r.ttl(c.site)) * tick,
+		Now:        origin.Add(time.Duration(c.clock+skew*uint16(c.site)) * 5 * time.Minute),
+		Nonce:      nonceText(fresh),
+		Generation: 1,
+		Pausing:    c.pausing,
+		Silence:    time.Duration(r.ttl(c.site)) * tick,
 	}
 }
 

@@ -215,8 +215,13 @@ func viewOf(s domain.State) view {
 	for i, sc := range scopes {
 		r := f.Domains.Of(sc)
 		v.scopes[i] = scopeView{
-			domain: domainOf(r.Pattern), owner: siteOf(r.Site), generation: uint16(r.Generation), involved: r.Involves(s.Site),
-			serves: r.Serves(s.Site), grants: f.CheckSiteMayGrant(sc, false) == nil, finishes: f.CheckSiteMayGrant(sc, true) == nil,
+			domain:     domainOf(r.Pattern),
+			owner:      siteOf(r.Site),
+			generation: uint16(r.Generation),
+			involved:   r.Involves(s.Site),
+			serves:     r.Serves(s.Site),
+			grants:     f.CheckSiteMayGrant(sc, false) == nil,
+			finishes:   f.CheckSiteMayGrant(sc, true) == nil,
 		}
 	}
 	return v

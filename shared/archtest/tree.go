@@ -78,7 +78,9 @@ func Load(dir string) (*Tree, error) {
 
 func (t *Tree) parsePackage(l listed) (*Package, error) {
 	p := &Package{
-		Path: t.trimModulePrefix(l.ImportPath), Name: l.Name, Imports: t.trimModulePrefixes(l.Imports),
+		Path:        t.trimModulePrefix(l.ImportPath),
+		Name:        l.Name,
+		Imports:     t.trimModulePrefixes(l.Imports),
 		TestImports: append(t.trimModulePrefixes(l.TestImports), t.trimModulePrefixes(l.XTestImports)...),
 	}
 	names := append(append(l.GoFiles, l.TestGoFiles...), l.XTestGoFiles...)
@@ -93,8 +95,11 @@ func (t *Tree) parsePackage(l listed) (*Package, error) {
 			return nil, fmt.Errorf("read %s: %w", full, err)
 		}
 		p.Files = append(p.Files, &File{
-			Path: rel, Test: strings.HasSuffix(name, "_test.go"), Generated: ast.IsGenerated(syntax),
-			Lines: t.fset.File(syntax.Pos()).LineCount(), Syntax: syntax,
+			Path:      rel,
+			Test:      strings.HasSuffix(name, "_test.go"),
+			Generated: ast.IsGenerated(syntax),
+			Lines:     t.fset.File(syntax.Pos()).LineCount(),
+			Syntax:    syntax,
 		})
 	}
 	return p, nil

@@ -9,8 +9,11 @@ import (
 // NewParentCommand returns a command that only has subcommands. It suggests some for an unknown one.
 func NewParentCommand(name, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: name, Short: short, Annotations: map[string]string{ParentAnnotation: "yes"},
-		Args: cobra.ArbitraryArgs, SuggestionsMinimumDistance: maxTypos,
+		Use:                        name,
+		Short:                      short,
+		Annotations:                map[string]string{ParentAnnotation: "yes"},
+		Args:                       cobra.ArbitraryArgs,
+		SuggestionsMinimumDistance: maxTypos,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return c.Help()
@@ -35,9 +38,13 @@ func NoArgs(c *cobra.Command, args []string) error {
 
 // NewVersionCommand returns a command that prints the same as --version.
 func NewVersionCommand() *cobra.Command {
-	return StrictUsage(&cobra.Command{Use: "version", Short: "Print the version", Args: NoArgs,
+	return StrictUsage(&cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(c.OutOrStdout(), c.Root().Name(), "version", c.Root().Version)
 			return err
-		}})
+		},
+	})
 }

@@ -160,8 +160,11 @@ func Parse(target any, text []byte) error {
 // keys of the file.
 func (s *source) decodeInto(target any, raw map[string]any) error {
 	d, err := mapstructure.NewDecoder(&mapstructure.DecoderConfig{
-		Result: target, TagName: tag, WeaklyTypedInput: false, ZeroFields: false,
-		MatchName: func(key, field string) bool { return key == field },
+		Result:           target,
+		TagName:          tag,
+		WeaklyTypedInput: false,
+		ZeroFields:       false,
+		MatchName:        func(key, field string) bool { return key == field },
 		DecodeHook: mapstructure.ComposeDecodeHookFunc(
 			clearDefaultListHook, decodeDurationHook, mapstructure.TextUnmarshallerHookFunc(), rejectQuotedValuesHook,
 		),

@@ -47,13 +47,18 @@ func TestLaterSourcesWin(t *testing.T) {
 	require.NoError(t, fs.Parse([]string{"--session.ttl=9s", "--verbose"}))
 	err := conffile.Load(&c, conffile.Sources{
 		Path:      file(t, "node: file\nsession:\n  ttl: 7s\nproviders:\n  - {name: git, url: http://x}\n"),
-		EnvPrefix: "FY", Environ: []string{"FY_NODE=env", "FY_SESSION_TTL=8s", "FY_ADDRESSES=a:1,b:2", "FY_STRICT=true", "FY_MAX=3", "OTHER=1"},
-		Flags: fs,
+		EnvPrefix: "FY",
+		Environ:   []string{"FY_NODE=env", "FY_SESSION_TTL=8s", "FY_ADDRESSES=a:1,b:2", "FY_STRICT=true", "FY_MAX=3", "OTHER=1"},
+		Flags:     fs,
 	})
 	require.NoError(t, err)
 	require.Equal(t, config{
-		Node: "env", Session: session{TTL: 9 * time.Second, Grace: time.Minute}, Addresses: []string{"a:1", "b:2"},
-		Providers: []provider{{Name: "git", URL: "http://x"}}, Strict: true, Max: 3,
+		Node:      "env",
+		Session:   session{TTL: 9 * time.Second, Grace: time.Minute},
+		Addresses: []string{"a:1", "b:2"},
+		Providers: []provider{{Name: "git", URL: "http://x"}},
+		Strict:    true,
+		Max:       3,
 	}, c)
 }
 

@@ -26,8 +26,11 @@ max: 3
 func TestAFileMeansTheSameHoweverItWasSaved(t *testing.T) {
 	t.Parallel()
 	want := config{
-		Node: "café", Session: session{90 * time.Minute, 24 * time.Hour}, Addresses: []string{"a:1", "b:2"},
-		Providers: []provider{{"git", "http://x/#it's"}}, Max: 3,
+		Node:      "café",
+		Session:   session{90 * time.Minute, 24 * time.Hour},
+		Addresses: []string{"a:1", "b:2"},
+		Providers: []provider{{"git", "http://x/#it's"}},
+		Max:       3,
 	}
 	for edit, text := range map[string]string{
 		"none":                  sample,

@@ -55,7 +55,9 @@ func TestAMistakeInTheFileIsNotHiddenByTheEnvironment(t *testing.T) {
 	t.Parallel()
 	var c config
 	err := conffile.Load(&c, conffile.Sources{
-		Path: file(t, "session:\n  tl: 3s\n"), EnvPrefix: "FY", Environ: []string{"FY_SESSION_TTL=4s"},
+		Path:      file(t, "session:\n  tl: 3s\n"),
+		EnvPrefix: "FY",
+		Environ:   []string{"FY_SESSION_TTL=4s"},
 	})
 	require.ErrorContains(t, err, "tl")
 }

@@ -148,7 +148,9 @@ func draw(t *rapid.T) drawn {
 	return drawn{
 		effect: e,
 		terms: effect.Terms{
-			Safety: rapid.SampledFrom(append(classes(), "", "typo")).Draw(t, "class"), KeyLifetime: max(0, span("lifetime")), Window: max(0, span("window")),
+			Safety:      rapid.SampledFrom(append(classes(), "", "typo")).Draw(t, "class"),
+			KeyLifetime: max(0, span("lifetime")),
+			Window:      max(0, span("window")),
 		},
 		probe: effect.Probe{Seen: rapid.SampledFrom(probeCases()).Draw(t, "look").probe.Seen, Asked: began.Add(span("asked"))},
 		now:   began.Add(span("now")),

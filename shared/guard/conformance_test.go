@@ -81,7 +81,8 @@ func inFile(t *testing.T) guardtest.Subject {
 		Write: func(ctx context.Context, keys []guard.Key, m guard.Mark, write func() error) error {
 			return seen.see(g.DoAll(ctx, keys, m, write))
 		},
-		Restart: restart, Reported: seen.count,
+		Restart:  restart,
+		Reported: seen.count,
 	}
 }
 
@@ -103,7 +104,9 @@ func inOwnTransaction(t *testing.T) guardtest.Subject {
 				return write()
 			}))
 		},
-		Restart: func() {}, Reported: seen.count, OneWriter: true,
+		Restart:   func() {},
+		Reported:  seen.count,
+		OneWriter: true,
 	}
 }
 
@@ -137,7 +140,9 @@ func overHTTP(t *testing.T) guardtest.Subject {
 			r.Header.Set(guard.HeaderSignature, authority.Vouch(keys, m))
 			return answered(srv.Client().Do(r))
 		},
-		Restart: restart, Reported: seen.count, Authority: authority,
+		Restart:   restart,
+		Reported:  seen.count,
+		Authority: authority,
 	}
 }
 

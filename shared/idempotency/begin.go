@@ -71,16 +71,25 @@ func newInProgressRecord(f lease.Facts, c Case, r Caller, attempt string) Record
 		begun = before.Add(time.Microsecond)
 	}
 	return Record{
-		Name: r.Name, Digest: r.Digest, State: InProgress, Attempt: attempt,
-		Session: owner.ID, Node: owner.Node, BegunAt: begun,
+		Name:    r.Name,
+		Digest:  r.Digest,
+		State:   InProgress,
+		Attempt: attempt,
+		Session: owner.ID,
+		Node:    owner.Node,
+		BegunAt: begun,
 	}
 }
 
 // dataLossRejection refuses a request that the store does not know after a data loss. The node that
 // executes it has this time to say so.
 func dataLossRejection(left time.Duration) Answer {
-	return Answer{Code: Rejected, Reason: lease.HistoryCut, Detail: fmt.Sprintf(
-		"the authority may have lost a part of its history, and another node may be executing this request: try again in %s", (left + time.Second - 1).Truncate(time.Second))}
+	return Answer{
+		Code:   Rejected,
+		Reason: lease.HistoryCut,
+		Detail: fmt.Sprintf(
+			"the authority may have lost a part of its history, and another node may be executing this request: try again in %s", (left + time.Second - 1).Truncate(time.Second)),
+	}
 }
 
 // moveRecordToNewSession hands the record of an attempt to the session that asks for it again, if

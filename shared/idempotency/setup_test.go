@@ -86,7 +86,10 @@ func (b *bench) complete(node, attempt string, o idempotency.Outcome) idempotenc
 // withdraw says that the attempt never executed anything.
 func (b *bench) withdraw(node, attempt string) idempotency.Answer {
 	return b.takes(idempotency.Complete(b.facts, b.policy, b.c, idempotency.CompleteRequest{
-		Caller: caller(node), Attempt: attempt, Outcome: failed("no such program"), Rerun: true,
+		Caller:  caller(node),
+		Attempt: attempt,
+		Outcome: failed("no such program"),
+		Rerun:   true,
 	}))
 }
 
@@ -96,7 +99,12 @@ func (b *bench) inspect(node string) idempotency.Answer {
 
 func (b *bench) resolve(attempt string, o idempotency.Outcome, rerun bool) idempotency.Answer {
 	return b.takes(idempotency.Resolve(b.facts, b.policy, b.c, idempotency.ResolveRequest{
-		Name: name, Attempt: attempt, Actor: "person:ann", Outcome: o, Seen: "looked at the cluster", Rerun: rerun,
+		Name:    name,
+		Attempt: attempt,
+		Actor:   "person:ann",
+		Outcome: o,
+		Seen:    "looked at the cluster",
+		Rerun:   rerun,
 	}))
 }
 

@@ -34,8 +34,12 @@ func checkDomainAllowsBegin(f lease.Facts, n Name, finishing bool) *Answer {
 		return &Answer{Code: Rejected, Reason: a.Reason, Detail: a.Detail}
 	}
 	if d := f.Domains.Of(tenant); d != nil && d.UnseenKeys {
-		return &Answer{Code: Rejected, Reason: KeysUnseen, Detail: fmt.Sprintf("%s was taken over, and the other site may have executed this request; "+
-			"after a check, an administrator allows requests again: forgeyard domains open '%s' --keys --seen \"<what you saw>\"", d.Pattern, d.Pattern)}
+		return &Answer{
+			Code:   Rejected,
+			Reason: KeysUnseen,
+			Detail: fmt.Sprintf("%s was taken over, and the other site may have executed this request; "+
+				"after a check, an administrator allows requests again: forgeyard domains open '%s' --keys --seen \"<what you saw>\"", d.Pattern, d.Pattern),
+		}
 	}
 	return nil
 }

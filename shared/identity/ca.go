@@ -42,10 +42,14 @@ func NewCA(now time.Time, trustDomain string) (*CA, error) {
 		return nil, fmt.Errorf("make CA key: %w", err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: randomSerialNumber(), Subject: pkix.Name{CommonName: trustDomain + " node CA"},
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(caValidity),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
-		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+		SerialNumber:          randomSerialNumber(),
+		Subject:               pkix.Name{CommonName: trustDomain + " node CA"},
+		NotBefore:             now.Add(-backdate),
+		NotAfter:              now.Add(caValidity),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		MaxPathLenZero:        true,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -173,9 +177,13 @@ func (ca *CA) IssueNode(csrDER []byte, n Node, now time.Time, validity time.Dura
 		return nil, fmt.Errorf("identity: certificate request: key must be ECDSA P-256")
 	}
 	template := &x509.Certificate{
-		SerialNumber: randomSerialNumber(), Subject: n.subject(), URIs: n.spiffeURIs(ca.trustDomain),
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(validity),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		SerialNumber: randomSerialNumber(),
+		Subject:      n.subject(),
+		URIs:         n.spiffeURIs(ca.trustDomain),
+		NotBefore:    now.Add(-backdate),
+		NotAfter:     now.Add(validity),
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	return ca.signCertificate(template, csr.PublicKey)
 }
@@ -188,10 +196,14 @@ func (ca *CA) IssueServer(names []string, ips []net.IP, now time.Time, validity 
 		return tls.Certificate{}, fmt.Errorf("make server key: %w", err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: randomSerialNumber(), Subject: pkix.Name{CommonName: "forgeyard-authority"},
-		DNSNames: names, IPAddresses: ips,
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(validity),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		SerialNumber: randomSerialNumber(),
+		Subject:      pkix.Name{CommonName: "forgeyard-authority"},
+		DNSNames:     names,
+		IPAddresses:  ips,
+		NotBefore:    now.Add(-backdate),
+		NotAfter:     now.Add(validity),
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	chain, err := ca.signCertificate(template, key.Public())
 	if err != nil {

@@ -136,7 +136,9 @@ func TestAnExpiredCertificateIsRefused(t *testing.T) {
 	require.NoError(t, err)
 	cert := issue(t, ca, identity.Node{Name: "n", Tenants: []string{"acme"}})
 	_, err = cert.Verify(x509.VerifyOptions{
-		Roots: ca.Pool(), CurrentTime: cert.NotAfter.Add(time.Second), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots:       ca.Pool(),
+		CurrentTime: cert.NotAfter.Add(time.Second),
+		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	var invalid x509.CertificateInvalidError
 	require.ErrorAs(t, err, &invalid)

@@ -289,8 +289,11 @@ func (f Facts) checkMustWait(p Policy, c Case, r AcquireRequest) (Answer, bool) 
 	}
 	if f.Switchover {
 		return Answer{
-			Code: Busy, Reason: Switchover, Epoch: c.Scope.Epoch, RetryAfter: f.MaxTTL,
-			Detail: "a planned switchover of the database is in progress: no lease is granted until it has ended",
+			Code:       Busy,
+			Reason:     Switchover,
+			Epoch:      c.Scope.Epoch,
+			RetryAfter: f.MaxTTL,
+			Detail:     "a planned switchover of the database is in progress: no lease is granted until it has ended",
 		}, true
 	}
 	return f.checkDataLossWait(p, c.Scope)
@@ -305,8 +308,11 @@ func (f Facts) checkDataLossWait(p Policy, r Record) (Answer, bool) {
 	}
 	rounded := left.Round(time.Millisecond)
 	return Answer{
-		Code: Busy, Reason: HistoryCut, Epoch: r.Epoch, RetryAfter: left,
-		Detail: "the database may have lost data: a holder that it no longer knows may still act for " + rounded.String(),
+		Code:       Busy,
+		Reason:     HistoryCut,
+		Epoch:      r.Epoch,
+		RetryAfter: left,
+		Detail:     "the database may have lost data: a holder that it no longer knows may still act for " + rounded.String(),
 	}, true
 }
 
@@ -314,8 +320,11 @@ func (f Facts) busyAnswer(p Policy, c Case) Answer {
 	l := c.blockingLease()
 	s := c.Sessions[l.Session]
 	return Answer{
-		Code: Busy, Holder: f.Summarize(l, s), Epoch: c.Scope.Epoch,
-		RetryAfter: f.retryAfterHint(p, l, s), Detail: l.describeSurvivors(),
+		Code:       Busy,
+		Holder:     f.Summarize(l, s),
+		Epoch:      c.Scope.Epoch,
+		RetryAfter: f.retryAfterHint(p, l, s),
+		Detail:     l.describeSurvivors(),
 	}
 }
 
@@ -367,10 +376,23 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	e := rec.Epoch
 	s.SetVersion++
 	l := Lease{
-		ID: r.LeaseID, Scope: rec.Scope, Slots: preferKeptSlots(p, kept, slots), Exclusive: r.needsWholeScope(p),
-		Holder: r.Holder, Origin: r.Origin, Session: s.ID, Node: s.Node, Epoch: e, Purpose: r.Purpose,
-		State: Granted, AcquiredAt: f.Now, ClaimBy: f.Now.Add(p.ClaimTimeout), Confirm: p.ConfirmEach,
-		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable,
+		ID:           r.LeaseID,
+		Scope:        rec.Scope,
+		Slots:        preferKeptSlots(p, kept, slots),
+		Exclusive:    r.needsWholeScope(p),
+		Holder:       r.Holder,
+		Origin:       r.Origin,
+		Session:      s.ID,
+		Node:         s.Node,
+		Epoch:        e,
+		Purpose:      r.Purpose,
+		State:        Granted,
+		AcquiredAt:   f.Now,
+		ClaimBy:      f.Now.Add(p.ClaimTimeout),
+		Confirm:      p.ConfirmEach,
+		Lineage:      r.Lineage,
+		Ordinal:      r.Ordinal,
+		Supersedable: r.Supersedable,
 	}
 	if r.GivenBackBy != "" {
 		l.setMark(markGivenBack, r.GivenBackBy)
@@ -488,8 +510,9 @@ func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 	}
 	s.SetVersion++
 	return Change{
-		Leases: []Lease{l}, Sessions: []Session{s},
-		Audit: []Audit{f.newAuditLine(Authority, auditaction.LeaseSuperseded, l, "by "+HolderOf(by).String())},
+		Leases:   []Lease{l},
+		Sessions: []Session{s},
+		Audit:    []Audit{f.newAuditLine(Authority, auditaction.LeaseSuperseded, l, "by "+HolderOf(by).String())},
 	}
 }
 

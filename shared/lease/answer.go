@@ -139,9 +139,17 @@ func newRejection(r Reason, detail string) Answer {
 // Summarize describes the holder of l, and whether it is alive.
 func (f Facts) Summarize(l Lease, s Session) *Summary {
 	sum := &Summary{
-		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Origin: l.Origin, Node: l.Node, Epoch: l.Epoch,
-		State: l.State, Since: l.AcquiredAt, Alive: f.Alive(s), ExpiresIn: f.Remaining(s),
-		Until: l.PlannedEnd(),
+		Scope:     l.Scope,
+		Lease:     l.ID,
+		Holder:    l.Holder,
+		Origin:    l.Origin,
+		Node:      l.Node,
+		Epoch:     l.Epoch,
+		State:     l.State,
+		Since:     l.AcquiredAt,
+		Alive:     f.Alive(s),
+		ExpiresIn: f.Remaining(s),
+		Until:     l.PlannedEnd(),
 	}
 	if l.isSessionless() {
 		sum.ExpiresIn = max(f.timeUntilLimit(l), 0)

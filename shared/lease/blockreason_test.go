@@ -20,7 +20,9 @@ func newUnknownWrite(id string, status int) effect.Effect {
 func (b *testbed) releaseWithEffects(e epoch.Epoch, left ...effect.Effect) {
 	b.t.Helper()
 	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-		Ref: b.leaseRef("a", "L1", e), Why: lease.Released, Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
+		Ref:        b.leaseRef("a", "L1", e),
+		Why:        lease.Released,
+		Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
 	}))
 }
 
@@ -94,7 +96,11 @@ func TestBlockReason_FollowsTheReportsOfASilentNode(t *testing.T) {
 	b.sendHeartbeat("a", 0)
 	report := func(left ...effect.Effect) {
 		answer := b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
-			Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: e, Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
+			Session:    "a",
+			Nonce:      b.c.Sessions["a"].Nonce,
+			Lease:      "L1",
+			Epoch:      e,
+			Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
 		}))
 		require.Equal(t, lease.Done, answer.Code, answer.Detail)
 	}
@@ -130,7 +136,11 @@ func TestBlockReason_KeepsADataLoss(t *testing.T) {
 	b.applyChange(b.facts.Forget(b.policy, b.c, "the database was restored"), lease.Answer{})
 	left := lease.Quiescence{Unknown: 1, Left: []effect.Effect{newUnknownWrite("E1", 503)}}
 	b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
-		Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: e, Quiescence: left,
+		Session:    "a",
+		Nonce:      b.c.Sessions["a"].Nonce,
+		Lease:      "L1",
+		Epoch:      e,
+		Quiescence: left,
 	}))
 	require.Regexp(t, "got 503.*; the database was restored, so work that the database has forgotten may still be running$", b.c.Scope.Reason)
 	b.requireReopens()
@@ -195,7 +205,11 @@ func TestBlockReason_NamesAndCountsOnlyUnknownEffects(t *testing.T) {
 
 	q.Unknown = 3 // two did not fit into the message
 	b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
-		Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: ref.Epoch, Quiescence: q,
+		Session:    "a",
+		Nonce:      b.c.Sessions["a"].Nonce,
+		Lease:      "L1",
+		Epoch:      ref.Epoch,
+		Quiescence: q,
 	}))
 	require.Contains(t, b.c.Scope.Reason, "got 503, so it may have been applied, and 2 more effects")
 
@@ -237,7 +251,10 @@ func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
 		ref := b.leaseRef("a", "L1", b.acquireAndClaim("a", "L1"))
 		b.c.Leases[0].Origin = lease.Origin{By: "ada", Link: "https://ci.example.com/7"}
 		ch, _ := lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-			Ref: ref, Why: tc.why, Result: lease.JobResult{Interruption: tc.reported}, Quiescence: lease.Quiescence{Unknown: len(tc.left), Left: tc.left},
+			Ref:        ref,
+			Why:        tc.why,
+			Result:     lease.JobResult{Interruption: tc.reported},
+			Quiescence: lease.Quiescence{Unknown: len(tc.left), Left: tc.left},
 		})
 		require.True(t, strings.HasPrefix(ch.Scope.Reason, tc.want), ch.Scope.Reason)
 		require.Equal(t, 1, strings.Count(ch.Scope.Reason, "https://ci.example.com/7"), ch.Scope.Reason)

@@ -15,7 +15,11 @@ func cutSessions(count int) []effect.Effect {
 	var sessions []effect.Effect
 	for i := range count {
 		sessions = append(sessions, effect.Effect{
-			ID: fmt.Sprint("SSH", i), Provider: "any", Operation: "connect web1:22", State: effect.Unknown, UnknownCause: effect.CauseConnection,
+			ID:           fmt.Sprint("SSH", i),
+			Provider:     "any",
+			Operation:    "connect web1:22",
+			State:        effect.Unknown,
+			UnknownCause: effect.CauseConnection,
 		})
 	}
 	return sessions
@@ -36,7 +40,9 @@ func setupCancelledJob(t *testing.T, left ...effect.Effect) *testbed {
 	b.registerNodes("a")
 	e := b.acquireAndClaim("a", "L1")
 	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-		Ref: b.leaseRef("a", "L1", e), Why: lease.Released, Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
+		Ref:        b.leaseRef("a", "L1", e),
+		Why:        lease.Released,
+		Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
 	}))
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
 	return b

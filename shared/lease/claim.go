@@ -56,8 +56,11 @@ func Claim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 		return ch, Answer{Code: Lost, Reason: NoLease, Detail: string(l.EndReason), Lease: &l, Version: s.Version(f.Generation)}
 	}
 	return ch, Answer{
-		Code: Claimed, Lease: &l, Epoch: l.Epoch,
-		Remaining: f.remainingLeaseTime(l, s), Version: s.Version(f.Generation),
+		Code:      Claimed,
+		Lease:     &l,
+		Epoch:     l.Epoch,
+		Remaining: f.remainingLeaseTime(l, s),
+		Version:   s.Version(f.Generation),
 	}
 }
 
@@ -93,8 +96,11 @@ func Renew(f Facts, p Policy, c Case, r Ref, extend time.Duration) (Change, Answ
 		ch = ch.merge(Change{Leases: []Lease{l}})
 	}
 	return ch, Answer{
-		Code: Renewed, Lease: &l, Epoch: l.Epoch,
-		Remaining: f.remainingLeaseTime(l, s), Version: s.Version(f.Generation),
+		Code:      Renewed,
+		Lease:     &l,
+		Epoch:     l.Epoch,
+		Remaining: f.remainingLeaseTime(l, s),
+		Version:   s.Version(f.Generation),
 	}
 }
 
@@ -116,7 +122,9 @@ func (f Facts) renewedMaxUntil(p Policy, c Case, l Lease, extend time.Duration) 
 
 func lostAnswer(c Case, r Ref) Answer {
 	return Answer{
-		Code: Lost, Reason: NoLease, Epoch: c.Scope.Epoch,
+		Code:   Lost,
+		Reason: NoLease,
+		Epoch:  c.Scope.Epoch,
 		Detail: fmt.Sprintf("lease %s with epoch %d is not held by this session; the scope's epoch is %d", r.Lease, r.Epoch, c.Scope.Epoch),
 	}
 }

@@ -23,15 +23,24 @@ func setupDevice(t *testing.T) *testbed {
 
 func (b *testbed) releaseAfterReset(session, id string, e epoch.Epoch, unknown int, failed string) lease.Answer {
 	b.t.Helper()
-	return b.applyChange(lease.Cleaned(b.facts, b.policy, b.c, lease.CleanedRequest{Failed: failed, ReleaseRequest: lease.ReleaseRequest{
-		Ref: b.leaseRef(session, id, e), Why: lease.Released, Quiescence: lease.Quiescence{Unknown: unknown},
-	}}))
+	return b.applyChange(lease.Cleaned(b.facts, b.policy, b.c, lease.CleanedRequest{
+		Failed: failed,
+		ReleaseRequest: lease.ReleaseRequest{
+			Ref:        b.leaseRef(session, id, e),
+			Why:        lease.Released,
+			Quiescence: lease.Quiescence{Unknown: unknown},
+		},
+	}))
 }
 
 func (b *testbed) acquireToClean(session, id string) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.Acquire(b.facts, b.policy, b.c, lease.AcquireRequest{
-		Session: session, Nonce: session, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset"}, Purpose: lease.Clean,
+		Session: session,
+		Nonce:   session,
+		LeaseID: id,
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: "reset"},
+		Purpose: lease.Clean,
 	}))
 }
 

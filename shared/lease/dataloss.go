@@ -38,10 +38,21 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 		}
 	}
 	l := Lease{
-		ID: r.Lease, Scope: c.Scope.Scope, Node: r.Node, Epoch: r.Epoch, Purpose: Work, State: Ended,
-		AcquiredAt: f.Stamp(), ClaimBy: f.Stamp(), EndedAt: f.Stamp(),
-		EndReason: HistoryWasCut, EndedBy: Authority, EndDetail: "the database had lost it, its node has not",
-		Unsettled: true, Accounted: true, Unknown: len(r.Left),
+		ID:         r.Lease,
+		Scope:      c.Scope.Scope,
+		Node:       r.Node,
+		Epoch:      r.Epoch,
+		Purpose:    Work,
+		State:      Ended,
+		AcquiredAt: f.Stamp(),
+		ClaimBy:    f.Stamp(),
+		EndedAt:    f.Stamp(),
+		EndReason:  HistoryWasCut,
+		EndedBy:    Authority,
+		EndDetail:  "the database had lost it, its node has not",
+		Unsettled:  true,
+		Accounted:  true,
+		Unknown:    len(r.Left),
 	}
 	rec := c.Scope
 	rec.Epoch = max(rec.Epoch, r.Epoch)

@@ -42,7 +42,10 @@ func TestFC51_ALeaseThatOnlyItsNodeKnowsKeepsTheScopeClosed(t *testing.T) {
 	require.Equal(t, lease.Unresolved, refused.Reason)
 	require.Contains(t, refused.Detail, "E1")
 	require.Equal(t, lease.Done, b.resolveEffects(lease.ResolveRequest{
-		Actor: "dev01", Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no plan"}}, Reopen: true, Seen: "looked",
+		Actor:       "dev01",
+		Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no plan"}},
+		Reopen:      true,
+		Seen:        "looked",
 	}).Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
 	require.Equal(t, lease.AlreadyEnded, b.applyChange(lease.RestoreLease(b.facts, b.policy, b.c, r)).Code, "nothing is forgotten any more")

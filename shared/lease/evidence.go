@@ -99,7 +99,8 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	l, ok := c.findUnsettledLease(r.Lease, r.Epoch)
 	if !ok || l.Node != s.Node {
 		return ch, Answer{
-			Code: AlreadyEnded, Epoch: c.Scope.Epoch,
+			Code:   AlreadyEnded,
+			Epoch:  c.Scope.Epoch,
 			Detail: fmt.Sprintf("lease %s with epoch %d of node %s needs no account", r.Lease, r.Epoch, s.Node),
 		}
 	}

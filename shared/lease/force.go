@@ -80,7 +80,10 @@ func (c Case) leaseByEpochOrBlocker(e epoch.Epoch) Lease {
 
 func (f Facts) wrongEpochAnswer(c Case, l Lease, s Session, r ForceReleaseRequest) Answer {
 	return Answer{
-		Code: Rejected, Reason: WrongEpoch, Epoch: c.Scope.Epoch, Holder: f.Summarize(l, s),
+		Code:   Rejected,
+		Reason: WrongEpoch,
+		Epoch:  c.Scope.Epoch,
+		Holder: f.Summarize(l, s),
 		Detail: fmt.Sprintf("epoch %d %s; the present holder has epoch %d", r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), l.Epoch),
 	}
 }
@@ -134,8 +137,12 @@ func (f Facts) forceReleaseDrainingLease(p Policy, c Case, l Lease, s Session, r
 	if addsNothing || l.EndReason == ForcedUnreconciled {
 		detail := joinDetail("the lease is ending already: "+string(l.EndReason), l.describeSurvivors())
 		return Change{}, Answer{
-			Code: AlreadyEnded, Detail: detail, Lease: &l, Epoch: c.Scope.Epoch,
-			Holder: f.Summarize(l, s), RetryAfter: f.retryAfterHint(p, l, s),
+			Code:       AlreadyEnded,
+			Detail:     detail,
+			Lease:      &l,
+			Epoch:      c.Scope.Epoch,
+			Holder:     f.Summarize(l, s),
+			RetryAfter: f.retryAfterHint(p, l, s),
 		}
 	}
 	ch, a, ok := f.raiseEpochForForce(p, c.Scope, l, r)
@@ -153,7 +160,9 @@ func (f Facts) drainingAnswer(p Policy, l Lease, s Session, e epoch.Epoch) Answe
 func (f Facts) forceReleaseWithoutHolder(c Case, r ForceReleaseRequest) (Change, Answer) {
 	rec := c.Scope
 	wrong := Answer{
-		Code: Rejected, Reason: WrongEpoch, Epoch: rec.Epoch,
+		Code:   Rejected,
+		Reason: WrongEpoch,
+		Epoch:  rec.Epoch,
 		Detail: fmt.Sprintf("epoch %d %s; nobody holds the scope, and its last epoch is %d",
 			r.Epoch, describeWrongEpoch(rec, r.Epoch), rec.Epoch),
 	}
@@ -290,7 +299,9 @@ func (r PendingForce) Command() string {
 
 func pendingForceFromAudit(p Policy, s scope.Scope, line Audit) PendingForce {
 	request := ForceReleaseRequest{
-		Epoch: line.Epoch, Actor: line.Actor, Reason: line.Reason,
+		Epoch:              line.Epoch,
+		Actor:              line.Actor,
+		Reason:             line.Reason,
 		AcceptUnreconciled: line.Action == auditaction.ForceUnreconciledRequested,
 	}
 	return PendingForce{ForceReleaseRequest: request, Scope: s, At: line.At, Until: line.At.Add(p.SecondPersonTime())}

@@ -64,7 +64,9 @@ func TestRelease_SaysThatTheTimeWasOver(t *testing.T) {
 	t.Parallel()
 	b, e := setupHolder(t, lease.CleanAfter)
 	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-		Ref: b.leaseRef("a", "L1", e), Why: lease.CallerGone, Result: lease.JobResult{Interruption: lease.JobTimeOver},
+		Ref:    b.leaseRef("a", "L1", e),
+		Why:    lease.CallerGone,
+		Result: lease.JobResult{Interruption: lease.JobTimeOver},
 	}))
 	require.EqualValues(t, "time-over", b.ended["L1"].ShownEndReason())
 	require.Equal(t, "lease-time-over", b.audit[len(b.audit)-2].Action)

@@ -129,10 +129,21 @@ func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (
 		return Lease{}, err.Error()
 	}
 	return Lease{
-		ID: r.LeaseID, Scope: l.Scope, Slots: l.Slots, Exclusive: l.Exclusive,
-		Holder: Holder{Kind: HolderPipeline, ID: l.Lineage},
-		Origin: l.Origin, Epoch: e, Purpose: Work, State: Live, AcquiredAt: f.Now, ClaimBy: f.Now, MaxUntil: until,
-		Lineage: l.Lineage, Ordinal: l.Ordinal, Supersedable: l.Supersedable,
+		ID:           r.LeaseID,
+		Scope:        l.Scope,
+		Slots:        l.Slots,
+		Exclusive:    l.Exclusive,
+		Holder:       Holder{Kind: HolderPipeline, ID: l.Lineage},
+		Origin:       l.Origin,
+		Epoch:        e,
+		Purpose:      Work,
+		State:        Live,
+		AcquiredAt:   f.Now,
+		ClaimBy:      f.Now,
+		MaxUntil:     until,
+		Lineage:      l.Lineage,
+		Ordinal:      l.Ordinal,
+		Supersedable: l.Supersedable,
 	}, ""
 }
 

@@ -19,8 +19,13 @@ const pipeline = "pipeline-77"
 func (b *testbed) startJob(session, id, lineage string, change func(*lease.AcquireRequest)) lease.Answer {
 	b.t.Helper()
 	r := lease.AcquireRequest{
-		Session: session, Nonce: session, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderRun, ID: id}, Purpose: lease.Work,
-		Lineage: lineage, Origin: lease.Origin{Link: "https://ci.example.com/77", By: "dev-1"},
+		Session: session,
+		Nonce:   session,
+		LeaseID: id,
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: id},
+		Purpose: lease.Work,
+		Lineage: lineage,
+		Origin:  lease.Origin{Link: "https://ci.example.com/77", By: "dev-1"},
 	}
 	if change != nil {
 		change(&r)

@@ -14,7 +14,10 @@ func (b *testbed) reopenWith(outcome effect.State) lease.Evidence {
 	b.t.Helper()
 	b.claimToReconcile("dev01")
 	ch, a := lease.Resolve(b.facts, b.policy, b.c, lease.ResolveRequest{
-		Actor: "dev01", Resolutions: []lease.Resolution{{Effect: "E1", Outcome: outcome, Seen: "the log"}}, Reopen: true, Seen: "healthy",
+		Actor:       "dev01",
+		Resolutions: []lease.Resolution{{Effect: "E1", Outcome: outcome, Seen: "the log"}},
+		Reopen:      true,
+		Seen:        "healthy",
 	})
 	require.Equal(b.t, lease.Done, b.applyChange(ch, a).Code, a.Detail)
 	require.Equal(b.t, lease.Open, b.c.Scope.State)

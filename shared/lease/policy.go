@@ -190,8 +190,12 @@ type Budget struct {
 // DefaultBudget returns the timeouts that apply unless others are configured (DESIGN 4).
 func DefaultBudget() Budget {
 	return Budget{
-		TTL: 15 * time.Second, Interval: 3 * time.Second, UncertainAfter: 9 * time.Second,
-		KillGrace: 3 * time.Second, Margin: time.Second, LockDelay: 2500 * time.Millisecond,
+		TTL:            15 * time.Second,
+		Interval:       3 * time.Second,
+		UncertainAfter: 9 * time.Second,
+		KillGrace:      3 * time.Second,
+		Margin:         time.Second,
+		LockDelay:      2500 * time.Millisecond,
 	}
 }
 

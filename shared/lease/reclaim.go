@@ -166,10 +166,22 @@ func (l Lease) fitsPolicy(p Policy) bool {
 // rebuildLease takes from a node's copy of a lease only what a grant sets.
 func (f Facts) rebuildLease(p Policy, held Lease) Lease {
 	l := Lease{
-		ID: held.ID, Scope: held.Scope, Slots: append([]int{}, held.Slots...), Exclusive: held.Exclusive,
-		Holder: held.Holder, Origin: held.Origin, Session: held.Session, Node: held.Node, Epoch: held.Epoch,
-		Purpose: Work, AcquiredAt: held.AcquiredAt, ClaimBy: f.Stamp(), MaxUntil: held.MaxUntil,
-		Lineage: held.Lineage, Ordinal: held.Ordinal, Supersedable: held.Supersedable,
+		ID:           held.ID,
+		Scope:        held.Scope,
+		Slots:        append([]int{}, held.Slots...),
+		Exclusive:    held.Exclusive,
+		Holder:       held.Holder,
+		Origin:       held.Origin,
+		Session:      held.Session,
+		Node:         held.Node,
+		Epoch:        held.Epoch,
+		Purpose:      Work,
+		AcquiredAt:   held.AcquiredAt,
+		ClaimBy:      f.Stamp(),
+		MaxUntil:     held.MaxUntil,
+		Lineage:      held.Lineage,
+		Ordinal:      held.Ordinal,
+		Supersedable: held.Supersedable,
 	}
 	if l.AcquiredAt.IsZero() || l.AcquiredAt.After(f.Now) {
 		l.AcquiredAt = f.Stamp()

@@ -73,9 +73,17 @@ func (f Facts) grantOperatorLease(p Policy, c Case, r ReconcileRequest) (Change,
 	}
 	e := rec.Epoch
 	l := Lease{
-		ID: r.LeaseID, Scope: rec.Scope, Slots: []int{0}, Exclusive: true,
-		Holder: Holder{Kind: HolderPerson, ID: r.Actor}, Epoch: e, Purpose: Reconcile,
-		State: Live, AcquiredAt: f.Now, ClaimBy: f.Now, MaxUntil: f.Now.Add(r.For),
+		ID:         r.LeaseID,
+		Scope:      rec.Scope,
+		Slots:      []int{0},
+		Exclusive:  true,
+		Holder:     Holder{Kind: HolderPerson, ID: r.Actor},
+		Epoch:      e,
+		Purpose:    Reconcile,
+		State:      Live,
+		AcquiredAt: f.Now,
+		ClaimBy:    f.Now,
+		MaxUntil:   f.Now.Add(r.For),
 	}
 	line := f.newAuditLine(r.Actor, auditaction.ReconcileClaimed, l, r.Reason)
 	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{line}}, Answer{Code: Acquired, Lease: &l, Epoch: e}
@@ -338,8 +346,11 @@ type ReopenRequest struct {
 // Claim returns the first of the two steps.
 func (r ReopenRequest) Claim() ReconcileRequest {
 	return ReconcileRequest{
-		Actor: r.Finding.Actor, LeaseID: r.LeaseID, Reason: r.Finding.Seen,
-		For: MinReconcileFor, Quarantined: r.Quarantined,
+		Actor:       r.Finding.Actor,
+		LeaseID:     r.LeaseID,
+		Reason:      r.Finding.Seen,
+		For:         MinReconcileFor,
+		Quarantined: r.Quarantined,
 	}
 }
 
@@ -362,7 +373,9 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 		return Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}, false
 	case c.Scope.Epoch != r.Epoch:
 		return Answer{
-			Code: Rejected, Reason: WrongEpoch, Epoch: c.Scope.Epoch,
+			Code:   Rejected,
+			Reason: WrongEpoch,
+			Epoch:  c.Scope.Epoch,
 			Detail: fmt.Sprintf("epoch %d %s; the scope has epoch %d now, so check it again",
 				r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), c.Scope.Epoch),
 		}, false

@@ -28,7 +28,10 @@ func setupBlockedScope(t *testing.T) (*testbed, epoch.Epoch) {
 func (b *testbed) accountForLease(session, id string, e epoch.Epoch, unknown int, left ...effect.Effect) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
-		Session: session, Nonce: b.c.Sessions[session].Nonce, Lease: id, Epoch: e,
+		Session:    session,
+		Nonce:      b.c.Sessions[session].Nonce,
+		Lease:      id,
+		Epoch:      e,
 		Quiescence: lease.Quiescence{Unknown: unknown, Left: left},
 	}))
 }
@@ -36,7 +39,10 @@ func (b *testbed) accountForLease(session, id string, e epoch.Epoch, unknown int
 func (b *testbed) claimToReconcile(actor string) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{
-		Actor: actor, LeaseID: "R-" + actor, Reason: "on call", For: lease.DefaultReconcileFor,
+		Actor:   actor,
+		LeaseID: "R-" + actor,
+		Reason:  "on call",
+		For:     lease.DefaultReconcileFor,
 	}))
 }
 
@@ -136,15 +142,23 @@ func TestI6_ControllerReconcilesUnderALeaseOfItsOwn(t *testing.T) {
 	b, e := setupBlockedScope(t)
 	b.sendHeartbeat("b", 0)
 	a := b.applyChange(lease.Acquire(b.facts, b.policy, b.c, lease.AcquireRequest{
-		Session: "b", Nonce: "b", LeaseID: "R1", Holder: lease.Holder{Kind: lease.HolderController, ID: "janitor"}, Purpose: lease.Reconcile,
+		Session: "b",
+		Nonce:   "b",
+		LeaseID: "R1",
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: "janitor"},
+		Purpose: lease.Reconcile,
 	}))
 	require.Equal(t, lease.Acquired, a.Code)
 	require.Greater(t, a.Epoch, e)
 	ref := b.leaseRef("b", "R1", a.Epoch)
 	require.Equal(t, lease.NotReconciler, b.resolveEffects(lease.ResolveRequest{Ref: ref, Reopen: true, Seen: "x"}).Reason, "not before the claim")
 	b.claimLease("b", "R1", a.Epoch)
-	done := b.resolveEffects(lease.ResolveRequest{Ref: ref, Reopen: true, Seen: "inspected",
-		Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no such deployment"}}})
+	done := b.resolveEffects(lease.ResolveRequest{
+		Ref:         ref,
+		Reopen:      true,
+		Seen:        "inspected",
+		Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no such deployment"}},
+	})
 	require.Equal(t, lease.Done, done.Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
 	require.Len(t, b.c.Leases, 1, "the controller releases its own")
@@ -157,7 +171,11 @@ func TestI6_ReconcilerThatDiesKeepsTheScopeBlocked(t *testing.T) {
 	b, _ := setupBlockedScope(t)
 	b.sendHeartbeat("b", 0)
 	a := b.applyChange(lease.Acquire(b.facts, b.policy, b.c, lease.AcquireRequest{
-		Session: "b", Nonce: "b", LeaseID: "R1", Holder: lease.Holder{Kind: lease.HolderController, ID: "janitor"}, Purpose: lease.Reconcile,
+		Session: "b",
+		Nonce:   "b",
+		LeaseID: "R1",
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: "janitor"},
+		Purpose: lease.Reconcile,
 	}))
 	b.claimLease("b", "R1", a.Epoch)
 	b.advanceClock(ttl + lockDelay)
@@ -252,7 +270,10 @@ func TestI1_OneEpochForTwoNodesGoesToQuarantine(t *testing.T) {
 	b.settleScope()
 	require.Equal(t, lease.ScopeQuarantined, b.claimToReconcile("dev01").Reason, "not without the right to administer")
 	got := b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{
-		Actor: "root", LeaseID: "R1", For: time.Hour, Quarantined: true,
+		Actor:       "root",
+		LeaseID:     "R1",
+		For:         time.Hour,
+		Quarantined: true,
 	}))
 	require.Equal(t, lease.Acquired, got.Code)
 	require.Equal(t, lease.Done, b.resolveEffects(lease.ResolveRequest{Actor: "root", Reopen: true, Seen: "one of them was a copy"}).Code)

@@ -68,8 +68,10 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hook hookResult)
 	l, ok := c.findLease(r.Ref)
 	if !ok {
 		return Change{}, Answer{
-			Code: AlreadyEnded, Epoch: c.Scope.Epoch, Version: s.Version(f.Generation),
-			Detail: fmt.Sprintf("lease %s with epoch %d has ended already", r.Lease, r.Epoch),
+			Code:    AlreadyEnded,
+			Epoch:   c.Scope.Epoch,
+			Version: s.Version(f.Generation),
+			Detail:  fmt.Sprintf("lease %s with epoch %d has ended already", r.Lease, r.Epoch),
 		}
 	}
 	l.clearSurvivors()

@@ -32,12 +32,22 @@ type ReserveRequest struct {
 func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 	isPaused := !f.Pause.ClockTrusted && !f.isExpiryPauseOver(f.MaxTTL, f.scopeLockDelay(p))
 	cal := reservation.Calendar{
-		Capacity: p.Slots(), Overbook: p.Overbook, Promises: c.Promises, LockDelay: f.scopeLockDelay(p),
-		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: isPaused, Doubt: f.Doubt,
+		Capacity:  p.Slots(),
+		Overbook:  p.Overbook,
+		Promises:  c.Promises,
+		LockDelay: f.scopeLockDelay(p),
+		Longest:   p.MaxReservation,
+		Shortest:  p.MinTTL,
+		Paused:    isPaused,
+		Doubt:     f.Doubt,
 	}
 	for _, l := range c.Leases {
 		held := reservation.Lease{
-			ID: l.ID, Owner: l.Holder.String(), Units: l.Units(), Since: l.AcquiredAt, MaxUntil: l.MaxUntil,
+			ID:       l.ID,
+			Owner:    l.Holder.String(),
+			Units:    l.Units(),
+			Since:    l.AcquiredAt,
+			MaxUntil: l.MaxUntil,
 		}
 		if l.IsEnding() {
 			held.MaxUntil = l.DrainUntil
@@ -325,7 +335,9 @@ func (f Facts) consumeReservation(p Policy, c Case, r AcquireRequest) (reservati
 		}
 	}
 	return reservation.Reservation{}, &reservation.InvalidError{
-		Field: "reservation", Value: r.Reservation, Allowed: "a reservation of " + c.Scope.Scope.String() + " that has not ended",
+		Field:   "reservation",
+		Value:   r.Reservation,
+		Allowed: "a reservation of " + c.Scope.Scope.String() + " that has not ended",
 	}
 }
 

@@ -125,8 +125,17 @@ func (f Facts) CloseForMissedReset(p Policy, rec Record, id, why string) (Change
 		return Change{}, err
 	}
 	l := Lease{
-		ID: id, Scope: rec.Scope, Epoch: rec.Epoch, Purpose: Clean, Holder: Holder{Kind: HolderRun, ID: "reset-due"},
-		State: Ended, AcquiredAt: f.Stamp(), ClaimBy: f.Stamp(), EndedAt: f.Stamp(), Unsettled: true, Accounted: true,
+		ID:         id,
+		Scope:      rec.Scope,
+		Epoch:      rec.Epoch,
+		Purpose:    Clean,
+		Holder:     Holder{Kind: HolderRun, ID: "reset-due"},
+		State:      Ended,
+		AcquiredAt: f.Stamp(),
+		ClaimBy:    f.Stamp(),
+		EndedAt:    f.Stamp(),
+		Unsettled:  true,
+		Accounted:  true,
 	}
 	l.setEnd(Released, Authority, why)
 	l.setMark(markResetDue, "")

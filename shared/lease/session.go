@@ -105,9 +105,18 @@ func (r RegisterRequest) matchesBootLockAndTTL(s Session) bool {
 
 func (f Facts) newSession(r RegisterRequest) Session {
 	return Session{
-		ID: r.Session, Node: r.Node, Tenants: r.Tenants, Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile,
-		TTL: r.TTL, LockDelay: f.LockDelay, Registered: f.Now, ExpiresAt: f.Now.Add(r.TTL), SetVersion: 1,
-		Grace: r.boundedGrace(),
+		ID:         r.Session,
+		Node:       r.Node,
+		Tenants:    r.Tenants,
+		Nonce:      r.Nonce,
+		BootID:     r.BootID,
+		LockFile:   r.LockFile,
+		TTL:        r.TTL,
+		LockDelay:  f.LockDelay,
+		Registered: f.Now,
+		ExpiresAt:  f.Now.Add(r.TTL),
+		SetVersion: 1,
+		Grace:      r.boundedGrace(),
 	}
 }
 
@@ -115,7 +124,9 @@ func (f Facts) nodeConflictAnswer(s Session, r RegisterRequest) Answer {
 	delay := f.sessionLockDelay(s)
 	left := min(s.ExpiresAt.Add(delay).Sub(f.Now), f.maxDeadlineAhead(s)+delay)
 	return Answer{
-		Code: Wait, Reason: NodeConflict, RetryAfter: max(left, f.expiryPauseLeft(s.TTL, delay), 0),
+		Code:       Wait,
+		Reason:     NodeConflict,
+		RetryAfter: max(left, f.expiryPauseLeft(s.TTL, delay), 0),
 		Detail: fmt.Sprintf("another process has the session of node %s (%s); wait until that session expires",
 			s.Node, r.describeDifference(s)),
 	}

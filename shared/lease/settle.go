@@ -213,7 +213,13 @@ func (f Facts) startDrain(l Lease, s Session, why EndReason, by, detail string) 
 
 func (f Facts) newAuditLine(actor, action string, l Lease, reason string) Audit {
 	return Audit{
-		At: f.Stamp(), Actor: actor, Action: action, Scope: l.Scope.String(),
-		Lease: l.ID, Node: l.Node, Epoch: l.Epoch, Reason: reason,
+		At:     f.Stamp(),
+		Actor:  actor,
+		Action: action,
+		Scope:  l.Scope.String(),
+		Lease:  l.ID,
+		Node:   l.Node,
+		Epoch:  l.Epoch,
+		Reason: reason,
 	}
 }

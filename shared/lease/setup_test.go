@@ -38,8 +38,12 @@ func setup(t *testing.T) *testbed {
 		t:     t,
 		facts: lease.Facts{Now: start, Generation: 3, Pause: lease.NoPause(), MaxTTL: maxTTL, LockDelay: lockDelay},
 		policy: lease.Policy{
-			Requirement: lease.Exclusive, MinTTL: lease.TTLFloor, MaxTTL: maxTTL, LockDelay: lockDelay,
-			ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.ReconcileAfter,
+			Requirement:  lease.Exclusive,
+			MinTTL:       lease.TTLFloor,
+			MaxTTL:       maxTTL,
+			LockDelay:    lockDelay,
+			ClaimTimeout: 10 * time.Second,
+			OnUncleanEnd: lease.ReconcileAfter,
 		},
 		c:     lease.Case{Scope: lease.Record{Scope: s, State: lease.Open}, Sessions: map[string]lease.Session{}},
 		ended: map[string]lease.Lease{},
@@ -66,8 +70,13 @@ func (b *testbed) advanceClock(d time.Duration) { b.facts.Now = b.facts.Now.Add(
 
 func newRegisterRequest(node, session, nonce string) lease.RegisterRequest {
 	return lease.RegisterRequest{
-		Session: session, Node: node, Tenants: []string{"acme"}, Nonce: nonce, BootID: "boot-" + node,
-		LockFile: lease.LockFile{Device: 1, Inode: 7}, TTL: ttl,
+		Session:  session,
+		Node:     node,
+		Tenants:  []string{"acme"},
+		Nonce:    nonce,
+		BootID:   "boot-" + node,
+		LockFile: lease.LockFile{Device: 1, Inode: 7},
+		TTL:      ttl,
 	}
 }
 
@@ -93,8 +102,11 @@ func (b *testbed) registerNodes(names ...string) {
 func (b *testbed) acquireLease(session, id string) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.Acquire(b.facts, b.policy, b.c, lease.AcquireRequest{
-		Session: session, Nonce: b.c.Sessions[session].Nonce, LeaseID: id,
-		Holder: lease.Holder{Kind: lease.HolderController, ID: "deployer-" + session}, Purpose: lease.Work,
+		Session: session,
+		Nonce:   b.c.Sessions[session].Nonce,
+		LeaseID: id,
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: "deployer-" + session},
+		Purpose: lease.Work,
 	}))
 }
 
@@ -119,7 +131,9 @@ func (b *testbed) acquireAndClaim(session, id string) epoch.Epoch {
 func (b *testbed) releaseLease(session, id string, e epoch.Epoch, why lease.EndReason, unknown int) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-		Ref: b.leaseRef(session, id, e), Why: why, Quiescence: lease.Quiescence{Unknown: unknown},
+		Ref:        b.leaseRef(session, id, e),
+		Why:        why,
+		Quiescence: lease.Quiescence{Unknown: unknown},
 	}))
 }
 
@@ -142,7 +156,10 @@ func (b *testbed) settleScope() {
 func (b *testbed) forceRelease(e epoch.Epoch, accept bool) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.ForceRelease(b.facts, b.policy, b.c, lease.ForceReleaseRequest{
-		Epoch: e, Actor: "person:op2", Reason: "stuck since noon", AcceptUnreconciled: accept,
+		Epoch:              e,
+		Actor:              "person:op2",
+		Reason:             "stuck since noon",
+		AcceptUnreconciled: accept,
 	}))
 }
 

@@ -15,8 +15,12 @@ const reopenAfter = 5 * time.Minute
 
 func newCutConnection(id string) effect.Effect {
 	return effect.Effect{
-		ID: id, Provider: "all", Operation: "connect web1:22", Safety: effect.ManualOnly,
-		State: effect.Unknown, UnknownCause: effect.CauseConnection,
+		ID:           id,
+		Provider:     "all",
+		Operation:    "connect web1:22",
+		Safety:       effect.ManualOnly,
+		State:        effect.Unknown,
+		UnknownCause: effect.CauseConnection,
 	}
 }
 
@@ -33,8 +37,13 @@ func setupTimed(t *testing.T, configure ...func(*lease.Policy)) *testbed {
 	}
 	b.registerNodes("a", "b")
 	granted := b.applyChange(lease.Acquire(b.facts, b.policy, b.c, lease.AcquireRequest{
-		Session: "a", Nonce: "a", LeaseID: "L1", Purpose: lease.Work, Ordinal: 42,
-		Holder: lease.Holder{Kind: lease.HolderRun, ID: "deploy"}, Origin: lease.Origin{By: "ada"},
+		Session: "a",
+		Nonce:   "a",
+		LeaseID: "L1",
+		Purpose: lease.Work,
+		Ordinal: 42,
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "deploy"},
+		Origin:  lease.Origin{By: "ada"},
 	}))
 	b.claimLease("a", "L1", granted.Epoch)
 	return b
@@ -43,8 +52,10 @@ func setupTimed(t *testing.T, configure ...func(*lease.Policy)) *testbed {
 func (b *testbed) cancelJob(q lease.Quiescence) {
 	b.t.Helper()
 	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-		Ref: b.leaseRef("a", "L1", b.c.Leases[0].Epoch), Why: lease.Released, Quiescence: q,
-		Result: lease.JobResult{Interruption: lease.JobCancelled},
+		Ref:        b.leaseRef("a", "L1", b.c.Leases[0].Epoch),
+		Why:        lease.Released,
+		Quiescence: q,
+		Result:     lease.JobResult{Interruption: lease.JobCancelled},
 	}))
 }
 
@@ -265,7 +276,9 @@ func TestReopenAfterTime_BeginsAgainWithAFurtherLease(t *testing.T) {
 	b.releaseWithEffects(first, newCutConnection("E1"))
 	watched, _ := b.findTimedBlock()
 	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
-		Ref: b.leaseRef("b", "L2", second), Why: lease.Released, Quiescence: newReport(newCutConnection("E2")),
+		Ref:        b.leaseRef("b", "L2", second),
+		Why:        lease.Released,
+		Quiescence: newReport(newCutConnection("E2")),
 	}))
 
 	b.applyChange(lease.ReopenAfterTime(b.facts, b.policy, b.c, watched.ID, time.Hour))

@@ -31,8 +31,12 @@ type walker struct {
 
 func newWalker(t *testing.T, r *rapid.T) *walker {
 	w := &walker{
-		testbed: setup(t), t: r, epochs: map[string]epoch.Epoch{},
-		claimed: map[string]bool{}, clean: map[string]bool{}, dirty: map[string]bool{},
+		testbed: setup(t),
+		t:       r,
+		epochs:  map[string]epoch.Epoch{},
+		claimed: map[string]bool{},
+		clean:   map[string]bool{},
+		dirty:   map[string]bool{},
 	}
 	w.registerNodes("a", "b")
 	return w
@@ -53,7 +57,11 @@ func (w *walker) acquireFor(p lease.Purpose) {
 	w.seq++
 	id := fmt.Sprintf("L%d", w.seq)
 	a := w.applyChange(lease.Acquire(w.facts, w.policy, w.c, lease.AcquireRequest{
-		Session: n, Nonce: n, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderController, ID: n}, Purpose: p,
+		Session: n,
+		Nonce:   n,
+		LeaseID: id,
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: n},
+		Purpose: p,
 	}))
 	if a.Code != lease.Acquired {
 		return

@@ -55,8 +55,9 @@ func behind(t *testing.T, closes int, http1 bool) (ends, *atomic.Bool) {
 	server.Start()
 	address := server.Listener.Addr().String()
 	e.client = line.NewClient(line.Config{
-		MaxAnswer: limit, Traceparent: func(context.Context) string { return "" },
-		Dial: func(context.Context) (net.Conn, error) { return net.Dial("tcp", address) },
+		MaxAnswer:   limit,
+		Traceparent: func(context.Context) string { return "" },
+		Dial:        func(context.Context) (net.Conn, error) { return net.Dial("tcp", address) },
 		Fallback: func() (*grpc.ClientConn, error) {
 			fellBack.Store(true)
 			return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -46,8 +46,9 @@ func floodFrozenServer(t *testing.T) (ends, *frozenReader) {
 		}
 	}))
 	e.client = line.NewClient(line.Config{
-		MaxAnswer: limit, Traceparent: func(context.Context) string { return "" },
-		Dial: func(context.Context) (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) },
+		MaxAnswer:   limit,
+		Traceparent: func(context.Context) string { return "" },
+		Dial:        func(context.Context) (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) },
 	})
 	t.Cleanup(func() { e.client.Close(); server.Close() })
 	e.HealthClient = pb.NewHealthClient(e.client)

@@ -54,8 +54,9 @@ const limit = 1 << 16
 
 func newServer(s service) *line.Server {
 	server := &line.Server{
-		MaxRequest: limit, Check: func(proto.Message) error { return nil },
-		Context: func(ctx context.Context, _, _ string) context.Context { return ctx },
+		MaxRequest: limit,
+		Check:      func(proto.Message) error { return nil },
+		Context:    func(ctx context.Context, _, _ string) context.Context { return ctx },
 	}
 	pb.RegisterHealthServer(server, s)
 	return server
@@ -76,20 +77,24 @@ func connect(t *testing.T, older bool) ends {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	require.NoError(t, err)
-	server := &http.Server{Protocols: &http.Protocols{}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if older {
-			calls.ServeHTTP(w, r)
-		} else if conn, in, err := line.Upgrade(w, r); err == nil {
-			e.conns <- conn
-			lines.Serve(context.Background(), conn, in)
-		}
-	})}
+	server := &http.Server{
+		Protocols: &http.Protocols{},
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if older {
+				calls.ServeHTTP(w, r)
+			} else if conn, in, err := line.Upgrade(w, r); err == nil {
+				e.conns <- conn
+				lines.Serve(context.Background(), conn, in)
+			}
+		}),
+	}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	go server.Serve(l)
 	e.client = line.NewClient(line.Config{
-		MaxAnswer: limit, Traceparent: func(context.Context) string { return "" },
-		Dial: func(context.Context) (net.Conn, error) { return net.Dial("unix", socket) },
+		MaxAnswer:   limit,
+		Traceparent: func(context.Context) string { return "" },
+		Dial:        func(context.Context) (net.Conn, error) { return net.Dial("unix", socket) },
 		Fallback: func() (*grpc.ClientConn, error) {
 			return grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		},

@@ -44,9 +44,13 @@ func (h Health) Merge(r Report, at time.Time) Health {
 		return h
 	}
 	next := Health{
-		ReportedAt: at, UncertainAfter: max(r.UncertainAfter, 0), ClockAhead: r.ClockAhead, Address: r.Address, DiskFull: r.DiskFull,
-		DiskFailing: r.DiskFailing,
-		Renewal:     Renewal{Usual: max(r.Renewal.Usual, 0), Slowest: max(r.Renewal.Slowest, r.Renewal.Usual, 0)},
+		ReportedAt:     at,
+		UncertainAfter: max(r.UncertainAfter, 0),
+		ClockAhead:     r.ClockAhead,
+		Address:        r.Address,
+		DiskFull:       r.DiskFull,
+		DiskFailing:    r.DiskFailing,
+		Renewal:        Renewal{Usual: max(r.Renewal.Usual, 0), Slowest: max(r.Renewal.Slowest, r.Renewal.Usual, 0)},
 	}
 	if CheckPlace(r.Place) == nil {
 		next.Place = r.Place

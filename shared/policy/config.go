@@ -37,10 +37,18 @@ const (
 // Default is the policy of a kind without any rule.
 func Default(k scope.Kind) lease.Policy {
 	p := lease.Policy{
-		Requirement: lease.Exclusive, MinTTL: lease.TTLFloor, MaxTTL: DefaultMaxTTL,
-		LockDelay: lease.DefaultBudget().LockDelay, ClaimTimeout: DefaultClaimTimeout, OnUncleanEnd: lease.ReconcileAfter,
-		Mode: lease.ModeQueue, SupersedeTimeout: DefaultSupersedeTimeout, QueueLimit: DefaultQueueLimit,
-		WaitTimeout: DefaultWaitTimeout, MaxPriority: DefaultMaxPriority, MaxReservation: DefaultMaxReservation,
+		Requirement:      lease.Exclusive,
+		MinTTL:           lease.TTLFloor,
+		MaxTTL:           DefaultMaxTTL,
+		LockDelay:        lease.DefaultBudget().LockDelay,
+		ClaimTimeout:     DefaultClaimTimeout,
+		OnUncleanEnd:     lease.ReconcileAfter,
+		Mode:             lease.ModeQueue,
+		SupersedeTimeout: DefaultSupersedeTimeout,
+		QueueLimit:       DefaultQueueLimit,
+		WaitTimeout:      DefaultWaitTimeout,
+		MaxPriority:      DefaultMaxPriority,
+		MaxReservation:   DefaultMaxReservation,
 	}
 	switch k {
 	case scope.WorkflowGroup:

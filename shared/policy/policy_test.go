@@ -13,10 +13,13 @@ import (
 
 func TestLaterRulesWinAndNameThemselves(t *testing.T) {
 	t.Parallel()
-	c := policy.Config{Version: 7, Rules: []policy.Rule{
-		{Match: "acme/environment:*", OnUncleanEnd: lease.FreeAfter, MaxHold: time.Hour},
-		{Match: "acme/environment:prod", MaxHold: time.Minute},
-	}}
+	c := policy.Config{
+		Version: 7,
+		Rules: []policy.Rule{
+			{Match: "acme/environment:*", OnUncleanEnd: lease.FreeAfter, MaxHold: time.Hour},
+			{Match: "acme/environment:prod", MaxHold: time.Minute},
+		},
+	}
 	for _, tc := range []struct {
 		scope, source string
 		unclean       lease.OnUncleanEnd

@@ -107,8 +107,13 @@ func mergeDuplicateScopes(requests []Ask) []Ask {
 func decideForScope(f Found, a Ask, r Request) Decision {
 	k := a.Scope.Kind()
 	d := Decision{
-		Scope: a.Scope, Requirement: f.Policy.Requirement, Mode: f.Policy.Mode, Supersedable: f.Policy.Supersedable,
-		MaxPriority: f.Policy.MaxPriority, MaxWait: f.Policy.WaitTimeout, Why: map[string]string{},
+		Scope:        a.Scope,
+		Requirement:  f.Policy.Requirement,
+		Mode:         f.Policy.Mode,
+		Supersedable: f.Policy.Supersedable,
+		MaxPriority:  f.Policy.MaxPriority,
+		MaxWait:      f.Policy.WaitTimeout,
+		Why:          map[string]string{},
 	}
 	for _, key := range []string{"requirement", "mode", "supersedable", "max_priority", "wait_timeout"} {
 		d.Why[key] = f.Of(key, k)

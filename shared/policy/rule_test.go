@@ -57,8 +57,15 @@ func TestRulesSetWaitingAndReservations(t *testing.T) {
 	two := 2
 	zero := 0
 	first := policy.Rule{
-		Match: "acme/*", Mode: lease.ModeCancelPrevious, Supersedable: &yes, SupersedeTimeout: time.Minute, QueueLimit: 5,
-		WaitTimeout: 2 * time.Hour, Reservations: policy.Hard, Overbook: &two, MaxReservation: time.Hour,
+		Match:            "acme/*",
+		Mode:             lease.ModeCancelPrevious,
+		Supersedable:     &yes,
+		SupersedeTimeout: time.Minute,
+		QueueLimit:       5,
+		WaitTimeout:      2 * time.Hour,
+		Reservations:     policy.Hard,
+		Overbook:         &two,
+		MaxReservation:   time.Hour,
 	}
 	p := policyOf(t, "acme/device:board", first)
 	require.Equal(t, lease.ModeCancelPrevious, p.Mode)

@@ -16,8 +16,14 @@ func at(hour int) time.Time { return start.Add(time.Duration(hour) * time.Hour) 
 
 func softReservation(id string, units, from, to int) reservation.Reservation {
 	return reservation.Reservation{
-		ID: id, Kind: reservation.Units, On: "acme/device:board-1", Owner: "lab-" + id,
-		Units: units, StartsAt: at(from), ExpiresAt: at(to), State: reservation.Pending,
+		ID:        id,
+		Kind:      reservation.Units,
+		On:        "acme/device:board-1",
+		Owner:     "lab-" + id,
+		Units:     units,
+		StartsAt:  at(from),
+		ExpiresAt: at(to),
+		State:     reservation.Pending,
 	}
 }
 
@@ -25,15 +31,27 @@ func hard(r reservation.Reservation) reservation.Reservation { r.Hard = true; re
 
 func freeze(id, on string, from, to int) reservation.Reservation {
 	return reservation.Reservation{
-		ID: id, Kind: reservation.Freeze, On: on, Owner: "person:op2", Why: "no deployments until Monday",
-		StartsAt: at(from), ExpiresAt: at(to), State: reservation.Pending,
+		ID:        id,
+		Kind:      reservation.Freeze,
+		On:        on,
+		Owner:     "person:op2",
+		Why:       "no deployments until Monday",
+		StartsAt:  at(from),
+		ExpiresAt: at(to),
+		State:     reservation.Pending,
 	}
 }
 
 func drain(id string, from int) reservation.Reservation {
 	return reservation.Reservation{
-		ID: id, Kind: reservation.Drain, On: "acme/device:board-1", Owner: "person:ann", Cause: reservation.Unhealthy,
-		Why: "no console since noon", StartsAt: at(from), State: reservation.Pending,
+		ID:       id,
+		Kind:     reservation.Drain,
+		On:       "acme/device:board-1",
+		Owner:    "person:ann",
+		Cause:    reservation.Unhealthy,
+		Why:      "no console since noon",
+		StartsAt: at(from),
+		State:    reservation.Pending,
 	}
 }
 

@@ -11,9 +11,13 @@ import (
 
 func TestLaterGrantIsBoundedByAHardReservation(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 2, LockDelay: time.Hour, Promises: []reservation.Reservation{
-		hard(softReservation("far", 2, 9, 12)), hard(softReservation("near", 1, 5, 7)), softReservation("soft", 2, 2, 3),
-	}}
+	c := reservation.Calendar{
+		Capacity:  2,
+		LockDelay: time.Hour,
+		Promises: []reservation.Reservation{
+			hard(softReservation("far", 2, 9, 12)), hard(softReservation("near", 1, 5, 7)), softReservation("soft", 2, 2, 3),
+		},
+	}
 	two := c.Room(2, "", at(0))
 	require.Equal(t, at(4), two.Until)
 	require.Equal(t, "near", two.Because.ID)

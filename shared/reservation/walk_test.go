@@ -64,9 +64,14 @@ type walk struct {
 func TestEveryHardPromiseIsKept(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		w := &walk{now: at(0), Calendar: reservation.Calendar{
-			Capacity: rapid.IntRange(1, 3).Draw(t, "capacity"), Overbook: rapid.IntRange(0, 1).Draw(t, "overbook"), LockDelay: time.Minute,
-		}}
+		w := &walk{
+			now: at(0),
+			Calendar: reservation.Calendar{
+				Capacity:  rapid.IntRange(1, 3).Draw(t, "capacity"),
+				Overbook:  rapid.IntRange(0, 1).Draw(t, "overbook"),
+				LockDelay: time.Minute,
+			},
+		}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			w.count++
 			switch rapid.IntRange(0, 5).Draw(t, "step") {

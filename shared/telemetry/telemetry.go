@@ -90,7 +90,8 @@ func NewRegistry() *prometheus.Registry {
 func newBuildInfoGauge() prometheus.Collector {
 	build := buildinfo.Read()
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "forgeyard_build_info", Help: "Always 1. The labels are the version, the revision and whether the checkout had other changes.",
+		Name:        "forgeyard_build_info",
+		Help:        "Always 1. The labels are the version, the revision and whether the checkout had other changes.",
 		ConstLabels: prometheus.Labels{"version": build.Version, "revision": build.Revision, "modified": strconv.FormatBool(build.Modified)},
 	})
 	info.Set(1)

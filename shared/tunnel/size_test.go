@@ -21,8 +21,13 @@ func TestTheLargestSetOfANodePasses(t *testing.T) {
 	const leases = 20000
 	name := strings.Repeat("n", lease.MaxName)
 	longest := &pb.Lease{
-		Scope: "acme/environment:" + strings.Repeat("s", scope.MaxName), Holder: &pb.Holder{Kind: "deployment", Id: name},
-		Node: name, Lineage: name, SupersededBy: name, EndedBy: name, EndDetail: strings.Repeat("d", lease.MaxReason),
+		Scope:        "acme/environment:" + strings.Repeat("s", scope.MaxName),
+		Holder:       &pb.Holder{Kind: "deployment", Id: name},
+		Node:         name,
+		Lineage:      name,
+		SupersededBy: name,
+		EndedBy:      name,
+		EndDetail:    strings.Repeat("d", lease.MaxReason),
 	}
 	pair := tunneltest.Connect(t, tunneltest.NewPKI(t), node, tunnel.Options{}, nil)
 	srv := grpc.NewServer(append(tunnel.ServerOptions(), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {

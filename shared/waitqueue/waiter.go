@@ -186,13 +186,28 @@ func (w Waiter) Continue(aging time.Duration) Waiter {
 // Request is what the waiter asks of one of its scopes.
 func (w Waiter) Request(a Ask) lease.AcquireRequest {
 	return lease.AcquireRequest{
-		Session: w.Session, LeaseID: a.Lease, Holder: w.Holder, Origin: w.Origin, Purpose: w.Purpose,
-		Units: a.Units, Beside: a.Units == 0, Expected: a.Expected,
-		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable, Rollback: w.Rollback,
-		Reservation: a.Reservation, Override: a.Override, Live: w.Live, Covered: w.Covered, IfKept: w.IfKept,
-		Finishing: w.Finishing || w.Continues, GivenBackBy: a.GivenBackBy, Options: w.Options,
-		Confined: w.Confined,
-		OneJob:   w.OneJob,
+		Session:      w.Session,
+		LeaseID:      a.Lease,
+		Holder:       w.Holder,
+		Origin:       w.Origin,
+		Purpose:      w.Purpose,
+		Units:        a.Units,
+		Beside:       a.Units == 0,
+		Expected:     a.Expected,
+		Lineage:      w.Lineage,
+		Ordinal:      w.Ordinal,
+		Supersedable: w.Supersedable,
+		Rollback:     w.Rollback,
+		Reservation:  a.Reservation,
+		Override:     a.Override,
+		Live:         w.Live,
+		Covered:      w.Covered,
+		IfKept:       w.IfKept,
+		Finishing:    w.Finishing || w.Continues,
+		GivenBackBy:  a.GivenBackBy,
+		Options:      w.Options,
+		Confined:     w.Confined,
+		OneJob:       w.OneJob,
 	}
 }
 

@@ -12,7 +12,11 @@ import (
 
 func ToClosed(r lease.Record) *pb.ClosedState {
 	return &pb.ClosedState{
-		Scope: r.Scope.String(), State: string(r.State), Epoch: uint64(r.Epoch), Reason: r.Reason, Forgotten: r.Forgotten,
+		Scope:     r.Scope.String(),
+		State:     string(r.State),
+		Epoch:     uint64(r.Epoch),
+		Reason:    r.Reason,
+		Forgotten: r.Forgotten,
 	}
 }
 
@@ -40,7 +44,11 @@ func FromClosed(m *pb.ClosedState) (lease.Record, error) {
 		return lease.Record{}, fmt.Errorf("scope: %w", err)
 	}
 	return lease.Record{
-		Scope: s, State: lease.ScopeState(m.GetState()), Epoch: epoch.Epoch(m.GetEpoch()), Reason: m.GetReason(), Forgotten: m.GetForgotten(),
+		Scope:     s,
+		State:     lease.ScopeState(m.GetState()),
+		Epoch:     epoch.Epoch(m.GetEpoch()),
+		Reason:    m.GetReason(),
+		Forgotten: m.GetForgotten(),
 	}, nil
 }
 
@@ -52,7 +60,10 @@ func FromReported(m *pb.ReportedEffect) (lease.Evidence, error) {
 	out := lease.Evidence{Effect: e, Node: m.GetEffect().GetNode(), ReportedAt: FromTime(m.GetReportedAt())}
 	if r := m.GetResolution(); r != nil {
 		out.Observation = &lease.Observation{
-			Outcome: effect.State(r.GetOutcome()), Seen: r.GetSeen(), By: m.GetResolvedBy(), At: FromTime(m.GetResolvedAt()),
+			Outcome: effect.State(r.GetOutcome()),
+			Seen:    r.GetSeen(),
+			By:      m.GetResolvedBy(),
+			At:      FromTime(m.GetResolvedAt()),
 		}
 	}
 	return out, nil
@@ -101,7 +112,10 @@ func FromChecklist(m *pb.Checklist) *lease.Checklist {
 		return nil
 	}
 	return &lease.Checklist{
-		NeedOutcome: m.GetNeedOutcome(), NeedNoOutcome: m.GetNeedNoOutcome(), IsFinal: m.GetIsFinal(), Unreported: m.GetUnreportedNodes(),
+		NeedOutcome:   m.GetNeedOutcome(),
+		NeedNoOutcome: m.GetNeedNoOutcome(),
+		IsFinal:       m.GetIsFinal(),
+		Unreported:    m.GetUnreportedNodes(),
 	}
 }
 

@@ -48,13 +48,31 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 		return lease.Lease{}, fmt.Errorf("lease %s: %w", m.GetId(), err)
 	}
 	l := lease.Lease{
-		ID: m.GetId(), Scope: s, Exclusive: m.GetExclusive(), Holder: FromHolder(m.GetHolder()), Session: m.GetSession(),
-		Node: m.GetNode(), Epoch: epoch.Epoch(m.GetEpoch()), Purpose: lease.Purpose(m.GetPurpose()), State: lease.State(m.GetState()),
-		AcquiredAt: FromTime(m.GetAcquiredAt()), ClaimBy: FromTime(m.GetClaimBy()), MaxUntil: FromTime(m.GetMaxUntil()), EndedAt: FromTime(m.GetEndedAt()),
-		EndReason: lease.EndReason(m.GetEndReason()), EndedBy: m.GetEndedBy(), EndDetail: m.GetEndDetail(),
-		Unknown: int(m.GetUnknownEffects()), Unsettled: m.GetUnsettled(), Accounted: m.GetAccounted(), Confirm: m.GetConfirm(),
-		Lineage: m.GetLineage(), SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
-		Origin: FromOrigin(m.GetOrigin()), Marks: convertMarks[lease.Mark](m.GetMarks()), OnUncleanEnd: lease.OnUncleanEnd(m.GetOnUncleanEnd()),
+		ID:           m.GetId(),
+		Scope:        s,
+		Exclusive:    m.GetExclusive(),
+		Holder:       FromHolder(m.GetHolder()),
+		Session:      m.GetSession(),
+		Node:         m.GetNode(),
+		Epoch:        epoch.Epoch(m.GetEpoch()),
+		Purpose:      lease.Purpose(m.GetPurpose()),
+		State:        lease.State(m.GetState()),
+		AcquiredAt:   FromTime(m.GetAcquiredAt()),
+		ClaimBy:      FromTime(m.GetClaimBy()),
+		MaxUntil:     FromTime(m.GetMaxUntil()),
+		EndedAt:      FromTime(m.GetEndedAt()),
+		EndReason:    lease.EndReason(m.GetEndReason()),
+		EndedBy:      m.GetEndedBy(),
+		EndDetail:    m.GetEndDetail(),
+		Unknown:      int(m.GetUnknownEffects()),
+		Unsettled:    m.GetUnsettled(),
+		Accounted:    m.GetAccounted(),
+		Confirm:      m.GetConfirm(),
+		Lineage:      m.GetLineage(),
+		SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
+		Origin:       FromOrigin(m.GetOrigin()),
+		Marks:        convertMarks[lease.Mark](m.GetMarks()),
+		OnUncleanEnd: lease.OnUncleanEnd(m.GetOnUncleanEnd()),
 	}
 	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // Caller 0.2: its messages have no such field
 	for _, slot := range m.GetSlots() {
@@ -76,9 +94,17 @@ func FromSummary(m *pb.Summary) (*lease.Summary, error) {
 		return nil, fmt.Errorf("holder: %w", err)
 	}
 	return &lease.Summary{
-		Scope: s, Lease: m.GetLease(), Holder: FromHolder(m.GetHolder()), Node: m.GetNode(), Epoch: epoch.Epoch(m.GetEpoch()),
-		State: lease.State(m.GetState()), Since: FromTime(m.GetSince()), Alive: m.GetAlive(), ExpiresIn: m.GetExpiresIn().AsDuration(),
-		Origin: FromOrigin(m.GetOrigin()), Until: FromTime(m.GetUntil()),
+		Scope:     s,
+		Lease:     m.GetLease(),
+		Holder:    FromHolder(m.GetHolder()),
+		Node:      m.GetNode(),
+		Epoch:     epoch.Epoch(m.GetEpoch()),
+		State:     lease.State(m.GetState()),
+		Since:     FromTime(m.GetSince()),
+		Alive:     m.GetAlive(),
+		ExpiresIn: m.GetExpiresIn().AsDuration(),
+		Origin:    FromOrigin(m.GetOrigin()),
+		Until:     FromTime(m.GetUntil()),
 	}, nil
 }
 
@@ -86,9 +112,16 @@ func FromSummary(m *pb.Summary) (*lease.Summary, error) {
 // lease's own, as the gate trusts it.
 func FromAnswer(m *pb.Answer) (lease.Answer, error) {
 	a := lease.Answer{
-		Code: lease.Code(m.GetCode()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite(), Version: FromVersion(m.GetVersion()),
-		Epoch: epoch.Epoch(m.GetEpoch()), Receipt: m.GetReceipt(),
-		Remaining: m.GetRemaining().AsDuration(), RetryAfter: m.GetRetryAfter().AsDuration(), Delegate: m.GetDelegate().AsDuration(),
+		Code:       lease.Code(m.GetCode()),
+		Reason:     lease.Reason(m.GetReason()),
+		Detail:     m.GetDetail(),
+		Site:       m.GetSite(),
+		Version:    FromVersion(m.GetVersion()),
+		Epoch:      epoch.Epoch(m.GetEpoch()),
+		Receipt:    m.GetReceipt(),
+		Remaining:  m.GetRemaining().AsDuration(),
+		RetryAfter: m.GetRetryAfter().AsDuration(),
+		Delegate:   m.GetDelegate().AsDuration(),
 	}
 	var err error
 	if a.Holder, err = FromSummary(m.GetHolder()); err != nil {
@@ -120,11 +153,21 @@ func FromEffect(m *pb.Effect) (effect.Effect, error) {
 		return effect.Effect{}, fmt.Errorf("effect %s: %w", m.GetId(), err)
 	}
 	e := effect.Effect{
-		ID: m.GetId(), Lease: m.GetLease(), Scope: s, Epoch: epoch.Epoch(m.GetEpoch()), Provider: m.GetProvider(),
-		Operation: m.GetOperation(), Safety: effect.Safety(m.GetRetrySafety()), Key: m.GetIdempotencyKey(),
-		State: effect.State(m.GetState()), Reason: m.GetReason(), Status: int(m.GetStatus()),
-		StartedAt: FromTime(m.GetStartedAt()), SettledAt: FromTime(m.GetSettledAt()), UnknownCause: effect.UnknownCause(m.GetUnknownCause()),
-		ProbePlan: effect.ProbePlan{State: effect.ProbeState(m.GetProbe()), DueAt: FromTime(m.GetProbeDueAt())},
+		ID:           m.GetId(),
+		Lease:        m.GetLease(),
+		Scope:        s,
+		Epoch:        epoch.Epoch(m.GetEpoch()),
+		Provider:     m.GetProvider(),
+		Operation:    m.GetOperation(),
+		Safety:       effect.Safety(m.GetRetrySafety()),
+		Key:          m.GetIdempotencyKey(),
+		State:        effect.State(m.GetState()),
+		Reason:       m.GetReason(),
+		Status:       int(m.GetStatus()),
+		StartedAt:    FromTime(m.GetStartedAt()),
+		SettledAt:    FromTime(m.GetSettledAt()),
+		UnknownCause: effect.UnknownCause(m.GetUnknownCause()),
+		ProbePlan:    effect.ProbePlan{State: effect.ProbeState(m.GetProbe()), DueAt: FromTime(m.GetProbeDueAt())},
 	}
 	copy(e.Digest[:], m.GetRequestDigest())
 	return e, nil

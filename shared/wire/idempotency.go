@@ -33,8 +33,16 @@ func FromKeyRecord(m *pb.IdempotencyRecord) (idempotency.Record, error) {
 		return idempotency.Record{}, fmt.Errorf("attempt %s: %w", m.GetAttempt(), err)
 	}
 	r := idempotency.Record{
-		Name: FromKey(m.GetName()), Digest: digest, State: idempotency.State(m.GetState()), Ref: m.GetRef(), ExitCode: int(m.GetExitCode()), Attempt: m.GetAttempt(), Node: m.GetNode(),
-		BegunAt: FromTime(m.GetBegunAt()), EndedAt: FromTime(m.GetEndedAt()), KeepUntil: FromTime(m.GetKeepUntil()),
+		Name:      FromKey(m.GetName()),
+		Digest:    digest,
+		State:     idempotency.State(m.GetState()),
+		Ref:       m.GetRef(),
+		ExitCode:  int(m.GetExitCode()),
+		Attempt:   m.GetAttempt(),
+		Node:      m.GetNode(),
+		BegunAt:   FromTime(m.GetBegunAt()),
+		EndedAt:   FromTime(m.GetEndedAt()),
+		KeepUntil: FromTime(m.GetKeepUntil()),
 	}
 	if m.GetLateAt() != nil {
 		outcome := idempotency.Outcome{State: idempotency.State(m.GetLateState()), Ref: m.GetLateRef(), ExitCode: int(m.GetLateExitCode())}
@@ -57,8 +65,16 @@ func ToKeyRecord(r *idempotency.Record) *pb.IdempotencyRecord {
 		return nil
 	}
 	out := &pb.IdempotencyRecord{
-		Name: ToKey(r.Name), Digest: r.Digest.String(), State: string(r.State), Ref: r.Ref, ExitCode: int32(r.ExitCode), Attempt: r.Attempt, Node: r.Node,
-		BegunAt: ToTime(r.BegunAt), EndedAt: ToTime(r.EndedAt), KeepUntil: ToTime(r.KeepUntil),
+		Name:                ToKey(r.Name),
+		Digest:              r.Digest.String(),
+		State:               string(r.State),
+		Ref:                 r.Ref,
+		ExitCode:            int32(r.ExitCode),
+		Attempt:             r.Attempt,
+		Node:                r.Node,
+		BegunAt:             ToTime(r.BegunAt),
+		EndedAt:             ToTime(r.EndedAt),
+		KeepUntil:           ToTime(r.KeepUntil),
 		SemanticOperationId: idempotency.SemanticOperationID(r.Name, r.Digest).String(),
 	}
 	if l := r.Late; l != nil {

@@ -15,16 +15,25 @@ func ToHealthReport(r *nodehealth.Report) *pb.HealthReport {
 		return nil
 	}
 	out := &pb.HealthReport{
-		Place: r.Place, Host: sanitizeText(r.Host), Observed: durationpb.New(r.Observed), UncertainAfter: durationpb.New(r.UncertainAfter),
-		RenewalUsual: durationpb.New(r.Renewal.Usual), RenewalSlowest: durationpb.New(r.Renewal.Slowest), ClockAhead: optionalDurationToProto(r.ClockAhead),
-		DiskFull: r.DiskFull, MissingPorts: r.MissingPorts,
-		DiskFailing:  r.DiskFailing,
-		RestartCause: string(r.RestartCause),
-		Process:      r.Process,
+		Place:          r.Place,
+		Host:           sanitizeText(r.Host),
+		Observed:       durationpb.New(r.Observed),
+		UncertainAfter: durationpb.New(r.UncertainAfter),
+		RenewalUsual:   durationpb.New(r.Renewal.Usual),
+		RenewalSlowest: durationpb.New(r.Renewal.Slowest),
+		ClockAhead:     optionalDurationToProto(r.ClockAhead),
+		DiskFull:       r.DiskFull,
+		MissingPorts:   r.MissingPorts,
+		DiskFailing:    r.DiskFailing,
+		RestartCause:   string(r.RestartCause),
+		Process:        r.Process,
 	}
 	for _, p := range r.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.ReportedUncertainty{
-			Ago: durationpb.New(p.Ago), Lasted: durationpb.New(p.Lasted), Cause: string(p.Cause), Lost: p.Lost,
+			Ago:    durationpb.New(p.Ago),
+			Lasted: durationpb.New(p.Lasted),
+			Cause:  string(p.Cause),
+			Lost:   p.Lost,
 		})
 	}
 	return out
@@ -33,8 +42,11 @@ func ToHealthReport(r *nodehealth.Report) *pb.HealthReport {
 // FromHealthReport converts. Of too many periods it takes the latest.
 func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 	out := nodehealth.Report{
-		Place: m.GetPlace(), Host: m.GetHost(), Observed: m.GetObserved().AsDuration(), UncertainAfter: m.GetUncertainAfter().AsDuration(),
-		Renewal: nodehealth.Renewal{Usual: m.GetRenewalUsual().AsDuration(), Slowest: m.GetRenewalSlowest().AsDuration()},
+		Place:          m.GetPlace(),
+		Host:           m.GetHost(),
+		Observed:       m.GetObserved().AsDuration(),
+		UncertainAfter: m.GetUncertainAfter().AsDuration(),
+		Renewal:        nodehealth.Renewal{Usual: m.GetRenewalUsual().AsDuration(), Slowest: m.GetRenewalSlowest().AsDuration()},
 	}
 	out.DiskFull = m.GetDiskFull()
 	out.DiskFailing = m.GetDiskFailing()
@@ -47,7 +59,10 @@ func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 	periods := m.GetUncertain()
 	for _, p := range periods[max(len(periods)-nodehealth.MaxPeriods, 0):] {
 		out.Uncertain = append(out.Uncertain, nodehealth.Past{
-			Ago: p.GetAgo().AsDuration(), Lasted: p.GetLasted().AsDuration(), Cause: nodehealth.Cause(p.GetCause()), Lost: p.GetLost(),
+			Ago:    p.GetAgo().AsDuration(),
+			Lasted: p.GetLasted().AsDuration(),
+			Cause:  nodehealth.Cause(p.GetCause()),
+			Lost:   p.GetLost(),
 		})
 	}
 	return out
@@ -66,7 +81,10 @@ func ToNodeHealth(s nodehealth.Status) *pb.NodeHealth {
 	}
 	for _, p := range s.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.UncertainPeriod{
-			StartedAt: ToTime(p.Start), Lasted: durationpb.New(p.Lasted), Cause: string(p.Cause), Lost: p.Lost,
+			StartedAt: ToTime(p.Start),
+			Lasted:    durationpb.New(p.Lasted),
+			Cause:     string(p.Cause),
+			Lost:      p.Lost,
 		})
 	}
 	return out

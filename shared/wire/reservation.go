@@ -12,9 +12,22 @@ func ToReservation(r *reservation.Reservation) *pb.Reservation {
 		return nil
 	}
 	return &pb.Reservation{
-		Id: r.ID, Kind: string(r.Kind), On: r.On, Owner: r.Owner, Why: r.Why, Cause: string(r.Cause), Units: int32(r.Units), Hard: r.Hard,
-		StartsAt: ToTime(r.StartsAt), ExpiresAt: ToTime(r.ExpiresAt), State: string(r.State), Lease: r.Lease,
-		EndedAt: ToTime(r.EndedAt), EndedBy: r.EndedBy, EndDetail: r.EndDetail, Except: r.Exceptions(),
+		Id:        r.ID,
+		Kind:      string(r.Kind),
+		On:        r.On,
+		Owner:     r.Owner,
+		Why:       r.Why,
+		Cause:     string(r.Cause),
+		Units:     int32(r.Units),
+		Hard:      r.Hard,
+		StartsAt:  ToTime(r.StartsAt),
+		ExpiresAt: ToTime(r.ExpiresAt),
+		State:     string(r.State),
+		Lease:     r.Lease,
+		EndedAt:   ToTime(r.EndedAt),
+		EndedBy:   r.EndedBy,
+		EndDetail: r.EndDetail,
+		Except:    r.Exceptions(),
 	}
 }
 

@@ -49,15 +49,33 @@ func ToDuration(d time.Duration) *durationpb.Duration {
 // clock; the zero now leaves it out.
 func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 	out := &pb.Lease{
-		Id: l.ID, Scope: l.Scope.String(), Holder: ToHolder(l.Holder), Session: l.Session, Node: l.Node,
-		Epoch: uint64(l.Epoch), Purpose: string(l.Purpose), State: string(l.State),
-		AcquiredAt: ToTime(l.AcquiredAt), ClaimBy: ToTime(l.ClaimBy), MaxUntil: ToTime(l.MaxUntil), EndedAt: ToTime(l.EndedAt),
-		EndReason: string(l.EndReason), EndedBy: toLegacyEndedBy(&l), EndDetail: l.EndDetail,
-		UnknownEffects: int32(l.Unknown), Exclusive: l.Exclusive,
-		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
-		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
-		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable), Marks: convertMarks[string](l.CurrentMarks()),
-		PlannedEnd: ToTime(l.PlannedEnd()),
+		Id:                 l.ID,
+		Scope:              l.Scope.String(),
+		Holder:             ToHolder(l.Holder),
+		Session:            l.Session,
+		Node:               l.Node,
+		Epoch:              uint64(l.Epoch),
+		Purpose:            string(l.Purpose),
+		State:              string(l.State),
+		AcquiredAt:         ToTime(l.AcquiredAt),
+		ClaimBy:            ToTime(l.ClaimBy),
+		MaxUntil:           ToTime(l.MaxUntil),
+		EndedAt:            ToTime(l.EndedAt),
+		EndReason:          string(l.EndReason),
+		EndedBy:            toLegacyEndedBy(&l),
+		EndDetail:          l.EndDetail,
+		UnknownEffects:     int32(l.Unknown),
+		Exclusive:          l.Exclusive,
+		Unsettled:          l.Unsettled,
+		Accounted:          l.Accounted,
+		Confirm:            l.Confirm,
+		Lineage:            l.Lineage,
+		SupersededBy:       l.SupersededBy,
+		SupersededByHolder: ToSuperseding(l.SupersededBy),
+		Origin:             ToOrigin(l.Origin),
+		Supersedable:       new(l.Supersedable),
+		Marks:              convertMarks[string](l.CurrentMarks()),
+		PlannedEnd:         ToTime(l.PlannedEnd()),
 	}
 	if l.OnUncleanEnd != "" {
 		out.OnUncleanEnd = new(string(l.OnUncleanEnd))
@@ -95,18 +113,34 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 		return nil
 	}
 	return &pb.Summary{
-		Scope: s.Scope.String(), Lease: s.Lease, Holder: ToHolder(s.Holder), Node: s.Node, Epoch: uint64(s.Epoch),
-		State: string(s.State), Since: ToTime(s.Since), Alive: s.Alive, ExpiresIn: durationpb.New(s.ExpiresIn),
-		Origin: ToOrigin(s.Origin), Until: ToTime(s.Until),
+		Scope:     s.Scope.String(),
+		Lease:     s.Lease,
+		Holder:    ToHolder(s.Holder),
+		Node:      s.Node,
+		Epoch:     uint64(s.Epoch),
+		State:     string(s.State),
+		Since:     ToTime(s.Since),
+		Alive:     s.Alive,
+		ExpiresIn: durationpb.New(s.ExpiresIn),
+		Origin:    ToOrigin(s.Origin),
+		Until:     ToTime(s.Until),
 	}
 }
 
 // ToAnswer carries durations of a fresh response only. now is the store's clock.
 func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 	out := &pb.Answer{
-		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site, Version: ToVersion(a.Version),
-		Holder: ToSummary(a.Holder), Epoch: uint64(a.Epoch), Receipt: a.Receipt, Replayed: replayed,
-		Reservation: ToReservation(a.Reservation), Taken: ToTakers(a.Taken),
+		Code:        string(a.Code),
+		Reason:      string(a.Reason),
+		Detail:      a.Detail,
+		Site:        a.Site,
+		Version:     ToVersion(a.Version),
+		Holder:      ToSummary(a.Holder),
+		Epoch:       uint64(a.Epoch),
+		Receipt:     a.Receipt,
+		Replayed:    replayed,
+		Reservation: ToReservation(a.Reservation),
+		Taken:       ToTakers(a.Taken),
 	}
 	if replayed {
 		now = time.Time{}
@@ -137,10 +171,21 @@ func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 // sent at all.
 func ToEffect(e effect.Effect, node string) *pb.Effect {
 	out := &pb.Effect{
-		Id: e.ID, Lease: e.Lease, Scope: e.Scope.String(), Epoch: uint64(e.Epoch), Node: node,
-		Provider: sanitizeText(e.Provider), Operation: sanitizeText(e.Operation), RetrySafety: string(e.Safety), IdempotencyKey: sanitizeText(e.Key),
-		State: string(e.State), Reason: sanitizeText(e.Reason), Status: int32(e.Status),
-		StartedAt: ToTime(e.StartedAt), SettledAt: ToTime(e.SettledAt), RequestDigest: e.Digest[:],
+		Id:             e.ID,
+		Lease:          e.Lease,
+		Scope:          e.Scope.String(),
+		Epoch:          uint64(e.Epoch),
+		Node:           node,
+		Provider:       sanitizeText(e.Provider),
+		Operation:      sanitizeText(e.Operation),
+		RetrySafety:    string(e.Safety),
+		IdempotencyKey: sanitizeText(e.Key),
+		State:          string(e.State),
+		Reason:         sanitizeText(e.Reason),
+		Status:         int32(e.Status),
+		StartedAt:      ToTime(e.StartedAt),
+		SettledAt:      ToTime(e.SettledAt),
+		RequestDigest:  e.Digest[:],
 	}
 	hasCause := e.State == effect.Unknown || e.IsOpenConnection() // its node may be lost before it reports the end
 	if hasCause && e.UnknownCause != "" {

@@ -105,7 +105,8 @@ func (h *Hold) exposeAddresses(ctx context.Context) error {
 	}
 	_, _ = h.Release(context.WithoutCancel(ctx), NoWait()) // it ends with its stream at the latest
 	return cmp.Or(ctx.Err(), error(&RefusedError{
-		Reason: string(ownership.Refused), Detail: fmt.Sprintf("%s was released, because this confined job cannot reach its address %v", h.scope, err),
+		Reason: string(ownership.Refused),
+		Detail: fmt.Sprintf("%s was released, because this confined job cannot reach its address %v", h.scope, err),
 	}))
 }
 

@@ -53,8 +53,14 @@ func (h *Hold) Begin(ctx context.Context, u Undertaking) (e *Effect, err error) 
 // BeginUnder is Hold.Begin for the hold of another process, identified by its key. It does not retry.
 func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) (*Effect, error) {
 	m, err := c.api.BeginEffect(ctx, &pb.BeginEffectRequest{
-		HoldKey: holdKey, Provider: u.Provider, Operation: u.Operation, Key: u.Key, RetrySafety: string(u.Safety), Content: u.Content,
-		CommandId: u.CommandID, Supervised: u.Supervised,
+		HoldKey:     holdKey,
+		Provider:    u.Provider,
+		Operation:   u.Operation,
+		Key:         u.Key,
+		RetrySafety: string(u.Safety),
+		Content:     u.Content,
+		CommandId:   u.CommandID,
+		Supervised:  u.Supervised,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, toRefusalError(ctx, err))

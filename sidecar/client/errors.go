@@ -105,7 +105,11 @@ func (e *RefusedError) As(target any) bool {
 		return false
 	}
 	*busy = &BusyError{
-		Scope: e.Scope, Waited: e.Reason == string(ownership.WaitTimeout), Message: e.Detail, Request: e.Request, Cause: e.Cause,
+		Scope:   e.Scope,
+		Waited:  e.Reason == string(ownership.WaitTimeout),
+		Message: e.Detail,
+		Request: e.Request,
+		Cause:   e.Cause,
 	}
 	if e.Holder != nil {
 		(*busy).Holder = *e.Holder

@@ -85,9 +85,16 @@ func (c *Client) mergeEvents(m *pb.HoldEvent) (e Event, first scope.Scope) {
 func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 	now := c.clock.Boot()
 	e := Event{
-		State: ownership.State(m.GetState()), Reason: ownership.Reason(m.GetReason()), Detail: m.GetDetail(), Unknown: int(m.GetUnknownEffects()),
-		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()), EndsWhy: m.GetEndsWhy(), Place: queuePositionFromProto(m),
-		RetryAfter: m.GetRetryAfter().AsDuration(), Cause: m.GetCause(), isSettling: m.GetSettling(),
+		State:        ownership.State(m.GetState()),
+		Reason:       ownership.Reason(m.GetReason()),
+		Detail:       m.GetDetail(),
+		Unknown:      int(m.GetUnknownEffects()),
+		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
+		EndsWhy:      m.GetEndsWhy(),
+		Place:        queuePositionFromProto(m),
+		RetryAfter:   m.GetRetryAfter().AsDuration(),
+		Cause:        m.GetCause(),
+		isSettling:   m.GetSettling(),
 	}
 	if m.GetDeadlineIn() != nil {
 		e.KillAt = earlierOfReadings(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
@@ -142,8 +149,13 @@ func queuePositionFromProto(m *pb.HoldEvent) ownership.Place {
 	for _, a := range m.GetAhead() {
 		if s, err := scope.Parse(a.GetScope()); err == nil {
 			p.Ahead = append(p.Ahead, ownership.Ahead{
-				Request: a.GetRequest(), Holder: wire.FromHolder(a.GetHolder()), Scope: s, Since: wire.FromTime(a.GetSince()),
-				Priority: int(a.GetPriority()), Why: a.GetWhy(), Origin: wire.FromOrigin(a.GetOrigin()),
+				Request:  a.GetRequest(),
+				Holder:   wire.FromHolder(a.GetHolder()),
+				Scope:    s,
+				Since:    wire.FromTime(a.GetSince()),
+				Priority: int(a.GetPriority()),
+				Why:      a.GetWhy(),
+				Origin:   wire.FromOrigin(a.GetOrigin()),
 			})
 		}
 	}

@@ -93,7 +93,15 @@ type Hold struct {
 func newHold(values context.Context, c *Client, s scope.Scope, r *pb.HoldRequest, cancel context.CancelFunc) *Hold {
 	ctx, lose := context.WithCancelCause(values)
 	h := &Hold{
-		c: c, request: r, startedAt: c.clock.Boot(), cancel: cancel, ctx: ctx, cancelContext: lose, ready: make(chan struct{}), done: make(chan struct{}), followerDone: make(chan struct{}),
+		c:             c,
+		request:       r,
+		startedAt:     c.clock.Boot(),
+		cancel:        cancel,
+		ctx:           ctx,
+		cancelContext: lose,
+		ready:         make(chan struct{}),
+		done:          make(chan struct{}),
+		followerDone:  make(chan struct{}),
 	}
 	h.Part = Part{hold: h, scope: s}
 	return h
@@ -202,11 +210,24 @@ func (h *Hold) acquireError() error {
 		}
 		return err
 	case h.event.Successor != nil && (h.event.Reason == ownership.Refused || h.event.Reason == ownership.WaitTimeout):
-		return &BusyError{Scope: h.event.Successor.Scope.String(), Holder: *h.event.Successor, Waited: h.event.Reason == ownership.WaitTimeout, Message: h.event.Detail,
-			Request: h.event.Place.Request, Cause: h.event.Cause}
+		return &BusyError{
+			Scope:   h.event.Successor.Scope.String(),
+			Holder:  *h.event.Successor,
+			Waited:  h.event.Reason == ownership.WaitTimeout,
+			Message: h.event.Detail,
+			Request: h.event.Place.Request,
+			Cause:   h.event.Cause,
+		}
 	}
-	refusal := &RefusedError{Reason: string(h.event.Reason), Detail: h.event.Detail, Scope: h.scope.String(), Holder: h.event.Successor, Request: h.event.Place.Request,
-		RetryAfter: h.event.RetryAfter, Cause: h.event.Cause}
+	refusal := &RefusedError{
+		Reason:     string(h.event.Reason),
+		Detail:     h.event.Detail,
+		Scope:      h.scope.String(),
+		Holder:     h.event.Successor,
+		Request:    h.event.Place.Request,
+		RetryAfter: h.event.RetryAfter,
+		Cause:      h.event.Cause,
+	}
 	return refusal.withSite(h.last.GetSite())
 }
 

@@ -25,9 +25,14 @@ type lateSidecar struct {
 func (lateSidecar) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
 	const secondsAfterBoot = int64(time.Second)
 	err := stream.Send(&pb.HoldEvent{
-		HoldKey: "00000000000000000000000000000001", Lease: "L", Epoch: 7, State: string(ownership.Owned),
-		DeadlineIn: durationpb.New(time.Hour), DeadlineAtBoottime: secondsAfterBoot,
-		KillIn: durationpb.New(time.Hour), KillAtBoottime: secondsAfterBoot,
+		HoldKey:            "00000000000000000000000000000001",
+		Lease:              "L",
+		Epoch:              7,
+		State:              string(ownership.Owned),
+		DeadlineIn:         durationpb.New(time.Hour),
+		DeadlineAtBoottime: secondsAfterBoot,
+		KillIn:             durationpb.New(time.Hour),
+		KillAtBoottime:     secondsAfterBoot,
 	})
 	if err != nil {
 		return err

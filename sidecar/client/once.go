@@ -189,7 +189,13 @@ func (e *Execution) Complete(ctx context.Context, o idempotency.Outcome, rerun b
 	var m *pb.CompleteKeyResponse
 	err := e.c.retryWhileUnavailable(ctx, func() (err error) {
 		m, err = e.c.api.CompleteKey(ctx, &pb.CompleteKeyRequest{
-			Name: wire.ToKey(e.Name), Digest: e.Digest.String(), Attempt: e.Attempt, State: string(o.State), Ref: o.Ref, Rerun: rerun, ExitCode: int32(o.ExitCode),
+			Name:     wire.ToKey(e.Name),
+			Digest:   e.Digest.String(),
+			Attempt:  e.Attempt,
+			State:    string(o.State),
+			Ref:      o.Ref,
+			Rerun:    rerun,
+			ExitCode: int32(o.ExitCode),
 		})
 		return err
 	})

@@ -73,7 +73,10 @@ func With(s scope.Scope, units int, its ...Option) Option {
 			opt(&own)
 		}
 		o.request.More = append(o.request.More, &pb.HoldAsk{
-			Scope: s.String(), Units: int32(units), ExpectedVersion: own.request.ExpectedVersion, Reservation: own.request.Reservation,
+			Scope:           s.String(),
+			Units:           int32(units),
+			ExpectedVersion: own.request.ExpectedVersion,
+			Reservation:     own.request.Reservation,
 		})
 	}
 }

@@ -16,7 +16,11 @@ import (
 
 // lostCall is an effect that a dead node left.
 var lostCall = effect.Effect{
-	ID: "01JF8Z6M0000000000000EFF01", Provider: "tracker", Operation: "PUT /plans/prod", State: effect.Unknown, Reason: "restarted",
+	ID:        "01JF8Z6M0000000000000EFF01",
+	Provider:  "tracker",
+	Operation: "PUT /plans/prod",
+	State:     effect.Unknown,
+	Reason:    "restarted",
 }
 
 func TestI6_AReconcilerResolvesAndReopens(t *testing.T) {

@@ -204,7 +204,8 @@ func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) e
 	for _, m := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
 		if m.GetReason() != string(ownership.Kept) {
 			return &RefusedError{
-				Reason: string(ownership.NotKept), Scope: m.GetScope(),
+				Reason: string(ownership.NotKept),
+				Scope:  m.GetScope(),
 				Detail: fmt.Sprintf("%s is not kept: %s", m.GetScope(), cmp.Or(m.GetDetail(), m.GetReason())),
 			}
 		}

@@ -30,8 +30,12 @@ func (firstRelease) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespon
 // Hold implements pb.LocalServiceServer. It grants whatever is asked for.
 func (firstRelease) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
 	err := stream.Send(&pb.HoldEvent{
-		HoldKey: "00000000000000000000000000000001", Lease: "L", Epoch: 7, State: string(ownership.Owned),
-		DeadlineIn: durationpb.New(time.Hour), KillIn: durationpb.New(time.Hour),
+		HoldKey:    "00000000000000000000000000000001",
+		Lease:      "L",
+		Epoch:      7,
+		State:      string(ownership.Owned),
+		DeadlineIn: durationpb.New(time.Hour),
+		KillIn:     durationpb.New(time.Hour),
 	})
 	if err != nil {
 		return err

@@ -110,9 +110,11 @@ func (g *Gate) CheckEnded(key ownership.Key) *Refusal {
 	}
 	isLeaseHeld := e.isLeaseShared && g.counters.hasHold(e.lease)
 	return &Refusal{
-		Code: CodeNoHold, HoldEnded: true, LeaseHeld: isLeaseHeld,
-		Term:   ownership.Term{Scope: e.scope, Holder: e.holder, UID: e.uid, Lease: e.lease, Epoch: e.epoch, State: e.state},
-		Detail: subject + e.holder.String() + " on " + e.scope.String() + formatEnd(e.at, e.why) + "; nothing was sent",
+		Code:      CodeNoHold,
+		HoldEnded: true,
+		LeaseHeld: isLeaseHeld,
+		Term:      ownership.Term{Scope: e.scope, Holder: e.holder, UID: e.uid, Lease: e.lease, Epoch: e.epoch, State: e.state},
+		Detail:    subject + e.holder.String() + " on " + e.scope.String() + formatEnd(e.at, e.why) + "; nothing was sent",
 	}
 }
 

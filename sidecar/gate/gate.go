@@ -32,9 +32,12 @@ type Gate struct {
 // New returns a gate without holds: nothing is admitted.
 func New(c clock.Clock) *Gate {
 	g := &Gate{
-		clock: c, idle: map[ownership.Key][]chan struct{}{},
-		cuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, releases: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
-		forgets: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, finalCuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
+		clock:     c,
+		idle:      map[ownership.Key][]chan struct{}{},
+		cuts:      holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
+		releases:  holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
+		forgets:   holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
+		finalCuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
 	}
 	g.counters.byLease = map[string]*leaseCounter{}
 	g.verdicts.byHold = map[ownership.Key]map[chan struct{}]bool{}

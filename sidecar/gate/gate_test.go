@@ -24,8 +24,13 @@ func owned(t testing.TB, c clock.Clock) node.Entry {
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	return node.Entry{Term: ownership.Term{
-		Key: ownership.NewKey(), Scope: sc, Lease: "L", Epoch: 7, State: ownership.Owned,
-		UncertainAt: c.Boot().Add(9 * time.Second), Deadline: c.Boot().Add(14 * time.Second),
+		Key:         ownership.NewKey(),
+		Scope:       sc,
+		Lease:       "L",
+		Epoch:       7,
+		State:       ownership.Owned,
+		UncertainAt: c.Boot().Add(9 * time.Second),
+		Deadline:    c.Boot().Add(14 * time.Second),
 	}}
 }
 

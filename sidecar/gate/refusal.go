@@ -86,8 +86,10 @@ func uncertainRefusal(t *ownership.Term) *Refusal {
 		why = ownership.AuthorityUnreachable
 	}
 	return &Refusal{
-		Code: CodeUncertain, Term: *t, mayWait: t.GraceUntil != 0 && !t.Settling,
-		Detail: "ownership of " + t.Scope.String() + " cannot be confirmed (" + string(why) + "); nothing was sent",
+		Code:    CodeUncertain,
+		Term:    *t,
+		mayWait: t.GraceUntil != 0 && !t.Settling,
+		Detail:  "ownership of " + t.Scope.String() + " cannot be confirmed (" + string(why) + "); nothing was sent",
 	}
 }
 
@@ -113,7 +115,8 @@ func lostRefusal(t *ownership.Term) *Refusal {
 
 func supersededRefusal(t *ownership.Term) *Refusal {
 	return &Refusal{
-		Code: CodeSuperseded, Term: *t,
+		Code:   CodeSuperseded,
+		Term:   *t,
 		Detail: "the hold on " + t.Scope.String() + " is superseded by " + lease.HolderOf(t.SupersededBy).String() + "; finish the current work and release it; nothing was sent",
 	}
 }

@@ -52,9 +52,14 @@ type callKey struct{ scope, provider, key string }
 
 func newIndex() index {
 	return index{
-		live: map[string]*record{}, byKey: map[callKey]string{}, unsettled: map[string]*unsettledEffects{},
-		copies: map[string]map[string]struct{}{}, waiters: map[string][]chan struct{}{}, unacked: map[string]struct{}{}, reported: map[string]struct{}{},
-		stalled: map[string]string{},
+		live:      map[string]*record{},
+		byKey:     map[callKey]string{},
+		unsettled: map[string]*unsettledEffects{},
+		copies:    map[string]map[string]struct{}{},
+		waiters:   map[string][]chan struct{}{},
+		unacked:   map[string]struct{}{},
+		reported:  map[string]struct{}{},
+		stalled:   map[string]string{},
 	}
 }
 

@@ -87,8 +87,12 @@ func Open(cfg Config) (*Journal, error) {
 	defaultToDirectCall(&cfg.Commit)
 	defaultToDirectCall(&cfg.Move)
 	j := &Journal{
-		cfg: cfg, wake: make(chan struct{}, 1), failed: make(chan struct{}),
-		stop: make(chan struct{}), done: make(chan struct{}), index: newIndex(),
+		cfg:    cfg,
+		wake:   make(chan struct{}, 1),
+		failed: make(chan struct{}),
+		stop:   make(chan struct{}),
+		done:   make(chan struct{}),
+		index:  newIndex(),
 	}
 	k, err := j.openOrReplaceStore()
 	if err != nil {

@@ -36,8 +36,16 @@ func (j *Journal) ensureSummaryLocked(e effect.Effect) string {
 		return summary.ID
 	}
 	summary := effect.Effect{
-		ID: clock.ULID(j.cfg.Clock), Lease: e.Lease, Scope: e.Scope, Epoch: e.Epoch, Provider: e.Provider,
-		Operation: "further calls", Safety: effect.ManualOnly, State: effect.Unknown, StartedAt: e.StartedAt, SettledAt: j.cfg.Clock.Now(),
+		ID:           clock.ULID(j.cfg.Clock),
+		Lease:        e.Lease,
+		Scope:        e.Scope,
+		Epoch:        e.Epoch,
+		Provider:     e.Provider,
+		Operation:    "further calls",
+		Safety:       effect.ManualOnly,
+		State:        effect.Unknown,
+		StartedAt:    e.StartedAt,
+		SettledAt:    j.cfg.Clock.Now(),
 		UnknownCause: effect.CauseOther,
 		Reason:       "it stands for further calls of this lease with an unknown outcome; `forgeyard effects --state reconciled` lists them",
 	}

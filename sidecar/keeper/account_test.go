@@ -37,7 +37,10 @@ func expired(l lease.Lease) lease.Lease {
 func (b *bench) returned(owed ...lease.Lease) {
 	b.t.Helper()
 	require.NoError(b.t, b.keeper.Registered(b.t.Context(), node.Registered{
-		Session: newSession, AuthorityID: "A", LockDelay: b.budget.LockDelay, SentAt: b.clock.Boot(),
+		Session:     newSession,
+		AuthorityID: "A",
+		LockDelay:   b.budget.LockDelay,
+		SentAt:      b.clock.Boot(),
 	}))
 	b.version = 10
 	b.owes(owed...)

@@ -44,7 +44,10 @@ func (k *Keeper) ResolveOnce(ctx context.Context, commandID string, key ownershi
 		return lease.Answer{}, cmp.Or(err, node.ErrNoHold)
 	}
 	a, err := k.link.Do(ctx, node.Command{
-		ID: cmp.Or(commandID, clock.ULID(k.cfg.Clock)), Session: s.Session, Nonce: s.Nonce, Resolve: &node.ResolveCommand{LeaseRef: node.RefOf(h.Term), Finding: f},
+		ID:      cmp.Or(commandID, clock.ULID(k.cfg.Clock)),
+		Session: s.Session,
+		Nonce:   s.Nonce,
+		Resolve: &node.ResolveCommand{LeaseRef: node.RefOf(h.Term), Finding: f},
 	})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("resolve %s: %w", h.Term.Scope, err)

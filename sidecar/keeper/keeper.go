@@ -115,9 +115,15 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 		return nil, fmt.Errorf("restore holds: %w", err)
 	}
 	k := &Keeper{
-		cfg: cfg, log: cfg.Log.With(zap.String("node", cfg.Node)), metrics: newMetrics(cfg.Registerer),
-		events: make(chan func(), 512), stopped: make(chan struct{}), watchers: watchers{}, ended: newEndedHolds(ended),
-		hooks: hooks{stop: map[ownership.Key]context.CancelFunc{}}, unstored: map[ownership.Key]result{},
+		cfg:      cfg,
+		log:      cfg.Log.With(zap.String("node", cfg.Node)),
+		metrics:  newMetrics(cfg.Registerer),
+		events:   make(chan func(), 512),
+		stopped:  make(chan struct{}),
+		watchers: watchers{},
+		ended:    newEndedHolds(ended),
+		hooks:    hooks{stop: map[ownership.Key]context.CancelFunc{}},
+		unstored: map[ownership.Key]result{},
 	}
 	k.disk = newDiskWriter(k.writeCache, k.postEvent)
 	k.session, k.endSession = context.WithCancel(context.Background())
@@ -143,10 +149,21 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 
 func (cfg *Config) nodeConfig(nonce string) node.Config {
 	c := node.Config{
-		Node: cfg.Node, BootID: cfg.BootID, LockFile: cfg.LockFile, Nonce: nonce, Budget: cfg.Budget, SettleTimeout: cfg.SettleTimeout,
-		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(), Grace: cfg.Grace,
-		CacheLostAt: cfg.CacheLostAt, SearchesProcesses: cfg.Search != nil, HasDeclaredEffect: cfg.hasDeclaredEffect,
-		OneJob: cfg.OneJob,
+		Node:              cfg.Node,
+		BootID:            cfg.BootID,
+		LockFile:          cfg.LockFile,
+		Nonce:             nonce,
+		Budget:            cfg.Budget,
+		SettleTimeout:     cfg.SettleTimeout,
+		FetchCost:         fetchCost,
+		FetchPause:        cfg.FetchPause,
+		Journal:           cfg.Effects.ID(),
+		JournalBefore:     cfg.Effects.Before(),
+		Grace:             cfg.Grace,
+		CacheLostAt:       cfg.CacheLostAt,
+		SearchesProcesses: cfg.Search != nil,
+		HasDeclaredEffect: cfg.hasDeclaredEffect,
+		OneJob:            cfg.OneJob,
 	}
 	rand.Read(c.Seed[:]) // never fails
 	if cfg.Cleaner != nil {

@@ -132,7 +132,12 @@ func (k *Keeper) sendHeartbeat(ctx context.Context, b lease.Beat) (lease.Answer,
 	a, err := k.link.Heartbeat(ctx, node.Beat{Beat: b, Effects: changes, Health: health.Report})
 	if err == nil && a.Code == lease.Renewed {
 		k.cfg.Health.Renewed(renewals.Renewal{
-			Carried: health, SentAt: sent, Answered: k.cfg.Clock.Boot(), Wall: k.cfg.Clock.Now(), StoreTime: a.StoreTime, Generation: a.Version.Generation,
+			Carried:    health,
+			SentAt:     sent,
+			Answered:   k.cfg.Clock.Boot(),
+			Wall:       k.cfg.Clock.Now(),
+			StoreTime:  a.StoreTime,
+			Generation: a.Version.Generation,
 		})
 	}
 	if err == nil && a.Taken {

@@ -23,32 +23,41 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer) metrics {
 	m := metrics{
 		beats: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_heartbeats_total", Help: "Heartbeats by result: renewed, refused or failed.",
+			Name: "forgeyard_sidecar_heartbeats_total",
+			Help: "Heartbeats by result: renewed, refused or failed.",
 		}, []string{"result"}),
 		transitions: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_hold_transitions_total", Help: "Changes of state of holds.",
+			Name: "forgeyard_sidecar_hold_transitions_total",
+			Help: "Changes of state of holds.",
 		}, []string{"from", "to"}),
 		lost: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_holds_lost_total", Help: "Holds lost, by reason.",
+			Name: "forgeyard_sidecar_holds_lost_total",
+			Help: "Holds lost, by reason.",
 		}, []string{"reason"}),
 		holds: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "forgeyard_sidecar_holds", Help: "Holds that this sidecar knows, lost ones that are still remembered included.",
+			Name: "forgeyard_sidecar_holds",
+			Help: "Holds that this sidecar knows, lost ones that are still remembered included.",
 		}),
 		unknown: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_unknown_effects_total", Help: "Effects whose outcome was unknown when their lease ended.",
+			Name: "forgeyard_sidecar_unknown_effects_total",
+			Help: "Effects whose outcome was unknown when their lease ended.",
 		}),
 		diskErrors: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_cache_write_errors_total", Help: "Durable writes of the cache that went wrong.",
+			Name: "forgeyard_sidecar_cache_write_errors_total",
+			Help: "Durable writes of the cache that went wrong.",
 		}),
 		conflicts: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_registration_waits_total", Help: "Registrations that had to wait: another process has the node's session.",
+			Name: "forgeyard_sidecar_registration_waits_total",
+			Help: "Registrations that had to wait: another process has the node's session.",
 		}),
 	}
 	m.accounts = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "forgeyard_sidecar_accounts_total", Help: "Accounts of leases that ended without their receipt: settled, unknown (effects are left) or refused.",
+		Name: "forgeyard_sidecar_accounts_total",
+		Help: "Accounts of leases that ended without their receipt: settled, unknown (effects are left) or refused.",
 	}, []string{"result"})
 	owed := prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "forgeyard_sidecar_owed_leases", Help: "Ended leases of this node that keep their scopes blocked, by whether its journal can account for them.",
+		Name: "forgeyard_sidecar_owed_leases",
+		Help: "Ended leases of this node that keep their scopes blocked, by whether its journal can account for them.",
 	}, []string{"journal"})
 	reg.MustRegister(m.beats, m.transitions, m.lost, m.holds, m.unknown, m.diskErrors, m.conflicts, m.accounts, owed)
 	m.covered, m.uncovered = owed.WithLabelValues("covers"), owed.WithLabelValues("does-not-cover")
@@ -113,7 +122,8 @@ func (m *metrics) updateGauges(s *node.Status) {
 // scrape, so it also grows when the loop is dead.
 func (k *Keeper) registerConfirmedAgeGauge() {
 	k.cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "forgeyard_sidecar_confirmed_seconds_ago", Help: "Seconds since the request was sent that last confirmed the session; -1: never.",
+		Name: "forgeyard_sidecar_confirmed_seconds_ago",
+		Help: "Seconds since the request was sent that last confirmed the session; -1: never.",
 	}, func() float64 {
 		if ago := k.Status().ConfirmedAgo; ago >= 0 {
 			return ago.Seconds()

@@ -47,7 +47,15 @@ func grants(a node.AcquireCommand) []lease.Lease {
 	var out []lease.Lease
 	for _, request := range a.Asks {
 		out = append(out, lease.Lease{
-			ID: request.Lease, Scope: request.Scope, Holder: a.Holder, Session: session, Node: "node-a", Exclusive: true, Slots: []int{0}, Epoch: 7, State: lease.Granted,
+			ID:        request.Lease,
+			Scope:     request.Scope,
+			Holder:    a.Holder,
+			Session:   session,
+			Node:      "node-a",
+			Exclusive: true,
+			Slots:     []int{0},
+			Epoch:     7,
+			State:     lease.Granted,
 		})
 	}
 	return out

@@ -211,7 +211,9 @@ type endedHolds struct {
 
 func newEndedHolds(stored []node.EndedHold) endedHolds {
 	x := endedHolds{
-		bySlot: map[uint64]*node.EndedHold{}, byKey: map[string]*node.EndedHold{}, byCommand: map[commandid.Key]*node.EndedHold{},
+		bySlot:    map[uint64]*node.EndedHold{},
+		byKey:     map[string]*node.EndedHold{},
+		byCommand: map[commandid.Key]*node.EndedHold{},
 		successes: map[string]node.LeaseResult{},
 	}
 	for _, e := range stored {

@@ -245,8 +245,14 @@ func TestFC99_ACopiedDirectoryResumesNothing(t *testing.T) {
 		r, err := k.Registration()
 		require.NoError(t, err)
 		return lease.RegisterRequest{
-			Session: session, Node: "node-a", Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
-			Resume: r.Resume, ResumeNonce: r.ResumeNonce,
+			Session:     session,
+			Node:        "node-a",
+			Nonce:       r.Nonce,
+			BootID:      r.BootID,
+			LockFile:    r.LockFile,
+			TTL:         r.TTL,
+			Resume:      r.Resume,
+			ResumeNonce: r.ResumeNonce,
 		}
 	}
 	_, opened := lease.Register(facts, nil, request(b.keeper))

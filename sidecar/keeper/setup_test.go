@@ -83,17 +83,33 @@ func (b *bench) start() {
 	require.NoError(t, err)
 	b.cache, _, err = cache.Open(cache.Config{Dir: b.dir, Now: b.clock.Now()})
 	require.NoError(t, err)
-	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(b.dir, "journal.db"), Clock: b.clock, Log: log, Commit: func(commit func() error) error {
-		defer b.commits.Add(1)
-		return commit()
-	}})
+	b.journal, err = journal.Open(journal.Config{
+		Path:  filepath.Join(b.dir, "journal.db"),
+		Clock: b.clock,
+		Log:   log,
+		Commit: func(commit func() error) error {
+			defer b.commits.Add(1)
+			return commit()
+		},
+	})
 	require.NoError(t, err)
 	b.gate = &watchedGate{Gate: gate.New(b.clock), over: map[ownership.Key]bool{}, t: t}
 	b.link = newLink(t)
 	b.keeper, err = keeper.New(keeper.Config{
-		Node: "node-a", BootID: b.boot, Budget: b.budget, SettleTimeout: 30 * time.Second, Cache: b.cache, LockFile: b.lock.ID(),
-		Gate: b.gate, Effects: b.journal, Clock: b.clock, Log: log, Registerer: prometheus.NewRegistry(),
-		Alive: func(int, uint64) bool { return b.alive.Load() }, Children: func(int) []node.Binding { return []node.Binding{{PID: 4712, StartTime: 100}} }, Cleaner: b.cleaner,
+		Node:          "node-a",
+		BootID:        b.boot,
+		Budget:        b.budget,
+		SettleTimeout: 30 * time.Second,
+		Cache:         b.cache,
+		LockFile:      b.lock.ID(),
+		Gate:          b.gate,
+		Effects:       b.journal,
+		Clock:         b.clock,
+		Log:           log,
+		Registerer:    prometheus.NewRegistry(),
+		Alive:         func(int, uint64) bool { return b.alive.Load() },
+		Children:      func(int) []node.Binding { return []node.Binding{{PID: 4712, StartTime: 100}} },
+		Cleaner:       b.cleaner,
 	}, "nonce-"+b.clock.Now().String())
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -118,7 +134,11 @@ func (b *bench) restart() {
 func (b *bench) register(resumed bool) {
 	b.t.Helper()
 	require.NoError(b.t, b.keeper.Registered(b.t.Context(), node.Registered{
-		Session: session, Resumed: resumed, AuthorityID: "A", LockDelay: b.budget.LockDelay, SentAt: b.clock.Boot(),
+		Session:     session,
+		Resumed:     resumed,
+		AuthorityID: "A",
+		LockDelay:   b.budget.LockDelay,
+		SentAt:      b.clock.Boot(),
 	}))
 	if b.version == 0 {
 		b.version = 1
@@ -193,7 +213,10 @@ func prod(t *testing.T) scope.Scope {
 
 func (b *bench) request() node.Request {
 	return node.Request{
-		Ask: node.Ask{Scope: prod(b.t)}, Holder: lease.Holder{Kind: lease.HolderController, ID: "deployer"}, UID: 1000, Binding: node.Binding{Stream: true},
+		Ask:     node.Ask{Scope: prod(b.t)},
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: "deployer"},
+		UID:     1000,
+		Binding: node.Binding{Stream: true},
 	}
 }
 
@@ -210,7 +233,15 @@ func (b *bench) grants(r node.Request, c *call) lease.Lease {
 	b.t.Helper()
 	b.version++
 	l := lease.Lease{
-		ID: c.command.Acquire.Asks[0].Lease, Scope: r.Scope, Exclusive: true, Slots: []int{0}, Holder: r.Holder, Session: session, Node: "node-a", Epoch: 7, State: lease.Granted,
+		ID:        c.command.Acquire.Asks[0].Lease,
+		Scope:     r.Scope,
+		Exclusive: true,
+		Slots:     []int{0},
+		Holder:    r.Holder,
+		Session:   session,
+		Node:      "node-a",
+		Epoch:     7,
+		State:     lease.Granted,
 	}
 	c.answer(lease.Answer{Code: lease.Acquired, Lease: &l, Version: b.at(), Epoch: l.Epoch, Receipt: []byte("seal")})
 	return l

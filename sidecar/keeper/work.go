@@ -311,7 +311,10 @@ func (d *diskWriter) enqueueWrite(w node.Write, stored *result) {
 	}
 	d.mu.Lock()
 	d.next = node.Write{
-		Number: max(d.next.Number, w.Number), Changes: append(d.next.Changes, w.Changes...), Sync: d.next.Sync || w.Sync, Awaited: d.next.Awaited || w.Awaited,
+		Number:  max(d.next.Number, w.Number),
+		Changes: append(d.next.Changes, w.Changes...),
+		Sync:    d.next.Sync || w.Sync,
+		Awaited: d.next.Awaited || w.Awaited,
 	}
 	if *stored != nil {
 		d.waiting, *stored = append(d.waiting, *stored), nil

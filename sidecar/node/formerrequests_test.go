@@ -24,8 +24,12 @@ func setupRestartedWaiter(t *testing.T) restartedWaiter {
 	require.NoError(t, err)
 	w := restartedWaiter{testBed: setup(t)}
 	w.again = node.Request{
-		Ask: node.Ask{Scope: prod}, Holder: lease.Holder{Kind: lease.HolderRun, ID: "deploy"}, Wait: time.Hour,
-		CommandID: "command", Binding: node.Binding{Stream: true}, Manner: node.Manner{Lineage: "build-7"},
+		Ask:       node.Ask{Scope: prod},
+		Holder:    lease.Holder{Kind: lease.HolderRun, ID: "deploy"},
+		Wait:      time.Hour,
+		CommandID: "command",
+		Binding:   node.Binding{Stream: true},
+		Manner:    node.Manner{Lineage: "build-7"},
 	}
 	w.sendAgain()
 	m := w.takeMessage(isAcquire)

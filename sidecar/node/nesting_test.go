@@ -189,10 +189,15 @@ func TestFC33_AJobWithTheSameLineageWaitsInTheQueue(t *testing.T) {
 	parked := func(text string) {
 		b.version.Version++
 		b.applyEvent(node.Nudged{Version: b.version})
-		b.applyEvent(node.Reply{To: b.takeMessage(isFetch), Set: node.Set{
-			Version: b.version, Remaining: b.cfg.Budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}},
-			Waiting: []node.Standing{{Place: ownership.Place{Request: m.Command.Acquire.Request, Parked: text}, State: waitqueue.Waiting}},
-		}})
+		b.applyEvent(node.Reply{
+			To: b.takeMessage(isFetch),
+			Set: node.Set{
+				Version:   b.version,
+				Remaining: b.cfg.Budget.TTL,
+				Leases:    []node.SetLease{{Lease: l, OwnRemaining: -1}},
+				Waiting:   []node.Standing{{Place: ownership.Place{Request: m.Command.Acquire.Request, Parked: text}, State: waitqueue.Waiting}},
+			},
+		})
 	}
 	parked("waits until run:1 hands acme/environment:prod over")
 	b.requireOwners(1, first, second)

@@ -205,9 +205,14 @@ func TestWaitTimeout_NamesTheResetAndNotTheFormerHolder(t *testing.T) {
 	b := setup(t)
 	key := b.queueRequest()
 	id := b.currentTerm(key).Place.Request
-	b.applyEvent(node.Reply{To: b.takeMessage(isQueuePoll), Standing: node.Standing{
-		State: waitqueue.Waiting, HeldBy: &lease.Summary{Node: "node-b"}, Place: ownership.Place{Request: id},
-	}})
+	b.applyEvent(node.Reply{
+		To: b.takeMessage(isQueuePoll),
+		Standing: node.Standing{
+			State:  waitqueue.Waiting,
+			HeldBy: &lease.Summary{Node: "node-b"},
+			Place:  ownership.Place{Request: id},
+		},
+	})
 	b.deliverPosition(node.Standing{
 		Place: ownership.Place{Request: id, Parked: cleaning, ParkedFor: lease.ScopeCleaning},
 		State: waitqueue.Waiting,

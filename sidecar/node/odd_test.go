@@ -163,10 +163,19 @@ func (f *fuzzer) drawCallerEvent() node.Event {
 		keys = append(keys, ownership.Key{byte(f.keys), byte(f.keys >> 8)})
 		wanted = append(wanted, node.Ask{Scope: s})
 	}
-	return node.Start{Keys: keys, Request: node.Request{
-		Ask: wanted[0], More: wanted[1:], Wait: pickOne(f, 0, time.Minute), CommandID: pickMostly(f, "", "same"), Binding: by, Parent: key,
-		Claims: pickMostly(f, false, true), Manner: node.Manner{Lineage: pickOne(f, "", "a", "a/b"), Heir: pickMostly(f, false, true)},
-	}}
+	return node.Start{
+		Keys: keys,
+		Request: node.Request{
+			Ask:       wanted[0],
+			More:      wanted[1:],
+			Wait:      pickOne(f, 0, time.Minute),
+			CommandID: pickMostly(f, "", "same"),
+			Binding:   by,
+			Parent:    key,
+			Claims:    pickMostly(f, false, true),
+			Manner:    node.Manner{Lineage: pickOne(f, "", "a", "a/b"), Heir: pickMostly(f, false, true)},
+		},
+	}
 }
 
 func (f *fuzzer) drawReply(m node.Message) node.Reply {

@@ -232,17 +232,37 @@ type EndedTerm struct {
 
 func toEndedTerm(t ownership.Term) EndedTerm {
 	return EndedTerm{
-		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
-		State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor, Labels: t.Grant.Labels,
+		Key:       t.Key.Secret(),
+		Scope:     t.Scope,
+		Holder:    t.Holder,
+		Purpose:   t.Purpose,
+		Lease:     t.Lease,
+		Epoch:     t.Epoch,
+		State:     t.State,
+		Reason:    t.Reason,
+		Detail:    t.Detail,
+		Cause:     t.Cause,
+		Successor: t.Successor,
+		Labels:    t.Grant.Labels,
 	}
 }
 
 func (t EndedTerm) toTerm(uid uint32) ownership.Term {
 	key, _ := ownership.ParseKey(t.Key) // it was written by Secret
 	return ownership.Term{
-		Key: key, Scope: t.Scope, Holder: t.Holder, UID: uid, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
-		State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor,
-		Grant: ownership.Grant{Labels: t.Labels},
+		Key:       key,
+		Scope:     t.Scope,
+		Holder:    t.Holder,
+		UID:       uid,
+		Purpose:   t.Purpose,
+		Lease:     t.Lease,
+		Epoch:     t.Epoch,
+		State:     t.State,
+		Reason:    t.Reason,
+		Detail:    t.Detail,
+		Cause:     t.Cause,
+		Successor: t.Successor,
+		Grant:     ownership.Grant{Labels: t.Labels},
 	}
 }
 

@@ -27,8 +27,17 @@ func withReleasedOptions(r *node.Request) {
 	r.CommandID = "01J0000000000000000000000A"
 	r.Reservation = "01J0000000000000000000000B"
 	r.Manner = node.Manner{
-		Patient: true, Mode: lease.ModeQueue, Priority: 2, Ordinal: 42, Lineage: "pipeline", Operation: "deploy", Confined: true,
-		KeepFor: time.Hour, IfKept: true, Override: "hotfix", Origin: lease.Origin{Link: "https://ci.example/7", By: "kim"},
+		Patient:   true,
+		Mode:      lease.ModeQueue,
+		Priority:  2,
+		Ordinal:   42,
+		Lineage:   "pipeline",
+		Operation: "deploy",
+		Confined:  true,
+		KeepFor:   time.Hour,
+		IfKept:    true,
+		Override:  "hotfix",
+		Origin:    lease.Origin{Link: "https://ci.example/7", By: "kim"},
 	}
 }
 

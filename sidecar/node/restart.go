@@ -144,11 +144,20 @@ func (n restart) restoreCovers() {
 }
 
 func (n restart) restoreRequest(c HoldRecord) *request {
-	r := &request{storedDigest: c.Asked, Request: Request{
-		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding,
-		Callers: []Binding{c.Caller}, Job: c.Job, Grace: c.Grace,
-		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
-	}}
+	r := &request{
+		storedDigest: c.Asked,
+		Request: Request{
+			Holder:    c.Holder,
+			Purpose:   c.Purpose,
+			CommandID: c.CommandID,
+			UID:       c.UID,
+			Binding:   c.Binding,
+			Callers:   []Binding{c.Caller},
+			Job:       c.Job,
+			Grace:     c.Grace,
+			Manner:    Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
+		},
+	}
 	r.IsController = c.IsController
 	r.Ticket = c.Ticket
 	_, isFound := n.stored.Running[c.Caller]

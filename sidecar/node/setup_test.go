@@ -223,12 +223,15 @@ func (b *testBed) startRequest() (key ownership.Key) {
 	b.keys++
 	binary.BigEndian.PutUint64(key[:], b.keys)
 	s, _ := scope.Parse("acme/environment:prod")
-	b.applyEvent(node.Start{Keys: []ownership.Key{key}, Request: node.Request{
-		Ask:       node.Ask{Scope: s},
-		Wait:      time.Hour,
-		CommandID: key.Secret(),
-		Binding:   node.Binding{Stream: true},
-	}})
+	b.applyEvent(node.Start{
+		Keys: []ownership.Key{key},
+		Request: node.Request{
+			Ask:       node.Ask{Scope: s},
+			Wait:      time.Hour,
+			CommandID: key.Secret(),
+			Binding:   node.Binding{Stream: true},
+		},
+	})
 	return key
 }
 

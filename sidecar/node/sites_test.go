@@ -71,11 +71,14 @@ func TestARequestThatWaitsForAHandoverSaysSoToItsEnd(t *testing.T) {
 	b := setup(t)
 	key := b.queueRequest()
 	id := b.currentTerm(key).Place.Request
-	b.applyEvent(node.Reply{To: b.takeMessage(isQueuePoll), Standing: node.Standing{
-		State:  waitqueue.Waiting,
-		HeldBy: &lease.Summary{Node: "node-b"},
-		Place:  ownership.Place{Request: id, Parked: handedOver, ParkedFor: lease.Handover},
-	}})
+	b.applyEvent(node.Reply{
+		To: b.takeMessage(isQueuePoll),
+		Standing: node.Standing{
+			State:  waitqueue.Waiting,
+			HeldBy: &lease.Summary{Node: "node-b"},
+			Place:  ownership.Place{Request: id, Parked: handedOver, ParkedFor: lease.Handover},
+		},
+	})
 	b.deliverPosition(node.Standing{Place: ownership.Place{Request: id}, State: waitqueue.Waiting})
 	require.Equal(t, ownership.Waiting, b.currentTerm(key).State)
 	require.Equal(t, handedOver, b.currentTerm(key).Place.Parked, "a set knows nothing of domains")

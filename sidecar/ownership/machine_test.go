@@ -281,12 +281,26 @@ func texts(ks []ownership.EventKind) []string {
 
 // cell shows the next state and the actions, early and past the deadline.
 func cell(s ownership.State, k ownership.EventKind) string {
-	m := ownership.Machine{Timing: timing(), Claimed: true, Term: ownership.Term{
-		State: s, Lease: "L", Epoch: 7, UncertainAt: at(9 * time.Second), Deadline: at(14 * time.Second),
-	}}
+	m := ownership.Machine{
+		Timing:  timing(),
+		Claimed: true,
+		Term: ownership.Term{
+			State:       s,
+			Lease:       "L",
+			Epoch:       7,
+			UncertainAt: at(9 * time.Second),
+			Deadline:    at(14 * time.Second),
+		},
+	}
 	show := func(now time.Duration) string {
 		next, acts := ownership.Step(m, ownership.Event{
-			Kind: k, Now: at(now), SentAt: at(now), Remaining: 15 * time.Second, Lease: "M", Epoch: 8, Reason: ownership.Refused,
+			Kind:      k,
+			Now:       at(now),
+			SentAt:    at(now),
+			Remaining: 15 * time.Second,
+			Lease:     "M",
+			Epoch:     8,
+			Reason:    ownership.Refused,
 		})
 		if next.Term.State == s && len(acts) == 0 {
 			return "-"

@@ -41,7 +41,9 @@ type addUserOptions struct {
 func newAddUserCommand(environ []string) *cobra.Command {
 	o := addUserOptions{sudoCaller: findSudoCaller(environ)}
 	cmd := &cobra.Command{
-		Use: "add-user NAME", Short: "Add an operator or a script, with a token of its own", Args: cobra.ExactArgs(1),
+		Use:   "add-user NAME",
+		Short: "Add an operator or a script, with a token of its own",
+		Args:  cobra.ExactArgs(1),
 		Long: "Create a bearer token, and add its hash to people.tokens in the configuration. Write\n" +
 			"NAME.yaml with the authority's address, its CA and the token. The operator saves that\n" +
 			"file as ~/.forgeyard.yaml, on any machine. With --token-file, write only the token.\n\n" +

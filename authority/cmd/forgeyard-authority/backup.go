@@ -12,7 +12,9 @@ import (
 
 func newBackupCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backup FILE", Short: "Copy the embedded store into a file, also while the authority serves", Args: cobra.ExactArgs(1),
+		Use:   "backup FILE",
+		Short: "Copy the embedded store into a file, also while the authority serves",
+		Args:  cobra.ExactArgs(1),
 		Long: "Copy the embedded store into a file, also while the authority serves.\n\n" +
 			"Only its owner can read the file. An existing one is replaced when the copy is complete.\n" +
 			"The keys and the configuration are not in it. For Postgres, use pg_dump.",

@@ -52,9 +52,17 @@ func (d *dialled) register() (*pb.Registered, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{Seq: 1, Body: &pb.UpFrame_Register{Register: &pb.Register{
-		ProtocolMin: 1, ProtocolMax: 1, Nonce: "n", BootId: "b", Ttl: durationpb.New(2 * time.Second), CommandId: ulid.Make().String(),
-	}}}}}) // Recv tells
+	_ = stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{
+		Seq: 1,
+		Body: &pb.UpFrame_Register{Register: &pb.Register{
+			ProtocolMin: 1,
+			ProtocolMax: 1,
+			Nonce:       "n",
+			BootId:      "b",
+			Ttl:         durationpb.New(2 * time.Second),
+			CommandId:   ulid.Make().String(),
+		}},
+	}}}) // Recv tells
 	m, err := stream.Recv()
 	if err != nil {
 		return nil, err

@@ -32,7 +32,10 @@ type policyQuery struct {
 
 func newCheckConfigCommand(l *configLoader) *cobra.Command {
 	show, query := false, policyQuery{}
-	cmd := &cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cmdline.NoArgs,
+	cmd := &cobra.Command{
+		Use:   "check-config",
+		Short: "Check the configuration and print OK or every problem",
+		Args:  cmdline.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. If Postgres responds, check that the authority can work with it. Run it as the\n" +
 			"user of the service. It changes nothing.\n\n" +
@@ -59,7 +62,8 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 				return err
 			}
 			return checkFilesAndStore(cmd, cfg)
-		}}
+		},
+	}
 	l.addFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&show, "print", false, "print the effective configuration, without secrets")

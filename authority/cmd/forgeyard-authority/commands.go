@@ -103,7 +103,11 @@ func (l *configLoader) warnOfIneffective(log *zap.Logger) {
 }
 
 func newServeCommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cmdline.NoArgs,
+	cmd := &cobra.Command{
+		Use:     "serve",
+		Aliases: []string{"run"},
+		Short:   "Run the authority until SIGTERM",
+		Args:    cmdline.NoArgs,
 		Long: "Serve sidecars, the operator API and the dashboard until SIGTERM.\n\n" +
 			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles,\n" +
 			"join rules, quotas, devices, webhooks and server certificate if they are valid, and keeps\n" +
@@ -119,9 +123,11 @@ func newServeCommand(l *configLoader) *cobra.Command {
 			}
 			return l.serve(cmd.Context(), cfg, serveHooks{
 				announced: func(authority.Addresses) error { return sdnotify.Send(l.environ, sdnotify.Ready) },
-				hangups:   hangups, reload: func() (authority.Config, error) { return l.load(cmd) },
+				hangups:   hangups,
+				reload:    func() (authority.Config, error) { return l.load(cmd) },
 			})
-		}}
+		},
+	}
 	l.addFlags(cmd)
 	return cmd
 }

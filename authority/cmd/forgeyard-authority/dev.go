@@ -37,7 +37,11 @@ type devOptions struct {
 
 func newDevCommand(l *configLoader) *cobra.Command {
 	o := devOptions{}
-	cmd := &cobra.Command{Use: "dev", Short: "Run a local authority for development, without a configuration file", Long: devLong, Args: cmdline.NoArgs,
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a local authority for development, without a configuration file",
+		Long:  devLong,
+		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := authority.DefaultConfig()
 			cfg.Log.Format = telemetry.Format()
@@ -49,7 +53,8 @@ func newDevCommand(l *configLoader) *cobra.Command {
 				return err
 			}
 			return o.addDataDirHint(l.runDevAuthority(cmd, cfg, &o))
-		}}
+		},
+	}
 	l.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.dir, "data-dir", "", "directory for all its state")
@@ -116,13 +121,16 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 	if err := errors.Join(err, d.Withdraw()); err != nil {
 		return err
 	}
-	err = l.serve(cmd.Context(), cfg, serveHooks{former: former, announced: func(at authority.Addresses) error {
-		if err := d.Announce(at); err != nil {
-			return err
-		}
-		printDevNextSteps(cmd.OutOrStdout(), d, places.Of(l.environ), at.People)
-		return nil
-	}})
+	err = l.serve(cmd.Context(), cfg, serveHooks{
+		former: former,
+		announced: func(at authority.Addresses) error {
+			if err := d.Announce(at); err != nil {
+				return err
+			}
+			printDevNextSteps(cmd.OutOrStdout(), d, places.Of(l.environ), at.People)
+			return nil
+		},
+	})
 	return errors.Join(err, d.Withdraw())
 }
 

@@ -81,16 +81,31 @@ func TestNodeEnrolsOpensASessionAndAcquires(t *testing.T) {
 		require.Len(t, m.GetFrames(), 1)
 		return m.GetFrames()[0]
 	}
-	registered := query(&pb.UpFrame{Seq: 1, Body: &pb.UpFrame_Register{Register: &pb.Register{
-		ProtocolMin: 1, ProtocolMax: 1, Nonce: "n", BootId: "b", Ttl: durationpb.New(time.Minute), CommandId: ulid.Make().String(),
-	}}}).GetRegistered()
-	require.Equal(t, "registered", registered.GetCode(), registered.GetDetail())
-	acquired := query(&pb.UpFrame{Seq: 2, Body: &pb.UpFrame_Command{Command: &pb.Command{
-		CommandId: ulid.Make().String(), Session: registered.GetSession(), Nonce: "n",
-		Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
-			Scope: "acme/environment:prod", Holder: &pb.Holder{Kind: "run", Id: "1"}, LeaseId: ulid.Make().String(),
+	registered := query(&pb.UpFrame{
+		Seq: 1,
+		Body: &pb.UpFrame_Register{Register: &pb.Register{
+			ProtocolMin: 1,
+			ProtocolMax: 1,
+			Nonce:       "n",
+			BootId:      "b",
+			Ttl:         durationpb.New(time.Minute),
+			CommandId:   ulid.Make().String(),
 		}},
-	}}}).GetAnswer()
+	}).GetRegistered()
+	require.Equal(t, "registered", registered.GetCode(), registered.GetDetail())
+	acquired := query(&pb.UpFrame{
+		Seq: 2,
+		Body: &pb.UpFrame_Command{Command: &pb.Command{
+			CommandId: ulid.Make().String(),
+			Session:   registered.GetSession(),
+			Nonce:     "n",
+			Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
+				Scope:   "acme/environment:prod",
+				Holder:  &pb.Holder{Kind: "run", Id: "1"},
+				LeaseId: ulid.Make().String(),
+			}},
+		}},
+	}).GetAnswer()
 	require.Equal(t, "acquired", acquired.GetCode(), acquired.GetDetail())
 
 	require.NoError(t, stop(), "an open tunnel does not hold up the stop")

@@ -54,7 +54,9 @@ type initOptions struct {
 func newInitCommand() *cobra.Command {
 	o := initOptions{}
 	cmd := &cobra.Command{
-		Use: "init", Short: "Set up a new authority: certificates, keys, configuration and an admin token", Args: cmdline.NoArgs,
+		Use:   "init",
+		Short: "Set up a new authority: certificates, keys, configuration and an admin token",
+		Args:  cmdline.NoArgs,
 		Long: "Create everything that a new authority needs: a CA, the server certificate, keys, the\n" +
 			"configuration, and the token of the first administrator. Then print the next commands.\n\n" +
 			"init overwrites nothing. If an authority is already set up, it says so and changes\n" +

@@ -12,7 +12,9 @@ import (
 func newMigrateCommand(l *configLoader) *cobra.Command {
 	from := ""
 	cmd := &cobra.Command{
-		Use: "migrate", Short: "Migrate the schema of the store to this version", Args: cmdline.NoArgs,
+		Use:   "migrate",
+		Short: "Migrate the schema of the store to this version",
+		Args:  cmdline.NoArgs,
 		Long: "Migrate the schema of the store to this version.\n\n" +
 			"With --from, also move all records of an embedded store to the empty Postgres database in\n" +
 			"store.url. Stop the authority first, and keep store.memory_path as it is. The file refuses\n" +

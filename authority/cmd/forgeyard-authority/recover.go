@@ -36,8 +36,10 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 	reason := ""
 	var revoked []string
 	cmd := &cobra.Command{
-		Use: "recover", Short: "Declare data loss after a manual restore of the store", Long: recoverHelp,
-		Args: cmdline.NoArgs,
+		Use:   "recover",
+		Short: "Declare data loss after a manual restore of the store",
+		Long:  recoverHelp,
+		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
 				return fmt.Errorf("--reason %q: must say why, for the audit log", reason)
@@ -102,7 +104,8 @@ func printRecovery(out io.Writer, r authority.Recovery, revoked []string) {
 func newSwitchoverCommand(l *configLoader) *cobra.Command {
 	cancel := false
 	cmd := &cobra.Command{
-		Use: "prepare-switchover", Short: "Prepare the promotion of a Postgres standby, so that it ends no lease",
+		Use:   "prepare-switchover",
+		Short: "Prepare the promotion of a Postgres standby, so that it ends no lease",
 		Long: "Stops all grants for ten minutes, and writes a nonce to the database. Promote the\n" +
 			"standby when it has received the nonce. The authority finds the nonce on the new\n" +
 			"timeline, raises the generation and keeps the leases. Each promotion needs a\n" +

@@ -32,7 +32,10 @@ type siteKeyOptions struct {
 func newSiteKeyCommand() *cobra.Command {
 	var o siteKeyOptions
 	cmd := &cobra.Command{
-		Use: "site-key FILE", Short: "Create or rotate the signing key of this site", Long: siteKeyLong, Args: cobra.ExactArgs(1),
+		Use:     "site-key FILE",
+		Short:   "Create or rotate the signing key of this site",
+		Long:    siteKeyLong,
+		Args:    cobra.ExactArgs(1),
 		Example: "  forgeyard-authority site-key " + packagedDir + "/" + setup.SiteKeyFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := filepath.Abs(args[0])

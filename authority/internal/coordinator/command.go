@@ -199,8 +199,11 @@ func decryptResponse(aead cipher.AEAD, cmd decide.Command, text string) ([]byte,
 	sealed, errDecode := base64.StdEncoding.DecodeString(text)
 	response, err := aead.Open(nil, nil, sealed, []byte(cmd.Principal))
 	if errDecode != nil || err != nil {
-		return nil, &input.Error{Field: "command_id", Value: input.Clip(cmd.ID),
-			Problem: "has succeeded before, but its response has expired or the receipt key has changed; use a new one to run the call again"}
+		return nil, &input.Error{
+			Field:   "command_id",
+			Value:   input.Clip(cmd.ID),
+			Problem: "has succeeded before, but its response has expired or the receipt key has changed; use a new one to run the call again",
+		}
 	}
 	return response, nil
 }

@@ -40,12 +40,30 @@ func pinnedRef(id string) nodes.Ref {
 func pinnedEnding() nodes.Ending {
 	prod, _ := scope.Parse(pinnedScope)
 	left := effect.Effect{
-		ID: pinnedEffect, Lease: pinnedLease, Scope: prod, Epoch: 7, Provider: "plans", Operation: "PUT /plan", Safety: effect.Idempotent,
-		Key: "key", Digest: [32]byte{1, 2}, State: effect.Unknown, Reason: "timeout", Status: 504, Refused: true, Declared: true,
-		Observed: effect.Succeeded, StartedAt: pinnedTime(1), SettledAt: pinnedTime(2), Repeats: 3,
+		ID:        pinnedEffect,
+		Lease:     pinnedLease,
+		Scope:     prod,
+		Epoch:     7,
+		Provider:  "plans",
+		Operation: "PUT /plan",
+		Safety:    effect.Idempotent,
+		Key:       "key",
+		Digest:    [32]byte{1, 2},
+		State:     effect.Unknown,
+		Reason:    "timeout",
+		Status:    504,
+		Refused:   true,
+		Declared:  true,
+		Observed:  effect.Succeeded,
+		StartedAt: pinnedTime(1),
+		SettledAt: pinnedTime(2),
+		Repeats:   3,
 	}
 	return nodes.Ending{
-		Why: lease.Released, Quiescence: lease.Quiescence{Unknown: 2, Left: []effect.Effect{left}, Partial: true}, Succeeded: true, HandOnTo: pinnedRequest,
+		Why:        lease.Released,
+		Quiescence: lease.Quiescence{Unknown: 2, Left: []effect.Effect{left}, Partial: true},
+		Succeeded:  true,
+		HandOnTo:   pinnedRequest,
 	}
 }
 
@@ -56,10 +74,20 @@ func pinnedFinding() coordinator.Finding {
 func acquireWith(edit func(*nodes.Acquisition)) sendCommand {
 	return func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 		a := nodes.Acquisition{
-			Request: pinnedRef(id).Request, ID: "01J0000000000000000000000F", Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Purpose: lease.Work,
-			Asks:    []nodes.Ask{{Scope: pinnedScope, Units: 1, Lease: "01J0000000000000000000000G", Expected: new(epoch.Epoch(6)), Reservation: pinnedReservation}},
-			Patient: true, Mode: lease.ModeRejectNew, Priority: 2, Ordinal: 42, Lineage: "pipeline", Operation: "deploy", Heir: true, Override: "hotfix",
-			GivesUp: []nodes.GiveUp{{Ref: pinnedRef("01J0000000000000000000000H"), Ending: pinnedEnding()}},
+			Request:   pinnedRef(id).Request,
+			ID:        "01J0000000000000000000000F",
+			Holder:    lease.Holder{Kind: lease.HolderRun, ID: "job"},
+			Purpose:   lease.Work,
+			Asks:      []nodes.Ask{{Scope: pinnedScope, Units: 1, Lease: "01J0000000000000000000000G", Expected: new(epoch.Epoch(6)), Reservation: pinnedReservation}},
+			Patient:   true,
+			Mode:      lease.ModeRejectNew,
+			Priority:  2,
+			Ordinal:   42,
+			Lineage:   "pipeline",
+			Operation: "deploy",
+			Heir:      true,
+			Override:  "hotfix",
+			GivesUp:   []nodes.GiveUp{{Ref: pinnedRef("01J0000000000000000000000H"), Ending: pinnedEnding()}},
 		}
 		edit(&a)
 		return r.Nodes.Acquire(ctx, pinnedCaller(), a)
@@ -69,8 +97,11 @@ func acquireWith(edit func(*nodes.Acquisition)) sendCommand {
 func sendCheck(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 	job := nodes.Acquisition{Request: pinnedRef(id).Request, Purpose: lease.Work, Asks: []nodes.Ask{{Scope: pinnedScope, Units: 1}}, Ordinal: 42}
 	check := nodes.Acquisition{
-		Request: job.Request, ID: "01J0000000000000000000000F", Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Purpose: lease.Reconcile,
-		Asks: []nodes.Ask{{Scope: pinnedScope, Lease: "01J0000000000000000000000G"}},
+		Request: job.Request,
+		ID:      "01J0000000000000000000000F",
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Purpose: lease.Reconcile,
+		Asks:    []nodes.Ask{{Scope: pinnedScope, Lease: "01J0000000000000000000000G"}},
 	}
 	return r.Nodes.AcquireToCheck(ctx, pinnedCaller(), check, job)
 }
@@ -110,8 +141,15 @@ func operatorResolveWith(edit func(*coordinator.Finding)) sendCommand {
 func reserveWith(edit func(*operator.Promise)) sendCommand {
 	return func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 		p := operator.Promise{
-			CommandID: id, Kind: reservation.Units, On: "acme/environment:staging", Units: 2, Owner: "run:job", Why: "load test", Cause: "maintenance",
-			StartsAt: pinnedTime(3), ExpiresAt: pinnedTime(4),
+			CommandID: id,
+			Kind:      reservation.Units,
+			On:        "acme/environment:staging",
+			Units:     2,
+			Owner:     "run:job",
+			Why:       "load test",
+			Cause:     "maintenance",
+			StartsAt:  pinnedTime(3),
+			ExpiresAt: pinnedTime(4),
 		}
 		edit(&p)
 		return r.Operator.CreateReservation(ctx, replicatest.Admin(), p)
@@ -133,9 +171,16 @@ func nodeCommands() map[string]sendCommand {
 		"check": sendCheck,
 		"register": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			return r.Nodes.Register(ctx, pinnedCaller(), nodes.Registration{
-				CommandID: id, Nonce: "nonce", BootID: "boot", LockFile: lease.LockFile{Device: 8, Inode: 9}, TTL: 15 * time.Second,
-				Resume: pinnedSession, ResumeNonce: "former", Software: "sidecar", Address: "192.0.2.1:4000",
-				OneJob: true,
+				CommandID:   id,
+				Nonce:       "nonce",
+				BootID:      "boot",
+				LockFile:    lease.LockFile{Device: 8, Inode: 9},
+				TTL:         15 * time.Second,
+				Resume:      pinnedSession,
+				ResumeNonce: "former",
+				Software:    "sidecar",
+				Address:     "192.0.2.1:4000",
+				OneJob:      true,
 			})
 		},
 		"close": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
@@ -233,8 +278,12 @@ func operatorCommands() map[string]sendCommand {
 
 func sendAdminCall(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 	ran := false
-	_, a, err := r.Operator.RunAdminCall(ctx, replicatest.Admin(), operator.AdminCall{CommandID: id, Method: "RemoveSite", Request: []byte("west"),
-		Run: func(context.Context) ([]byte, error) { ran = true; return nil, nil }})
+	_, a, err := r.Operator.RunAdminCall(ctx, replicatest.Admin(), operator.AdminCall{
+		CommandID: id,
+		Method:    "RemoveSite",
+		Request:   []byte("west"),
+		Run:       func(context.Context) ([]byte, error) { ran = true; return nil, nil },
+	})
 	if a.Code == lease.Done && !ran {
 		return a, true, nil // the fixture's response is not encrypted, which err reports
 	}

@@ -106,8 +106,14 @@ func (c *Core) KeyPolicy(n idempotency.Name) idempotency.Policy {
 // Facts returns the facts for a read. Nothing is decided with them.
 func (c *Core) Facts(now time.Time) lease.Facts {
 	return lease.Facts{
-		Now: now, Doubt: c.cfg.Engine.ClockDoubt(now), Generation: c.cfg.Engine.History().Generation, Pause: lease.NoPause(),
-		MaxTTL: c.cfg.MaxTTL, LockDelay: c.cfg.LockDelay, Domains: c.cfg.Engine.Domains().Map(), DataLoss: c.cfg.Engine.DataLoss(),
+		Now:        now,
+		Doubt:      c.cfg.Engine.ClockDoubt(now),
+		Generation: c.cfg.Engine.History().Generation,
+		Pause:      lease.NoPause(),
+		MaxTTL:     c.cfg.MaxTTL,
+		LockDelay:  c.cfg.LockDelay,
+		Domains:    c.cfg.Engine.Domains().Map(),
+		DataLoss:   c.cfg.Engine.DataLoss(),
 	}
 }
 
@@ -226,15 +232,24 @@ func (c *Core) Refusals() *refusals.Recorder { return c.refusals }
 
 func newAuditLog(cfg Config) *audit.Log {
 	return audit.New(audit.Config{
-		Store: cfg.Store, Engine: cfg.Engine, Key: chain.KeyOf(cfg.Sealer.Authority, cfg.Sealer.AllKeys()...), Retention: cfg.Retention.Audit,
-		Clock: cfg.Clock, Log: cfg.Log, Metrics: cfg.Metrics,
+		Store:     cfg.Store,
+		Engine:    cfg.Engine,
+		Key:       chain.KeyOf(cfg.Sealer.Authority, cfg.Sealer.AllKeys()...),
+		Retention: cfg.Retention.Audit,
+		Clock:     cfg.Clock,
+		Log:       cfg.Log,
+		Metrics:   cfg.Metrics,
 	})
 }
 
 func newRefusals(cfg Config) *refusals.Recorder {
 	return refusals.New(refusals.Config{
-		Store: cfg.Store, Now: func() time.Time { return cfg.Engine.KeptUntil() }, Retention: cfg.Retention.Ended,
-		Clock: cfg.Clock, Log: cfg.Log, Metrics: cfg.Metrics,
+		Store:     cfg.Store,
+		Now:       func() time.Time { return cfg.Engine.KeptUntil() },
+		Retention: cfg.Retention.Ended,
+		Clock:     cfg.Clock,
+		Log:       cfg.Log,
+		Metrics:   cfg.Metrics,
 	})
 }
 

@@ -55,7 +55,8 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		keysLost:     one("idempotency_unknown_total", "Executions with an unknown outcome, because their owner was lost."),
 
 		wait: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "concurrency_wait_seconds", Help: "Time that requests waited in the queues, by result.",
+			Name:    "concurrency_wait_seconds",
+			Help:    "Time that requests waited in the queues, by result.",
 			Buckets: []float64{.01, .1, 1, 5, 15, 60, 300, 900, 3600},
 		}, []string{"scope_kind", "result", "holder_kind"}),
 
@@ -236,7 +237,8 @@ func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
 
 func newKeepCounter(f promauto.Factory) *prometheus.CounterVec {
 	return f.NewCounterVec(prometheus.CounterOpts{
-		Name: "concurrency_keeps_total", Help: "Keeps of pipelines that were made or not made, and those that have ended, by the reason.",
+		Name: "concurrency_keeps_total",
+		Help: "Keeps of pipelines that were made or not made, and those that have ended, by the reason.",
 	}, []string{"scope_kind", "result"})
 }
 

@@ -106,7 +106,11 @@ func TestAnUncleanEndIsCountedAndLoggedOnce(t *testing.T) {
 		other.Acquire(patient, lease.Queued)
 		other.Acquire(other.Acquisition(contended, "refused", 0), lease.Rejected)
 		stale, force := other.Ref(held), operator.ForceRelease{
-			CommandID: ulid.Make().String(), Scope: contended, Epoch: held.Epoch, Reason: "checked", AcceptUnreconciled: true,
+			CommandID:          ulid.Make().String(),
+			Scope:              contended,
+			Epoch:              held.Epoch,
+			Reason:             "checked",
+			AcceptUnreconciled: true,
 		}
 		for range 2 { // the second ones are replayed
 			_, _, err := r.Nodes.Claim(t.Context(), other.Caller, stale)

@@ -43,7 +43,8 @@ type auditData struct {
 
 func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	data := &auditData{
-		By: newFilterSelect(r, "Done by", "by", "people", "nodes", everybody), What: newFilterSelect(r, "What", "action", auditTopicNames()...),
+		By:        newFilterSelect(r, "Done by", "by", "people", "nodes", everybody),
+		What:      newFilterSelect(r, "What", "action", auditTopicNames()...),
 		SinceText: cmp.Or(r.Value("since"), defaultSince),
 	}
 	q, err := data.parseQuery(r)

@@ -175,10 +175,14 @@ func (r *request) buildReopenCommand(scopes ...operator.Checked) operator.Reopen
 type reopenedData struct{ Open, Closed []operator.Reopened }
 
 func reopenedView(answers []operator.Reopened) view {
-	return view{Template: "reopened", Nav: "blocked", Data: reopenedData{
-		Open:   filterRows(answers, operator.Reopened.Open),
-		Closed: filterRows(answers, func(a operator.Reopened) bool { return !a.Open() }),
-	}}
+	return view{
+		Template: "reopened",
+		Nav:      "blocked",
+		Data: reopenedData{
+			Open:   filterRows(answers, operator.Reopened.Open),
+			Closed: filterRows(answers, func(a operator.Reopened) bool { return !a.Open() }),
+		},
+	}
 }
 
 // BoardScope returns the Board's entry for a scope that is given as text.

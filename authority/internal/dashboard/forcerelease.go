@@ -76,7 +76,10 @@ func (d *Dashboard) submitForceRelease(r *request) (view, error) {
 		}
 	}
 	a, replayed, err := d.Operator.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
-		CommandID: r.Value("command"), Scope: data.Scope.String(), Epoch: data.Epoch, Reason: r.Value("reason"),
+		CommandID: r.Value("command"),
+		Scope:     data.Scope.String(),
+		Epoch:     data.Epoch,
+		Reason:    r.Value("reason"),
 	})
 	if err == nil && (a.Reason == lease.WrongEpoch || a.Code == lease.AlreadyEnded && a.Lease == nil) {
 		data, err = d.loadReleaseData(r)
@@ -146,6 +149,10 @@ func (d *Dashboard) submitOpenUnchecked(r *request) (view, error) {
 		return view{}, &input.Error{Field: "accept", Problem: "tick the box to accept what may be half done"}
 	}
 	return view{Redirect: scopePageURL(s)}, errorIfForceReleaseRejected(d.Operator.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
-		CommandID: r.Value("command"), Scope: s.String(), Epoch: e, Reason: r.Value("reason"), AcceptUnreconciled: true,
+		CommandID:          r.Value("command"),
+		Scope:              s.String(),
+		Epoch:              e,
+		Reason:             r.Value("reason"),
+		AcceptUnreconciled: true,
 	}))
 }

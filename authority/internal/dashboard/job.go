@@ -153,6 +153,9 @@ func (d *Dashboard) submitPriority(r *request) (view, error) {
 		return view{}, err
 	}
 	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, errorIfRejected(d.Operator.Prioritize(r.Context(), r.Person, operator.NewPriority{
-		CommandID: r.Value("command"), Request: r.Value("id"), Priority: priority, Reason: r.Value("reason"),
+		CommandID: r.Value("command"),
+		Request:   r.Value("id"),
+		Priority:  priority,
+		Reason:    r.Value("reason"),
 	}))
 }

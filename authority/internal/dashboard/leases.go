@@ -256,8 +256,11 @@ func (d *Dashboard) showWaitingPage(r *request) (view, error) {
 		"longest": func(a, b *overview.Scope) int { return a.Oldest.Compare(b.Oldest) },
 	})
 	data := waitingData{
-		Waiting: overview.WaitingFor(rows), Stuck: len(filterRows(rows, func(s *overview.Scope) bool { return s.State.NeedsOperator() })),
-		Window: picture.Last(r.Board.Now, time.Hour), Chains: r.Board.Chains(shownChains), Lost: d.Overview.Losses(r.Context(), r.Person),
+		Waiting: overview.WaitingFor(rows),
+		Stuck:   len(filterRows(rows, func(s *overview.Scope) bool { return s.State.NeedsOperator() })),
+		Window:  picture.Last(r.Board.Now, time.Hour),
+		Chains:  r.Board.Chains(shownChains),
+		Lost:    d.Overview.Losses(r.Context(), r.Person),
 	}
 	data.Rows, data.Pager = paginateRows(r, rows)
 	return view{Template: "waiting", Nav: "waiting", Shape: fixedShape, Data: data}, nil

@@ -19,14 +19,17 @@ func newMetrics(r prometheus.Registerer, streams *atomic.Int64) metrics {
 		func() float64 { return float64(streams.Load()) })
 	m := metrics{
 		pages: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "forgeyard_dashboard_page_seconds", Help: "Time until a page of the dashboard was ready to be sent.",
+			Name:    "forgeyard_dashboard_page_seconds",
+			Help:    "Time until a page of the dashboard was ready to be sent.",
 			Buckets: []float64{.01, .025, .05, .1, .2, .5, 2},
 		}, []string{"page"}),
 		signIns: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_dashboard_sign_ins_total", Help: "Attempts to sign in to the dashboard, by method and result.",
+			Name: "forgeyard_dashboard_sign_ins_total",
+			Help: "Attempts to sign in to the dashboard, by method and result.",
 		}, []string{"method", "result"}),
 		refusals: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_dashboard_refusals_total", Help: "Requests that the dashboard refused, by reason.",
+			Name: "forgeyard_dashboard_refusals_total",
+			Help: "Requests that the dashboard refused, by reason.",
 		}, []string{"reason"}),
 	}
 	for _, method := range []string{"token", "oidc"} {

@@ -206,7 +206,13 @@ func (r *request) parseReserveForm() (operator.Promise, error) {
 		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
 	}
 	return operator.Promise{
-		CommandID: r.Value("command"), On: r.scopePatternField(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
+		CommandID: r.Value("command"),
+		On:        r.scopePatternField(),
+		Units:     units,
+		Owner:     r.Value("owner"),
+		Why:       r.Value("reason"),
+		StartsAt:  from,
+		ExpiresAt: until,
 	}, err
 }
 

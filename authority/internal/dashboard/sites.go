@@ -286,7 +286,10 @@ func (r *request) parseHandoverRequest(p domain.Pattern) (sites.HandoverWish, er
 		return sites.HandoverWish{}, &input.Error{Field: "timeout", Value: input.Clip(text), Problem: moment.Problem(err)}
 	}
 	return sites.HandoverWish{
-		Wish: r.buildSiteRequest(p), Timeout: timeout, IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != "",
+		Wish:             r.buildSiteRequest(p),
+		Timeout:          timeout,
+		IgnorePolicies:   r.Value("ignore-policies") != "",
+		DropReservations: r.Value("drop-reservations") != "",
 	}, nil
 }
 
@@ -310,10 +313,15 @@ func (d *Dashboard) showHandoverForm(r *request) (view, error) {
 		name := domain.Pattern(s.Name)
 		return of.Asked.Contains(name) && !slices.ContainsFunc(inside, func(p string) bool { return domain.Pattern(p).Contains(name) })
 	}
-	return view{Template: "handover", Nav: "sites", Data: handoverData{
-		domainData: of, Waiting: overview.WaitingFor(filterRows(r.Board.Queues, moves)),
-		Held: len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return moves(h.Of) })),
-	}}, nil
+	return view{
+		Template: "handover",
+		Nav:      "sites",
+		Data: handoverData{
+			domainData: of,
+			Waiting:    overview.WaitingFor(filterRows(r.Board.Queues, moves)),
+			Held:       len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return moves(h.Of) })),
+		},
+	}, nil
 }
 
 func (d *Dashboard) submitHandover(r *request) (view, error) {
@@ -400,9 +408,16 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	t := takeOverData{Own: d.Sites.Notice(r.Person).Site, TakeOver: sites.TakeOver{
-		Pattern: string(p), From: r.Value("from"), Destroyed: r.Value("destroyed") != "", Reason: r.Value("reason"), DryRun: true,
-	}}
+	t := takeOverData{
+		Own: d.Sites.Notice(r.Person).Site,
+		TakeOver: sites.TakeOver{
+			Pattern:   string(p),
+			From:      r.Value("from"),
+			Destroyed: r.Value("destroyed") != "",
+			Reason:    r.Value("reason"),
+			DryRun:    true,
+		},
+	}
 	if t.DownSince, err = r.parseTimeField("down_since", moment.Last); err != nil {
 		return view{}, err
 	}

@@ -20,8 +20,13 @@ type trendFigures struct {
 
 func newTrendFigures(f store.TrendFigures) trendFigures {
 	return trendFigures{
-		Grants: int(f.Grants), Waits: int(f.Waits), FailedResets: int(f.FailedResets), FailedJobs: int(f.FailedJobs),
-		Waited: totalTime(f.WaitedMillis), Held: totalTime(f.HeldMillis), Blocked: totalTime(f.BlockedMillis),
+		Grants:       int(f.Grants),
+		Waits:        int(f.Waits),
+		FailedResets: int(f.FailedResets),
+		FailedJobs:   int(f.FailedJobs),
+		Waited:       totalTime(f.WaitedMillis),
+		Held:         totalTime(f.HeldMillis),
+		Blocked:      totalTime(f.BlockedMillis),
 	}
 }
 
@@ -157,9 +162,12 @@ func newBarChart(title, class string, rows []trendRow, valueOf func(trendRow) to
 		}
 		height := max(float64(value)/float64(chart.Top), minHeight)
 		chart.Bars = append(chart.Bars, chartBar{
-			X: formatSVGLength((float64(i) + gap/2) * room), Width: formatSVGLength((1 - gap) * room),
-			Y: formatSVGLength(1 - height), Height: formatSVGLength(height),
-			Label: row.Label, Value: value,
+			X:      formatSVGLength((float64(i) + gap/2) * room),
+			Width:  formatSVGLength((1 - gap) * room),
+			Y:      formatSVGLength(1 - height),
+			Height: formatSVGLength(height),
+			Label:  row.Label,
+			Value:  value,
 		})
 	}
 	return chart
@@ -203,7 +211,8 @@ func formatSVGLength(share float64) string { return fmt.Sprintf("%.2f%%", 100*sh
 
 func newTrendsExport(p trendPeriod) export {
 	e := export{
-		Name: "trends", About: p.describeForExport(),
+		Name:    "trends",
+		About:   p.describeForExport(),
 		Columns: []string{"start", "grants", "waits", "waiting_seconds", "holding_seconds", "blocked_seconds"},
 	}
 	for _, b := range p.Buckets {
@@ -270,7 +279,8 @@ func (d *Dashboard) showDeviceTrendsPage(r *request) (view, error) {
 
 func newDeviceTrendsExport(data deviceTrendsData) export {
 	e := export{
-		Name: "labels", About: data.Period.describeForExport(),
+		Name:    "labels",
+		About:   data.Period.describeForExport(),
 		Columns: []string{"label", "devices", "utilisation", "grants", "waits", "waiting_seconds", "holding_seconds", "blocked_seconds", "failed_resets", "failed_jobs"},
 	}
 	for _, r := range data.Rows {

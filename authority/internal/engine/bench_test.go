@@ -68,9 +68,13 @@ func runAcquireReleasePairs(b *testing.B, e *engine.Engine, callers int) {
 					b.Error(got.Answer.Code, got.Answer.Detail, err)
 					return
 				}
-				_, err = e.Do(context.Background(), decide.Command{Command: newCommandID("node-a"), Action: decide.Release(s, lease.ReleaseRequest{
-					Ref: lease.Ref{Session: n.session, Nonce: n.nonce, Lease: leaseID, Epoch: got.Answer.Epoch}, Why: lease.Released,
-				})})
+				_, err = e.Do(context.Background(), decide.Command{
+					Command: newCommandID("node-a"),
+					Action: decide.Release(s, lease.ReleaseRequest{
+						Ref: lease.Ref{Session: n.session, Nonce: n.nonce, Lease: leaseID, Epoch: got.Answer.Epoch},
+						Why: lease.Released,
+					}),
+				})
 				if err != nil {
 					b.Error(err)
 					return

@@ -44,10 +44,22 @@ func TestAJobOnANewScopeIsGrantedWithoutARead(t *testing.T) {
 	reads.Store(0)
 	for i := range 5 {
 		sendHeartbeat(t, e, n)
-		r, err := e.Do(t.Context(), decide.Command{Command: newCommandID(n.name), Action: decide.Submit(decide.Submission{Nonce: n.nonce, Wait: time.Minute, Waiter: waitqueue.Waiter{
-			ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Lineage: fmt.Sprint("job-", i),
-			Purpose: lease.Work, Asks: []waitqueue.Ask{{Scope: environmentScope(t, fmt.Sprint("new-", i)), Units: 1, Lease: ulid.Make().String()}},
-		}})})
+		r, err := e.Do(t.Context(), decide.Command{
+			Command: newCommandID(n.name),
+			Action: decide.Submit(decide.Submission{
+				Nonce: n.nonce,
+				Wait:  time.Minute,
+				Waiter: waitqueue.Waiter{
+					ID:      ulid.Make().String(),
+					Session: n.session,
+					Node:    n.name,
+					Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
+					Lineage: fmt.Sprint("job-", i),
+					Purpose: lease.Work,
+					Asks:    []waitqueue.Ask{{Scope: environmentScope(t, fmt.Sprint("new-", i)), Units: 1, Lease: ulid.Make().String()}},
+				},
+			}),
+		})
 		require.NoError(t, err)
 		require.Equal(t, lease.Acquired, r.Answer.Code, r.Answer.Detail)
 	}

@@ -25,12 +25,15 @@ func newReplicaPair(t *testing.T) *replicaPair {
 	p := &replicaPair{}
 	clk := clocktest.New(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 	db := memory.New(memory.Config{Now: func() time.Time { return clk.Now().Add(p.stepped) }})
-	opts := memory.Options{MaxTTL: maxTTL + lockDelay, Hook: func(at memory.Point) error {
-		if p.countFails && at.Call == "CountClockStep" {
-			return errors.New("the replica has died")
-		}
-		return nil
-	}}
+	opts := memory.Options{
+		MaxTTL: maxTTL + lockDelay,
+		Hook: func(at memory.Point) error {
+			if p.countFails && at.Call == "CountClockStep" {
+				return errors.New("the replica has died")
+			}
+			return nil
+		},
+	}
 	p.seeing = startEngine(t, fullstore.Complete(db.Open(opts)), newOptions(clk))
 	p.missing = startEngine(t, fullstore.Complete(db.Open(opts)), newOptions(clk))
 	for range 2 * maxTTL / time.Second {

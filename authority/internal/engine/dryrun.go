@@ -121,9 +121,17 @@ func (d *DryRun) Queue() []waitqueue.Waiter {
 // buildLoaded returns what a store would load of the copy for a batch that wants everything.
 func (d *DryRun) buildLoaded() store.Loaded {
 	l := store.Loaded{
-		Now: d.facts.Now, Generation: d.facts.Generation, Sessions: d.sessions, Freezes: d.reservations, Ring: d.ring, Kin: d.kin,
-		Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{}, Unsettled: map[scope.ID][]lease.Lease{},
-		Evidence: map[scope.ID][]lease.Evidence{}, Promises: map[scope.ID][]reservation.Reservation{},
+		Now:        d.facts.Now,
+		Generation: d.facts.Generation,
+		Sessions:   d.sessions,
+		Freezes:    d.reservations,
+		Ring:       d.ring,
+		Kin:        d.kin,
+		Scopes:     map[scope.ID]lease.Record{},
+		Leases:     map[scope.ID][]lease.Lease{},
+		Unsettled:  map[scope.ID][]lease.Lease{},
+		Evidence:   map[scope.ID][]lease.Evidence{},
+		Promises:   map[scope.ID][]reservation.Reservation{},
 	}
 	for sc, rec := range d.Scopes {
 		id := sc.ID()
@@ -224,9 +232,15 @@ func (e *Engine) newEmptyDryRun() *DryRun {
 // newDryRunDecider has a free list of its own, because that of the writer is not safe for concurrent use.
 func (e *Engine) newDryRunDecider() decide.Decider {
 	o := e.opts
-	return decide.Decider{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging, Devices: decide.Devices{
-		Rules: inventory.Rules{PolicyOf: o.Policies, MayAcquire: o.MayAcquire}, Free: inventory.NewFreeList(o.Devices.Load()),
-	}}
+	return decide.Decider{
+		Sealer:   o.Sealer,
+		Policies: o.Policies,
+		Aging:    o.Aging,
+		Devices: decide.Devices{
+			Rules: inventory.Rules{PolicyOf: o.Policies, MayAcquire: o.MayAcquire},
+			Free:  inventory.NewFreeList(o.Devices.Load()),
+		},
+	}
 }
 
 func (e *Engine) buildDryRunFacts() lease.Facts {

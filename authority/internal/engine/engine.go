@@ -300,7 +300,12 @@ func tryEnqueue[T any](e *Engine, queue chan T, item T) error {
 // buildFacts returns what the rules know of time and of the generation.
 func (e *Engine) buildFacts(l store.Loaded, p lease.Pause) lease.Facts {
 	return lease.Facts{
-		Now: l.Now, Doubt: e.ClockDoubt(l.Now), Generation: l.Generation, Pause: p,
-		MaxTTL: e.opts.MaxTTL, LockDelay: e.opts.LockDelay, Switchover: l.Switchover,
+		Now:        l.Now,
+		Doubt:      e.ClockDoubt(l.Now),
+		Generation: l.Generation,
+		Pause:      p,
+		MaxTTL:     e.opts.MaxTTL,
+		LockDelay:  e.opts.LockDelay,
+		Switchover: l.Switchover,
 	}
 }

@@ -116,22 +116,36 @@ func (q *benchQueue) enqueueRequest(b *testing.B, i int) {
 	if i <= waitqueue.MaxPriority {
 		priority = i
 	}
-	r, err := q.engine.Do(context.Background(), decide.Command{Command: newCommandID("node-a"), Action: decide.Submit(decide.Submission{
-		Nonce: q.node.nonce, Wait: time.Hour,
-		Waiter: waitqueue.Waiter{
-			ID: ulid.Make().String(), Session: q.node.session, Node: q.node.name, Purpose: lease.Work, Mode: lease.ModeQueue, Priority: priority,
-			Holder: lease.Holder{Kind: lease.HolderController, ID: q.node.name}, Asks: []waitqueue.Ask{{Scope: q.scope, Units: 1, Lease: ulid.Make().String()}},
-		},
-	})})
+	r, err := q.engine.Do(context.Background(), decide.Command{
+		Command: newCommandID("node-a"),
+		Action: decide.Submit(decide.Submission{
+			Nonce: q.node.nonce,
+			Wait:  time.Hour,
+			Waiter: waitqueue.Waiter{
+				ID:       ulid.Make().String(),
+				Session:  q.node.session,
+				Node:     q.node.name,
+				Purpose:  lease.Work,
+				Mode:     lease.ModeQueue,
+				Priority: priority,
+				Holder:   lease.Holder{Kind: lease.HolderController, ID: q.node.name},
+				Asks:     []waitqueue.Ask{{Scope: q.scope, Units: 1, Lease: ulid.Make().String()}},
+			},
+		}),
+	})
 	if err != nil || r.Answer.Code != lease.Queued {
 		b.Error(r.Answer.Code, r.Answer.Detail, err)
 	}
 }
 
 func (q *benchQueue) handOn(b *testing.B) {
-	r, err := q.engine.Do(context.Background(), decide.Command{Command: newCommandID("node-a"), Action: decide.Release(q.scope, lease.ReleaseRequest{
-		Ref: lease.Ref{Session: q.node.session, Nonce: q.node.nonce, Lease: q.lease, Epoch: q.epoch}, Why: lease.Released,
-	})})
+	r, err := q.engine.Do(context.Background(), decide.Command{
+		Command: newCommandID("node-a"),
+		Action: decide.Release(q.scope, lease.ReleaseRequest{
+			Ref: lease.Ref{Session: q.node.session, Nonce: q.node.nonce, Lease: q.lease, Epoch: q.epoch},
+			Why: lease.Released,
+		}),
+	})
 	if err != nil || r.Answer.Code != lease.Done {
 		b.Fatal(r.Answer.Code, r.Answer.Detail, err)
 	}

@@ -40,9 +40,15 @@ func TestFC98_AnotherIdentityRaisesTheGenerationBeforeAnythingIsDecided(t *testi
 	require.InDelta(t, (maxTTL + lockDelay).Seconds(), after.Pause.Seconds(), 5, "a whole pause")
 	require.Equal(t, int32(2), s.registrations.Load(), "at the start and once for the cut")
 
-	key := idempotency.BeginRequest{Attempt: ulid.Make().String(), Caller: idempotency.Caller{
-		Session: n.session, Nonce: n.nonce, Name: idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"}, Digest: idempotency.Digest{1},
-	}}
+	key := idempotency.BeginRequest{
+		Attempt: ulid.Make().String(),
+		Caller: idempotency.Caller{
+			Session: n.session,
+			Nonce:   n.nonce,
+			Name:    idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"},
+			Digest:  idempotency.Digest{1},
+		},
+	}
 	r, err = e.Do(t.Context(), decide.Command{Action: decide.BeginKey(idempotency.DefaultPolicy(), key)})
 	require.NoError(t, err)
 	require.Equal(t, lease.HistoryCut, r.Key.Reason, "another node may execute it")

@@ -30,12 +30,15 @@ func newCoroutineScheduler(t *testing.T) *coroutineScheduler {
 	o := newOptions(clk)
 	o.Scheduler = c
 	o.OnCommit = func(commands []decide.Command, _ decide.Outcome) { c.batches = append(c.batches, len(commands)) }
-	s := memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{MaxTTL: maxTTL, Hook: func(p memory.Point) error {
-		if p.Step == memory.StepCommit || p.Step == memory.StepWait {
-			c.Wait(p.Ready)
-		}
-		return nil
-	}})
+	s := memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{
+		MaxTTL: maxTTL,
+		Hook: func(p memory.Point) error {
+			if p.Step == memory.StepCommit || p.Step == memory.StepWait {
+				c.Wait(p.Ready)
+			}
+			return nil
+		},
+	})
 	c.eng = startEngine(t, fullstore.Complete(s), o)
 	return c
 }

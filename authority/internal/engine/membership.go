@@ -62,9 +62,15 @@ func newMembership(s fullstore.Store, o Options) *membership {
 	if !o.Recovers || !s.Has(fullstore.Recovery) {
 		return nil
 	}
-	return &membership{store: s, cfg: recovery.Config{
-		Replica: o.Incarnation, Live: max(o.Live, minLive), Pause: o.MaxTTL + o.LockDelay, Lossless: o.Lossless,
-	}}
+	return &membership{
+		store: s,
+		cfg: recovery.Config{
+			Replica:  o.Incarnation,
+			Live:     max(o.Live, minLive),
+			Pause:    o.MaxTTL + o.LockDelay,
+			Lossless: o.Lossless,
+		},
+	}
 }
 
 // applyEvent moves the replica to its next state.

@@ -30,36 +30,47 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	seconds := prometheus.ExponentialBuckets(0.0005, 2, 14)
 	m := &metrics{
 		batch: f.NewHistogram(prometheus.HistogramOpts{
-			Name: "forgeyard_engine_batch_commands", Help: "Commands of one transaction.",
+			Name:    "forgeyard_engine_batch_commands",
+			Help:    "Commands of one transaction.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 10),
 		}),
 		transaction: f.NewHistogram(prometheus.HistogramOpts{
-			Name: "forgeyard_engine_transaction_seconds", Help: "Duration of one transaction, failed ones too.", Buckets: seconds,
+			Name:    "forgeyard_engine_transaction_seconds",
+			Help:    "Duration of one transaction, failed ones too.",
+			Buckets: seconds,
 		}),
 		heartbeat: f.NewHistogram(prometheus.HistogramOpts{
-			Name: "forgeyard_engine_heartbeat_seconds", Help: "Duration of one statement of heartbeats.", Buckets: seconds,
+			Name:    "forgeyard_engine_heartbeat_seconds",
+			Help:    "Duration of one statement of heartbeats.",
+			Buckets: seconds,
 		}),
 		retries: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_engine_failed_transactions_total", Help: "Transactions that failed, by class of the error.",
+			Name: "forgeyard_engine_failed_transactions_total",
+			Help: "Transactions that failed, by class of the error.",
 		}, []string{"class"}),
 		overloaded: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_engine_overloaded_total", Help: "Commands and heartbeats refused because a queue was full.",
+			Name: "forgeyard_engine_overloaded_total",
+			Help: "Commands and heartbeats refused because a queue was full.",
 		}),
 		skipped: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_engine_heartbeats_skipped_total", Help: "Heartbeats that found their row locked.",
+			Name: "forgeyard_engine_heartbeats_skipped_total",
+			Help: "Heartbeats that found their row locked.",
 		}),
 		cached: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_engine_remembered_transactions_total", Help: "Transactions that were decided on what the replica remembered.",
+			Name: "forgeyard_engine_remembered_transactions_total",
+			Help: "Transactions that were decided on what the replica remembered.",
 		}),
 		outdated: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_engine_outdated_decisions_total", Help: "Decisions on what the replica remembered that had to be made again.",
+			Name: "forgeyard_engine_outdated_decisions_total",
+			Help: "Decisions on what the replica remembered that had to be made again.",
 		}),
 		followUps: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_engine_second_looks_total",
 			Help: "Queues that a transaction could not serve by itself, by result: served again at once, or left to the sweep.",
 		}, []string{"result"}),
 		pauses: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_time_pauses_total", Help: "Expiry pauses begun, by cause.",
+			Name: "forgeyard_time_pauses_total",
+			Help: "Expiry pauses begun, by cause.",
 		}, []string{"cause"}),
 		pause: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_time_pause_seconds",
@@ -70,10 +81,12 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Help: "Uncertainty of the difference between the clock of the store and boottime.",
 		}),
 		generation: f.NewGauge(prometheus.GaugeOpts{
-			Name: "forgeyard_generation", Help: "Generation of epochs in force.",
+			Name: "forgeyard_generation",
+			Help: "Generation of epochs in force.",
 		}),
 		dataLosses: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_history_cuts_total", Help: "Times that the database may have lost data, by a restore or a failover.",
+			Name: "forgeyard_history_cuts_total",
+			Help: "Times that the database may have lost data, by a restore or a failover.",
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.

@@ -103,9 +103,13 @@ func TestI1_TwoReplicasNeverGrantOneScopeTwice(t *testing.T) {
 		require.Equal(t, lease.Busy, answers[1-winner].Answer.Code)
 		require.Greater(t, answers[winner].Answer.Epoch, last, "I2")
 		last = answers[winner].Answer.Epoch
-		r, err := pair[1-winner].Do(t.Context(), decide.Command{Command: newCommandID(nodes[winner].name), Action: decide.Release(s, lease.ReleaseRequest{
-			Ref: lease.Ref{Session: nodes[winner].session, Nonce: nodes[winner].nonce, Lease: ids[winner], Epoch: last}, Why: lease.Released,
-		})})
+		r, err := pair[1-winner].Do(t.Context(), decide.Command{
+			Command: newCommandID(nodes[winner].name),
+			Action: decide.Release(s, lease.ReleaseRequest{
+				Ref: lease.Ref{Session: nodes[winner].session, Nonce: nodes[winner].nonce, Lease: ids[winner], Epoch: last},
+				Why: lease.Released,
+			}),
+		})
 		require.NoError(t, err)
 		require.Equal(t, lease.Done, r.Answer.Code)
 	}
@@ -117,9 +121,16 @@ func TestRaiseOnOneReplicaReachesTheOther(t *testing.T) {
 	n := registerNode(t, pair[0], "node-a")
 	before := acquireScope(t, pair[0], n, environmentScope(t, "one"))
 	witness := decide.Witness{Scope: environmentScope(t, "one"), Witness: lease.Witness{Epoch: before.Epoch + 1, Node: "node-w"}}
-	r, err := pair[1].Do(t.Context(), decide.Command{Command: newCommandID("node-w"), Action: decide.Register(lease.RegisterRequest{
-		Session: ulid.Make().String(), Node: "node-w", Tenants: []string{"acme"}, Nonce: "x", TTL: ttl,
-	}, []decide.Witness{witness})})
+	r, err := pair[1].Do(t.Context(), decide.Command{
+		Command: newCommandID("node-w"),
+		Action: decide.Register(lease.RegisterRequest{
+			Session: ulid.Make().String(),
+			Node:    "node-w",
+			Tenants: []string{"acme"},
+			Nonce:   "x",
+			TTL:     ttl,
+		}, []decide.Witness{witness}),
+	})
 	require.NoError(t, err)
 	require.Equal(t, lease.Registered, r.Answer.Code)
 	after := acquireScope(t, pair[0], n, environmentScope(t, "two"))

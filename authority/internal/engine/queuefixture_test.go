@@ -123,8 +123,13 @@ func (y *queueFixture) runAction(a decide.Action) lease.Answer {
 func (y *queueFixture) newRandomRequest(wait time.Duration) decide.Submission {
 	n := y.nodes[rand.N(len(y.nodes))]
 	w := waitqueue.Waiter{
-		ID: ulid.Make().String(), Session: n.session, Node: n.name, Purpose: lease.Work, Mode: lease.ModeQueue, Priority: rand.N(3),
-		Holder: lease.Holder{Kind: lease.HolderRun, ID: n.name},
+		ID:       ulid.Make().String(),
+		Session:  n.session,
+		Node:     n.name,
+		Purpose:  lease.Work,
+		Mode:     lease.ModeQueue,
+		Priority: rand.N(3),
+		Holder:   lease.Holder{Kind: lease.HolderRun, ID: n.name},
 	}
 	for _, i := range rand.Perm(len(y.scopes))[:1+rand.N(3)] {
 		s := y.scopes[i]
@@ -137,7 +142,8 @@ func (y *queueFixture) newRandomRequest(wait time.Duration) decide.Submission {
 func (y *queueFixture) releaseLease(l lease.Lease) lease.Answer {
 	i := slices.IndexFunc(y.nodes, func(n *node) bool { return n.session == l.Session })
 	return y.runAction(decide.Release(l.Scope, lease.ReleaseRequest{
-		Ref: lease.Ref{Session: l.Session, Nonce: y.nodes[i].nonce, Lease: l.ID, Epoch: l.Epoch}, Why: lease.Released,
+		Ref: lease.Ref{Session: l.Session, Nonce: y.nodes[i].nonce, Lease: l.ID, Epoch: l.Epoch},
+		Why: lease.Released,
 	}))
 }
 

@@ -28,11 +28,24 @@ func (w *world) sweepDueScopes(nodes ...*node) {
 // submitRequest submits a request of n that waits, and can be replaced.
 func (w *world) submitRequest(n *node, sc scope.Scope, mode lease.Mode) lease.Answer {
 	w.t.Helper()
-	r, err := w.eng.Do(w.t.Context(), decide.Command{Command: newCommandID(n.name), Action: decide.Submit(decide.Submission{
-		Nonce: n.nonce, Wait: time.Hour, Patient: true, Waiter: waitqueue.Waiter{
-			ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderRun, ID: n.name},
-			Purpose: lease.Work, Mode: mode, Supersedable: true, Asks: []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
-		}})})
+	r, err := w.eng.Do(w.t.Context(), decide.Command{
+		Command: newCommandID(n.name),
+		Action: decide.Submit(decide.Submission{
+			Nonce:   n.nonce,
+			Wait:    time.Hour,
+			Patient: true,
+			Waiter: waitqueue.Waiter{
+				ID:           ulid.Make().String(),
+				Session:      n.session,
+				Node:         n.name,
+				Holder:       lease.Holder{Kind: lease.HolderRun, ID: n.name},
+				Purpose:      lease.Work,
+				Mode:         mode,
+				Supersedable: true,
+				Asks:         []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
+			},
+		}),
+	})
 	require.NoError(w.t, err)
 	return r.Answer
 }
@@ -82,9 +95,15 @@ func TestFC24_AClockSteppedBackGivesASupersededHolderNoMoreTime(t *testing.T) {
 	a, b := registerNode(t, w.eng, "node-a"), registerNode(t, w.eng, "node-b")
 	w.advanceTime(settled, a, b)
 	got := w.submitRequest(a, prod, lease.ModeQueue)
-	claimed, err := w.eng.Do(t.Context(), decide.Command{Command: newCommandID(a.name), Action: decide.Claim(prod, lease.Ref{
-		Session: a.session, Nonce: a.nonce, Lease: got.Lease.ID, Epoch: got.Epoch,
-	})})
+	claimed, err := w.eng.Do(t.Context(), decide.Command{
+		Command: newCommandID(a.name),
+		Action: decide.Claim(prod, lease.Ref{
+			Session: a.session,
+			Nonce:   a.nonce,
+			Lease:   got.Lease.ID,
+			Epoch:   got.Epoch,
+		}),
+	})
 	require.NoError(t, err)
 	require.Equal(t, lease.Claimed, claimed.Answer.Code, claimed.Answer.Detail)
 	require.Equal(t, lease.Queued, w.submitRequest(b, prod, lease.ModeCancelPrevious).Code)

@@ -385,7 +385,10 @@ func (e *Engine) surveyDevices(needed *decide.SurveyNeededError) error {
 		return err
 	}
 	e.decider.Devices.Surveys[needed.Queue] = decide.PoolSurvey{
-		Inventory: inv, Generation: needed.Generation, Version: needed.Needed, Aliases: inv.FindAliases(needed.Queue, listings),
+		Inventory:  inv,
+		Generation: needed.Generation,
+		Version:    needed.Needed,
+		Aliases:    inv.FindAliases(needed.Queue, listings),
 	}
 	return nil
 }

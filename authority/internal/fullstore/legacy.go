@@ -195,7 +195,12 @@ func (f fallback) PutNodeDecision(ctx context.Context, before, after store.Node,
 		return nil
 	}
 	return f.store.ChangeNode(ctx, store.NodeChange{
-		Name: after.Name, Tenants: after.Tenants, From: before.State, To: after.State, By: after.ChangedBy, Reason: after.Reason,
+		Name:    after.Name,
+		Tenants: after.Tenants,
+		From:    before.State,
+		To:      after.State,
+		By:      after.ChangedBy,
+		Reason:  after.Reason,
 	})
 }
 

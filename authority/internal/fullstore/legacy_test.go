@@ -134,7 +134,12 @@ func TestComplete_FallbacksReadLikeIndexes(t *testing.T) {
 func reserve(t *testing.T, r *replicatest.Replica, kind reservation.Kind, patterns ...string) {
 	for _, on := range patterns {
 		made, _, err := r.Operator.CreateReservation(t.Context(), replicatest.Admin(), operator.Promise{
-			CommandID: ulid.Make().String(), Kind: kind, On: on, Why: "release", StartsAt: time.Now().Add(time.Hour), For: time.Hour,
+			CommandID: ulid.Make().String(),
+			Kind:      kind,
+			On:        on,
+			Why:       "release",
+			StartsAt:  time.Now().Add(time.Hour),
+			For:       time.Hour,
 		})
 		require.NoError(t, err)
 		require.Equal(t, lease.Done, made.Code, made.Detail)

@@ -35,11 +35,25 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	c.ResetHooks = resethooks.New(c.Store, c.Devices, c.NodeGrants)
 	policies := PoliciesWithHooks{Policies: cfg.Policies, Hooks: c.ResetHooks}
 	e := engine.New(c.Store, engine.Options{
-		Policies: policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
-		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.DomainMarker,
-		RestrictionMarker: cfg.RestrictionMarker, Devices: c.Devices, MayAcquire: c.NodeGrants.MayAcquire,
-		Recovers: cfg.Recovers, Lossless: cfg.Lossless, Log: c.Log.Named("engine"), Metrics: c.Metrics,
-		OnEvents: func(ev decide.Events) { core.RecordEvents(ev) },
+		Policies:          policies.Of,
+		MaxTTL:            t.MaxTTL,
+		LockDelay:         t.LockDelay,
+		Interval:          t.Interval,
+		Aging:             t.Aging,
+		Live:              t.Live(),
+		Clock:             c.Clock,
+		Sealer:            c.Sealer,
+		Incarnation:       c.Incarnation,
+		Scheduler:         cfg.Scheduler,
+		DomainMarker:      cfg.DomainMarker,
+		RestrictionMarker: cfg.RestrictionMarker,
+		Devices:           c.Devices,
+		MayAcquire:        c.NodeGrants.MayAcquire,
+		Recovers:          cfg.Recovers,
+		Lossless:          cfg.Lossless,
+		Log:               c.Log.Named("engine"),
+		Metrics:           c.Metrics,
+		OnEvents:          func(ev decide.Events) { core.RecordEvents(ev) },
 		OnCommit: func(commands []decide.Command, out decide.Outcome) {
 			if cfg.Committed != nil {
 				cfg.Committed(out)

@@ -24,9 +24,13 @@ import (
 func open(db *memory.Database) fullstore.Store { return fullstore.Complete(db.Open(memory.Options{})) }
 
 func start(t *testing.T, s fullstore.Store) *replicatest.Replica {
-	return replicatest.Start(t, replicatest.Config{Store: s, Clock: clock.System(), Rules: []policy.Rule{
-		{Match: "acme/device:*", Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
-	}})
+	return replicatest.Start(t, replicatest.Config{
+		Store: s,
+		Clock: clock.System(),
+		Rules: []policy.Rule{
+			{Match: "acme/device:*", Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
+		},
+	})
 }
 
 func host() nodes.Caller { return nodes.Caller{Node: "host", Tenants: []string{"globex", "acme"}} }

@@ -20,8 +20,12 @@ type Timing struct {
 func DefaultTiming() Timing {
 	b := lease.DefaultBudget()
 	return Timing{
-		MaxTTL: time.Minute, LockDelay: b.LockDelay, Interval: b.Interval,
-		Sweep: time.Second, SweepGrace: b.TTL, Aging: time.Minute,
+		MaxTTL:     time.Minute,
+		LockDelay:  b.LockDelay,
+		Interval:   b.Interval,
+		Sweep:      time.Second,
+		SweepGrace: b.TTL,
+		Aging:      time.Minute,
 	}
 }
 

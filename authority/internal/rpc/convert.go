@@ -16,18 +16,38 @@ import (
 func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
 	w := p.Waiter
 	out := &pb.Waiting{
-		Request: w.ID, State: string(w.State), Reason: string(w.Reason), Detail: w.Detail, Parked: w.Parked, ParkedReason: string(w.ParkedFor), Mode: string(w.Mode),
-		Priority: int32(w.Priority), Since: wire.ToTime(w.EnqueuedAt), Holder: wire.ToHolder(w.Holder), Node: w.Node, Lineage: w.Lineage,
-		WaitRemaining: durationpb.New(max(w.WaitUntil.Sub(now), 0)), Position: int32(p.Position),
-		HeldBy: wire.ToSummary(p.HeldBy), Scopes: operator.ScopesOf(p), Origin: wire.ToOrigin(w.Origin), Site: w.Site, Any: w.Selectors(),
+		Request:       w.ID,
+		State:         string(w.State),
+		Reason:        string(w.Reason),
+		Detail:        w.Detail,
+		Parked:        w.Parked,
+		ParkedReason:  string(w.ParkedFor),
+		Mode:          string(w.Mode),
+		Priority:      int32(w.Priority),
+		Since:         wire.ToTime(w.EnqueuedAt),
+		Holder:        wire.ToHolder(w.Holder),
+		Node:          w.Node,
+		Lineage:       w.Lineage,
+		WaitRemaining: durationpb.New(max(w.WaitUntil.Sub(now), 0)),
+		Position:      int32(p.Position),
+		HeldBy:        wire.ToSummary(p.HeldBy),
+		Scopes:        operator.ScopesOf(p),
+		Origin:        wire.ToOrigin(w.Origin),
+		Site:          w.Site,
+		Any:           w.Selectors(),
 	}
 	if p.Usual > 0 {
 		out.UsualDuration = durationpb.New(p.Usual)
 	}
 	for _, a := range p.Ahead {
 		out.Ahead = append(out.Ahead, &pb.Ahead{
-			Request: a.Waiter.ID, Holder: wire.ToHolder(a.Waiter.Holder), Scope: a.Scope.String(),
-			Since: wire.ToTime(a.Waiter.EnqueuedAt), Priority: int32(a.Waiter.Priority), Why: a.Why, Origin: wire.ToOrigin(a.Waiter.Origin),
+			Request:  a.Waiter.ID,
+			Holder:   wire.ToHolder(a.Waiter.Holder),
+			Scope:    a.Scope.String(),
+			Since:    wire.ToTime(a.Waiter.EnqueuedAt),
+			Priority: int32(a.Waiter.Priority),
+			Why:      a.Why,
+			Origin:   wire.ToOrigin(a.Waiter.Origin),
 		})
 	}
 	return out

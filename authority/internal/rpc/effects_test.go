@@ -12,7 +12,13 @@ import (
 // effectUnder is an effect under a lease, as its node reports it.
 func effectUnder(a *pb.Answer, state string) *pb.Effect {
 	return &pb.Effect{
-		Id: ulid.Make().String(), Lease: a.GetLease().GetId(), Scope: prod, Epoch: a.GetEpoch(), Provider: "tracker", Operation: "PUT /plans/prod", State: state,
+		Id:        ulid.Make().String(),
+		Lease:     a.GetLease().GetId(),
+		Scope:     prod,
+		Epoch:     a.GetEpoch(),
+		Provider:  "tracker",
+		Operation: "PUT /plans/prod",
+		State:     state,
 	}
 }
 

@@ -12,8 +12,15 @@ import (
 // ToExplainResponse converts what has become of a request. now is the time of the store.
 func ToExplainResponse(x operator.Request, now time.Time) *pb.ExplainResponse {
 	out := &pb.ExplainResponse{
-		State: string(x.State), Job: toJob(x.Job), Scope: x.Scope.String(), At: wire.ToTime(x.At), Reason: string(x.Reason), Detail: x.Detail,
-		Queued: int32(x.Queued), Position: int32(x.Position), WaitUntil: wire.ToTime(x.WaitUntil),
+		State:     string(x.State),
+		Job:       toJob(x.Job),
+		Scope:     x.Scope.String(),
+		At:        wire.ToTime(x.At),
+		Reason:    string(x.Reason),
+		Detail:    x.Detail,
+		Queued:    int32(x.Queued),
+		Position:  int32(x.Position),
+		WaitUntil: wire.ToTime(x.WaitUntil),
 	}
 	for _, sc := range x.Scopes {
 		out.Scopes = append(out.Scopes, sc.String())
@@ -32,8 +39,13 @@ func ToExplainResponse(x operator.Request, now time.Time) *pb.ExplainResponse {
 
 func toJob(j refusal.Job) *pb.Job {
 	return &pb.Job{
-		Request: j.Request, Lease: j.Lease, Holder: wire.ToHolder(j.Holder), Origin: wire.ToOrigin(j.Origin),
-		Node: j.Node, Priority: int32(j.Priority), Since: wire.ToTime(j.Since),
+		Request:  j.Request,
+		Lease:    j.Lease,
+		Holder:   wire.ToHolder(j.Holder),
+		Origin:   wire.ToOrigin(j.Origin),
+		Node:     j.Node,
+		Priority: int32(j.Priority),
+		Since:    wire.ToTime(j.Since),
 	}
 }
 

@@ -139,7 +139,10 @@ func TestAPersonsClaimIsAliveUntilItsTimeIsOver(t *testing.T) {
 	b.join("node-a", "acme").hold(prod)
 	b.expire()
 	_, err := b.as("sre").ReconcileScope(t.Context(), &pb.ReconcileScopeRequest{
-		CommandId: ulid.Make().String(), Scope: prod, Reason: "on call", KeepFor: durationpb.New(2 * time.Minute),
+		CommandId: ulid.Make().String(),
+		Scope:     prod,
+		Reason:    "on call",
+		KeepFor:   durationpb.New(2 * time.Minute),
 	})
 	require.NoError(t, err)
 	row := func() *pb.LeaseRow {

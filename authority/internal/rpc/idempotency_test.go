@@ -97,7 +97,10 @@ func TestI7_ANodeThatNeverExecutedLeavesTheKeyFree(t *testing.T) {
 	r := deployRequest("acme", "k", "plan 1")
 	first := one.beginAttempt(r, idempotency.Begun)
 	r.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{
-		Attempt: first.GetAttempt(), State: string(idempotency.FailedTerminal), Ref: "no such program", Rerun: true,
+		Attempt: first.GetAttempt(),
+		State:   string(idempotency.FailedTerminal),
+		Ref:     "no such program",
+		Rerun:   true,
 	}}
 	require.Equal(t, "completed", one.sendIdempotency(r).GetIdempotency().GetCode())
 	two.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)

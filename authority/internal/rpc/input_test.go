@@ -82,7 +82,9 @@ func TestBadInputNamesFieldAndValue(t *testing.T) {
 		`override_freeze "why\x00": must not have control characters`:                            change(func(c *pb.Command) { c.GetAcquire().OverrideFreeze = "why\x00" }),
 		`purpose "fun": must be work`:                                                            change(func(c *pb.Command) { c.GetAcquire().Purpose = "fun" }),
 		`why "boredom": must be released`: {Action: &pb.Command_Release{Release: &pb.Release{
-			Lease: &pb.LeaseRef{Scope: prod}, Why: "boredom"}}},
+			Lease: &pb.LeaseRef{Scope: prod},
+			Why:   "boredom",
+		}}},
 		//lint:ignore SA1019 the field was released, so it is still served
 		`extend "0s": must be above 0`: {Action: &pb.Command_Renew{Renew: &pb.RenewLease{Lease: &pb.LeaseRef{Scope: prod}}}},
 	} {

@@ -20,8 +20,12 @@ import (
 func (b *bench) allowDeployers() string {
 	key := jointest.NewKey(b.t, "one")
 	b.joinRules.Replace([]join.Rule{{
-		KeysFile: key.WriteSet(), Audience: "forgeyard", Claims: map[string]string{"sub": "deployer"},
-		Tenants: []string{"acme"}, Nodes: []string{"deploy-*"}, CertificateLife: time.Hour,
+		KeysFile:        key.WriteSet(),
+		Audience:        "forgeyard",
+		Claims:          map[string]string{"sub": "deployer"},
+		Tenants:         []string{"acme"},
+		Nodes:           []string{"deploy-*"},
+		CertificateLife: time.Hour,
 	}})
 	return key.Sign(map[string]any{"iss": "https://ci.example.com", "sub": "deployer", "aud": "forgeyard", "exp": b.clock.Now().Add(time.Hour).Unix()})
 }

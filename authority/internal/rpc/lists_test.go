@@ -53,7 +53,11 @@ func (s *sidecar) releaseLease(held *pb.Answer) {
 func (b *bench) freezeFor(pattern, why string) {
 	b.t.Helper()
 	_, err := b.as("admin").CreateReservation(b.t.Context(), &pb.CreateReservationRequest{
-		CommandId: ulid.Make().String(), Kind: "freeze", On: pattern, Why: why, Last: durationpb.New(time.Minute),
+		CommandId: ulid.Make().String(),
+		Kind:      "freeze",
+		On:        pattern,
+		Why:       why,
+		Last:      durationpb.New(time.Minute),
 	})
 	require.NoError(b.t, err)
 }

@@ -161,7 +161,9 @@ func TestANodeHearsNothingOfItsNamesakesLeases(t *testing.T) {
 	require.Empty(t, umbrellas.fetch().GetOwed())
 	stray := effectUnder(held, "started")
 	got := umbrellas.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
-		Session: umbrellas.session, Nonce: umbrellas.nonce, Effects: []*pb.Effect{stray},
+		Session: umbrellas.session,
+		Nonce:   umbrellas.nonce,
+		Effects: []*pb.Effect{stray},
 	}}})
 	require.Equal(t, "renewed", got.GetHeartbeat().GetCode())
 	x, err = b.as("admin").GetEvidence(t.Context(), &pb.GetEvidenceRequest{Scope: acmesScope})

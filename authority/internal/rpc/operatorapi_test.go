@@ -182,9 +182,13 @@ func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	a := b.join("node-a", "acme")
 	b.advanceClock(ttl+lockDelay+2*time.Second, a)
 	held := a.hold(prod)
-	a.report = &pb.InspectResponse{Node: "node-a", State: "owned", Holds: []*pb.Hold{
-		{Scope: prod, Lease: held.GetLease().GetId(), State: "owned", InFlight: 2}, {Scope: prod, State: "waiting"}, {Scope: "acme/environment:other", State: "owned"},
-	}}
+	a.report = &pb.InspectResponse{
+		Node:  "node-a",
+		State: "owned",
+		Holds: []*pb.Hold{
+			{Scope: prod, Lease: held.GetLease().GetId(), State: "owned", InFlight: 2}, {Scope: prod, State: "waiting"}, {Scope: "acme/environment:other", State: "owned"},
+		},
+	}
 	explain := func() *pb.ExplainScopeResponse {
 		got, err := b.as("reader").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: prod})
 		require.NoError(t, err)
@@ -237,11 +241,14 @@ func TestListsForPeople(t *testing.T) {
 	b := setup(t)
 	a := b.join("node-a", "acme", "beta")
 	held := a.hold(prod)
-	a.report = &pb.InspectResponse{Node: "another name", Effects: []*pb.Effect{
-		{Id: "1", Scope: prod, Epoch: held.GetEpoch(), State: "unknown", Provider: "deploy"},
-		{Id: "2", Scope: "beta/environment:x", State: "unknown"},
-		{Id: "3", Scope: prod, State: "succeeded"},
-	}}
+	a.report = &pb.InspectResponse{
+		Node: "another name",
+		Effects: []*pb.Effect{
+			{Id: "1", Scope: prod, Epoch: held.GetEpoch(), State: "unknown", Provider: "deploy"},
+			{Id: "2", Scope: "beta/environment:x", State: "unknown"},
+			{Id: "3", Scope: prod, State: "succeeded"},
+		},
+	}
 	gone := b.join("node-gone", "acme")
 	gone.tunnel.Close()
 	<-gone.tunnel.Done()

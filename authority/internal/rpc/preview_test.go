@@ -17,7 +17,9 @@ func TestFC39_PreviewTellsTheModeOfTheRequest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r, err := b.as("reader").Preview(t.Context(), &pb.PreviewRequest{
-		Scopes: []string{"acme/workflow-group:CI", prod}, Mode: "reject-new", Operation: "publish",
+		Scopes:    []string{"acme/workflow-group:CI", prod},
+		Mode:      "reject-new",
+		Operation: "publish",
 	})
 	require.NoError(t, err, "nobody has ever used these scopes")
 	require.Equal(t, "reject-new", r.GetMode())

@@ -29,7 +29,10 @@ func TestFC90_ForceReleaseWithTheHolderAliveGrantsNobodyBeforeItHasApplied(t *te
 	held := a.hold("acme/environment:free-1")
 	a.beat()
 	got, err := b.as("sre").ForceRelease(t.Context(), &pb.ForceReleaseRequest{
-		CommandId: ulid.Make().String(), Scope: "acme/environment:free-1", Epoch: held.GetEpoch(), Reason: "stuck",
+		CommandId: ulid.Make().String(),
+		Scope:     "acme/environment:free-1",
+		Epoch:     held.GetEpoch(),
+		Reason:    "stuck",
 	})
 	require.NoError(t, err)
 	require.Equal(t, "draining", got.GetAnswer().GetCode())
@@ -66,7 +69,10 @@ func TestFC90_DeadHolderDrainsUntilItsTimeIsOver(t *testing.T) {
 	held := a.hold("acme/environment:free-1")
 	a.beat()
 	_, err := b.as("sre").ForceRelease(t.Context(), &pb.ForceReleaseRequest{
-		CommandId: ulid.Make().String(), Scope: "acme/environment:free-1", Epoch: held.GetEpoch(), Reason: "dead",
+		CommandId: ulid.Make().String(),
+		Scope:     "acme/environment:free-1",
+		Epoch:     held.GetEpoch(),
+		Reason:    "dead",
 	})
 	require.NoError(t, err)
 	b.advanceClock(ttl+2*time.Second, other)
@@ -86,7 +92,10 @@ func TestFC91_HeartbeatAnswerNamesTheNewerSetSoThatNothingIsExtended(t *testing.
 	before := a.beat()
 	require.True(t, proto.Equal(a.applied, before.GetVersion()))
 	_, err := b.as("sre").ForceRelease(t.Context(), &pb.ForceReleaseRequest{
-		CommandId: ulid.Make().String(), Scope: prod, Epoch: held.GetEpoch(), Reason: "stuck",
+		CommandId: ulid.Make().String(),
+		Scope:     prod,
+		Epoch:     held.GetEpoch(),
+		Reason:    "stuck",
 	})
 	require.NoError(t, err)
 	after := a.beat()
@@ -154,9 +163,12 @@ func TestFC06_SecondInstanceOfANodeWaits(t *testing.T) {
 	require.Positive(t, got.GetRetryAfter().AsDuration())
 	require.Empty(t, got.GetSession())
 	require.Equal(t, "renewed", first.beat().GetCode())
-	require.NoError(t, second.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{Seq: 99, Body: &pb.UpFrame_Heartbeat{
-		Heartbeat: &pb.Heartbeat{Session: first.session, Nonce: first.nonce},
-	}}}}))
+	require.NoError(t, second.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{
+		Seq: 99,
+		Body: &pb.UpFrame_Heartbeat{
+			Heartbeat: &pb.Heartbeat{Session: first.session, Nonce: first.nonce},
+		},
+	}}}))
 	_, err := second.stream.Recv()
 	require.Equal(t, codes.FailedPrecondition, status.Code(err), "no frame without a session")
 }
@@ -240,9 +252,12 @@ func TestFC98_ReceiptAheadOfTheStoreRaisesAboveIt(t *testing.T) {
 	next := witness.acquire(free)
 	require.Equal(t, "acquired", next.GetCode())
 	require.Greater(t, next.GetEpoch(), e)
-	require.NoError(t, a.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{Seq: 77, Body: &pb.UpFrame_Heartbeat{
-		Heartbeat: &pb.Heartbeat{Session: a.session, Nonce: a.nonce, Applied: a.applied},
-	}}}}))
+	require.NoError(t, a.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{
+		Seq: 77,
+		Body: &pb.UpFrame_Heartbeat{
+			Heartbeat: &pb.Heartbeat{Session: a.session, Nonce: a.nonce, Applied: a.applied},
+		},
+	}}}))
 	_, err = a.stream.Recv()
 	require.ErrorContains(t, err, "receipts", "everybody brings what the store may have forgotten")
 }
@@ -252,9 +267,14 @@ func TestHeartbeatAheadOfTheStoreMustRegisterAnew(t *testing.T) {
 	b := setup(t)
 	a := b.join("node-a", "acme")
 	v := a.beat().GetVersion()
-	require.NoError(t, a.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{Seq: 77, Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
-		Session: a.session, Nonce: a.nonce, Applied: &pb.SetVersion{Generation: v.GetGeneration(), Version: v.GetVersion() + 1},
-	}}}}}))
+	require.NoError(t, a.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{
+		Seq: 77,
+		Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
+			Session: a.session,
+			Nonce:   a.nonce,
+			Applied: &pb.SetVersion{Generation: v.GetGeneration(), Version: v.GetVersion() + 1},
+		}},
+	}}}))
 	_, err := a.stream.Recv()
 	require.Equal(t, codes.Aborted, status.Code(err))
 	require.ErrorContains(t, err, "receipts")

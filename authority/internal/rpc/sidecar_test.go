@@ -70,8 +70,13 @@ func (b *bench) connect(name string, tenants ...string) *sidecar {
 // sidecar is one that is not connected.
 func (b *bench) sidecar(name string) *sidecar {
 	return &sidecar{
-		t: b.t, name: name, nonce: ulid.Make().String(), waiting: map[uint64]*pb.DownFrame{},
-		nudged: make(chan *pb.NudgeRequest, 16), woken: make(chan *pb.WakeRequest, 16), report: &pb.InspectResponse{Node: name},
+		t:       b.t,
+		name:    name,
+		nonce:   ulid.Make().String(),
+		waiting: map[uint64]*pb.DownFrame{},
+		nudged:  make(chan *pb.NudgeRequest, 16),
+		woken:   make(chan *pb.WakeRequest, 16),
+		report:  &pb.InspectResponse{Node: name},
 	}
 }
 
@@ -155,8 +160,13 @@ func (s *sidecar) roundTrip(f *pb.UpFrame) *pb.DownFrame {
 
 func (s *sidecar) registerFrame() *pb.Register {
 	return &pb.Register{
-		ProtocolMin: 1, ProtocolMax: 1, Nonce: s.nonce, BootId: "boot-" + s.name, Ttl: durationpb.New(ttl), CommandId: ulid.Make().String(),
-		Software: "build of " + s.name,
+		ProtocolMin: 1,
+		ProtocolMax: 1,
+		Nonce:       s.nonce,
+		BootId:      "boot-" + s.name,
+		Ttl:         durationpb.New(ttl),
+		CommandId:   ulid.Make().String(),
+		Software:    "build of " + s.name,
 	}
 }
 
@@ -207,9 +217,14 @@ func (s *sidecar) command(c *pb.Command) *pb.DownFrame {
 }
 
 func acquireCommand(scope string) *pb.Command {
-	return &pb.Command{CommandId: ulid.Make().String(), Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
-		Scope: scope, Holder: &pb.Holder{Kind: "controller", Id: "deployer"}, LeaseId: ulid.Make().String(),
-	}}}
+	return &pb.Command{
+		CommandId: ulid.Make().String(),
+		Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
+			Scope:   scope,
+			Holder:  &pb.Holder{Kind: "controller", Id: "deployer"},
+			LeaseId: ulid.Make().String(),
+		}},
+	}
 }
 
 func (s *sidecar) acquire(scope string) *pb.Answer {

@@ -17,13 +17,16 @@ func newMetrics(s *Service) *metrics {
 	with := promauto.With(s.replica.Metrics)
 	m := &metrics{
 		events: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_site_events_total", Help: "Changes of sites and domains, by the action of their audit line.",
+			Name: "forgeyard_site_events_total",
+			Help: "Changes of sites and domains, by the action of their audit line.",
 		}, []string{"action"}),
 		questions: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_site_questions_total", Help: "Questions to other sites, by result.",
+			Name: "forgeyard_site_questions_total",
+			Help: "Questions to other sites, by result.",
 		}, []string{"result"}),
 		ignored: with.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_site_answers_ignored_total", Help: "Responses of other sites to a request that was no longer open.",
+			Name: "forgeyard_site_answers_ignored_total",
+			Help: "Responses of other sites to a request that was no longer open.",
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.

@@ -127,8 +127,12 @@ func (s *Service) readTrustedRecords(ctx context.Context) (domaincache.Records, 
 
 func (s *Service) buildFacts(r domaincache.Records) domain.Facts {
 	return domain.Facts{
-		Now: r.Now.UTC(), Nonce: s.replica.NewID(), Generation: r.Generation, CutAt: r.CutAt, Pausing: r.Pausing,
-		Silence: max(r.Longest, s.replica.MaxTTL+s.replica.Policies.LongestDelay()),
+		Now:        r.Now.UTC(),
+		Nonce:      s.replica.NewID(),
+		Generation: r.Generation,
+		CutAt:      r.CutAt,
+		Pausing:    r.Pausing,
+		Silence:    max(r.Longest, s.replica.MaxTTL+s.replica.Policies.LongestDelay()),
 	}
 }
 

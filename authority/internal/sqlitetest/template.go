@@ -49,7 +49,10 @@ func buildTemplate() ([]byte, error) {
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "store", "authority.db")
 	s, err := sqlite.Open(context.Background(), sqlite.Config{
-		Path: path, MemoryPath: filepath.Join(dir, "marker", "marker.json"), Clock: clock.System(), MaxTTL: time.Hour,
+		Path:       path,
+		MemoryPath: filepath.Join(dir, "marker", "marker.json"),
+		Clock:      clock.System(),
+		MaxTTL:     time.Hour,
 	})
 	if err != nil {
 		return nil, err

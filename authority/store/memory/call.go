@@ -193,11 +193,14 @@ func (c *call) awaitCondition(ready func() bool) error {
 	for c.store.opts.Hook == nil && !c.aborted && !ready() {
 		c.unlocked.Wait()
 	}
-	err := c.runHook(Point{Step: StepWait, Ready: func() bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return c.aborted || ready()
-	}}, store.ErrUnavailable)
+	err := c.runHook(Point{
+		Step: StepWait,
+		Ready: func() bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return c.aborted || ready()
+		},
+	}, store.ErrUnavailable)
 	c.waits = false
 	if err == nil && !ready() {
 		return fmt.Errorf("%w: lock timeout", store.ErrConflict)

@@ -53,10 +53,11 @@ func New(cfg Config) *Database {
 	cfg.Authority = cmp.Or(cfg.Authority, "00000000000000000000000001")
 	never := time.Unix(0, 0).UTC()
 	db := &Database{
-		cfg:      cfg,
-		records:  newRecords(authorityRow{cutAt: never, unsureAt: never}),
-		identity: store.Identity{System: "1", Timeline: "1"}, histories: 1,
-		locks: map[lockName]*call{},
+		cfg:       cfg,
+		records:   newRecords(authorityRow{cutAt: never, unsureAt: never}),
+		identity:  store.Identity{System: "1", Timeline: "1"},
+		histories: 1,
+		locks:     map[lockName]*call{},
 	}
 	db.unlocked.L = &db.mu
 	return db

@@ -38,10 +38,22 @@ func (db *Database) putEvidence(e lease.Evidence) {
 
 // newStartedEvidence returns what the stores keep of an effect before its outcome.
 func newStartedEvidence(l *lease.Lease, e effect.Effect) lease.Evidence {
-	return lease.Evidence{Node: l.Node, Effect: effect.Effect{
-		ID: e.ID, Lease: l.ID, Scope: l.Scope, Epoch: l.Epoch, Provider: e.Provider, Operation: e.Operation,
-		Safety: e.Safety, Key: e.Key, Digest: e.Digest, State: effect.Started, StartedAt: e.StartedAt,
-	}}
+	return lease.Evidence{
+		Node: l.Node,
+		Effect: effect.Effect{
+			ID:        e.ID,
+			Lease:     l.ID,
+			Scope:     l.Scope,
+			Epoch:     l.Epoch,
+			Provider:  e.Provider,
+			Operation: e.Operation,
+			Safety:    e.Safety,
+			Key:       e.Key,
+			Digest:    e.Digest,
+			State:     effect.Started,
+			StartedAt: e.StartedAt,
+		},
+	}
 }
 
 func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect) error {

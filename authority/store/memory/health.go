@@ -16,13 +16,14 @@ type noteRow struct{ incarnation, note string }
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	return runRead(ctx, s, "Survey", func(db *Database) store.Survey {
 		v := store.Survey{
-			Now: db.now(), Generation: db.authority.generation,
-			Leases:    db.leases.cloneRows(firstN(db.held.rows, limit)),
-			Unsettled: db.leases.cloneRows(firstN(db.unsettled.rows, limit)),
-			Waiters:   db.waiters.cloneRows(firstN(db.waiting.rows, limit)),
-			Promises:  db.reservations.cloneRows(firstN(db.aliveReservations.rows, limit)),
-			Sessions:  db.sessions.cloneRows(firstN(db.sessions.scan(isOpen), limit)),
-			Scopes:    db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)),
+			Now:        db.now(),
+			Generation: db.authority.generation,
+			Leases:     db.leases.cloneRows(firstN(db.held.rows, limit)),
+			Unsettled:  db.leases.cloneRows(firstN(db.unsettled.rows, limit)),
+			Waiters:    db.waiters.cloneRows(firstN(db.waiting.rows, limit)),
+			Promises:   db.reservations.cloneRows(firstN(db.aliveReservations.rows, limit)),
+			Sessions:   db.sessions.cloneRows(firstN(db.sessions.scan(isOpen), limit)),
+			Scopes:     db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)),
 		}
 		if db.authority.cutAt.Unix() != 0 {
 			v.CutAt = db.authority.cutAt
@@ -57,10 +58,13 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 	return runRead(ctx, s, "Replicas", func(db *Database) store.Replicas {
 		now := db.now()
 		rows := db.replicas.scan(func(r *replicaRow) bool { return now.Sub(r.renewedAt).Abs() <= live })
-		return store.Replicas{Now: now, Live: mapSlice(rows, func(r *replicaRow) store.Replica {
-			n, _ := db.notes.get(r.id)
-			return store.Replica{ID: r.id, RenewedAt: r.renewedAt, Note: n.note}
-		})}
+		return store.Replicas{
+			Now: now,
+			Live: mapSlice(rows, func(r *replicaRow) store.Replica {
+				n, _ := db.notes.get(r.id)
+				return store.Replica{ID: r.id, RenewedAt: r.renewedAt, Note: n.note}
+			}),
+		}
 	})
 }
 

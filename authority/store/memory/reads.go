@@ -29,11 +29,14 @@ func (db *Database) buildSessionSet(session string, known []string) store.Set {
 	}
 	requests := filterRows(db.waiters.lookup(known), func(w *waitqueue.Waiter) bool { return w.Session == session })
 	return store.Set{
-		Now: db.now(), Identity: db.identity, Session: own, Version: own.Version(db.authority.generation),
-		Leases:  db.leases.cloneRows(db.heldOfSession.of[session]),
-		Ended:   db.endedLeases(session, known),
-		Owed:    db.leases.cloneRows(filterRows(db.unsettled.rows, func(l *lease.Lease) bool { return l.Node == own.Node })),
-		Waiters: db.waiters.cloneRows(db.waiters.sortDistinct(append(requests, db.waitingOfSession.of[session]...))),
+		Now:      db.now(),
+		Identity: db.identity,
+		Session:  own,
+		Version:  own.Version(db.authority.generation),
+		Leases:   db.leases.cloneRows(db.heldOfSession.of[session]),
+		Ended:    db.endedLeases(session, known),
+		Owed:     db.leases.cloneRows(filterRows(db.unsettled.rows, func(l *lease.Lease) bool { return l.Node == own.Node })),
+		Waiters:  db.waiters.cloneRows(db.waiters.sortDistinct(append(requests, db.waitingOfSession.of[session]...))),
 	}
 }
 

@@ -55,7 +55,12 @@ type Outside struct{ record enlist.Record }
 func (db *Database) replicaStatus() store.Standing {
 	a, now := &db.authority, db.now()
 	return store.Standing{
-		Now: now, Generation: a.generation, Domains: a.sites.version, Identity: db.identity, Longest: a.longest, ClockSteps: a.clockSteps,
+		Now:        now,
+		Generation: a.generation,
+		Domains:    a.sites.version,
+		Identity:   db.identity,
+		Longest:    a.longest,
+		ClockSteps: a.clockSteps,
 		Switchover: a.switchover != "" && now.Sub(a.switchoverAt).Abs() < switchoverWindow,
 	}
 }
@@ -333,7 +338,9 @@ func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
 
 func (s *Store) roster() store.Roster {
 	return store.Roster{
-		Standing: s.db.replicaStatus(), Registered: s.db.authority.registeredWith, Acknowledged: s.own.Commits,
+		Standing:     s.db.replicaStatus(),
+		Registered:   s.db.authority.registeredWith,
+		Acknowledged: s.own.Commits,
 		Replicas: mapSlice(s.db.replicas.scan(matchAll), func(r *replicaRow) store.ReplicaRow {
 			return store.ReplicaRow{ID: r.id, Membership: r.membership, Joins: r.joins, Commits: r.commits, RenewedAt: r.renewedAt, CheckIn: r.checkIn}
 		}),

@@ -64,7 +64,15 @@ func (r *cacheFixture) grant(l store.Loaded) (c store.Changes) {
 		c.Leases = append(c.Leases, held)
 	}
 	c.Scopes, c.Leases = []lease.Record{rec}, append(c.Leases, lease.Lease{
-		ID: r.id(), Scope: r.scope, Slots: []int{0}, Exclusive: true, Session: "S", Epoch: rec.Epoch, State: lease.Live, AcquiredAt: l.Now, ClaimBy: l.Now,
+		ID:         r.id(),
+		Scope:      r.scope,
+		Slots:      []int{0},
+		Exclusive:  true,
+		Session:    "S",
+		Epoch:      rec.Epoch,
+		State:      lease.Live,
+		AcquiredAt: l.Now,
+		ClaimBy:    l.Now,
 	})
 	return c
 }

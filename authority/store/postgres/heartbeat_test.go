@@ -25,8 +25,15 @@ func openSessions(t testing.TB, s store.Store, n int) []lease.Beat {
 		for i := at; i < min(at+500, n); i++ {
 			id := fmt.Sprintf("S%06d", i)
 			c.Sessions = append(c.Sessions, lease.Session{
-				ID: id, Node: "node-" + id, Tenants: []string{"acme"}, Nonce: "n", BootID: "b", TTL: 15 * time.Second,
-				Registered: now, ExpiresAt: now.Add(15 * time.Second), SetVersion: 1,
+				ID:         id,
+				Node:       "node-" + id,
+				Tenants:    []string{"acme"},
+				Nonce:      "n",
+				BootID:     "b",
+				TTL:        15 * time.Second,
+				Registered: now,
+				ExpiresAt:  now.Add(15 * time.Second),
+				SetVersion: 1,
 			})
 			beats = append(beats, lease.Beat{Session: id, Nonce: "n"})
 		}

@@ -22,11 +22,16 @@ import (
 // Support"). The backslash is the escape character of LIKE ("Pattern Matching").
 func listDialect() listsql.Dialect {
 	return listsql.Dialect{
-		Mark: func(n int) string { return "$" + strconv.Itoa(n) },
-		Time: func(t time.Time) any { return t }, NoTime: `%s IS NULL`,
-		Texts: func(texts []string) any { return texts }, In: `%s = ANY(?::text[])`,
-		Pattern: strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%").Replace, Match: `%s LIKE ?`,
-		Contains: `strpos(lower((%s) COLLATE "C"), ?) > 0`, Holder: `(w.body::json #>> '{holder,%s}')`, Unsorted: `(%s || '')`,
+		Mark:     func(n int) string { return "$" + strconv.Itoa(n) },
+		Time:     func(t time.Time) any { return t },
+		NoTime:   `%s IS NULL`,
+		Texts:    func(texts []string) any { return texts },
+		In:       `%s = ANY(?::text[])`,
+		Pattern:  strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%").Replace,
+		Match:    `%s LIKE ?`,
+		Contains: `strpos(lower((%s) COLLATE "C"), ?) > 0`,
+		Holder:   `(w.body::json #>> '{holder,%s}')`,
+		Unsorted: `(%s || '')`,
 	}
 }
 

@@ -78,9 +78,11 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		cfg: cfg, sockets: &sockets{dial: pc.ConnConfig.DialFunc, open: map[*socket]struct{}{}},
+		cfg:        cfg,
+		sockets:    &sockets{dial: pc.ConnConfig.DialFunc, open: map[*socket]struct{}{}},
 		txSettings: fmt.Sprintf(txSettingsFormat, cmp.Or(cfg.MaxPause, time.Second).Milliseconds()),
-		self:       replicaState{path: cfg.MemoryPath}, sql: newStatements(),
+		self:       replicaState{path: cfg.MemoryPath},
+		sql:        newStatements(),
 	}
 	pc.ConnConfig.DialFunc, pc.AfterConnect = s.sockets.Dial, s.prepareConnection
 	pc.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {

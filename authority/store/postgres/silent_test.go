@@ -72,7 +72,10 @@ func behindWire(t *testing.T, maxConns int) (*postgres.Store, *wire) {
 		}
 	}()
 	s, err := postgres.Open(t.Context(), postgres.Config{
-		URL: strings.Replace(url, w.target, ln.Addr().String(), 1), MaxConns: maxConns, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute,
+		URL:      strings.Replace(url, w.target, ln.Addr().String(), 1),
+		MaxConns: maxConns,
+		MaxTTL:   storetest.MaxTTL,
+		MaxPause: time.Minute,
 	})
 	require.NoError(t, err)
 	return s, w

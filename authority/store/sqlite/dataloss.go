@@ -67,8 +67,11 @@ const busyScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN 
 // loadForDataLoss loads the scopes that are not idle, with their holders.
 func loadForDataLoss(ctx context.Context, tx writeTx, st store.Standing) (store.Loaded, error) {
 	l := store.Loaded{
-		Now: st.Now, Generation: st.Generation, Identity: st.Identity,
-		Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{},
+		Now:        st.Now,
+		Generation: st.Generation,
+		Identity:   st.Identity,
+		Scopes:     map[scope.ID]lease.Record{},
+		Leases:     map[scope.ID][]lease.Lease{},
 	}
 	rows, err := tx.QueryContext(ctx, busyScopes)
 	records, err := collectRows(rows, err, sqlread.ScanRecord)

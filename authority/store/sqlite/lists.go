@@ -21,11 +21,16 @@ import (
 // built-in lower() folds ASCII only (https://www.sqlite.org/lang_corefunc.html#lower).
 func listDialect() listsql.Dialect {
 	return listsql.Dialect{
-		Mark: func(int) string { return "?" },
-		Time: func(t time.Time) any { return toMicros(t) }, NoTime: `%s = 0`,
-		Texts: func(texts []string) any { return toJSON(texts) }, In: `%s IN (SELECT value FROM json_each(?))`,
-		Pattern: strings.NewReplacer("[", "[[]", "?", "[?]").Replace, Match: `%s GLOB ?`,
-		Contains: `instr(lower(%s), ?) > 0`, Holder: `(w.body ->> '$.holder.%s')`, Unsorted: `+%s`,
+		Mark:     func(int) string { return "?" },
+		Time:     func(t time.Time) any { return toMicros(t) },
+		NoTime:   `%s = 0`,
+		Texts:    func(texts []string) any { return toJSON(texts) },
+		In:       `%s IN (SELECT value FROM json_each(?))`,
+		Pattern:  strings.NewReplacer("[", "[[]", "?", "[?]").Replace,
+		Match:    `%s GLOB ?`,
+		Contains: `instr(lower(%s), ?) > 0`,
+		Holder:   `(w.body ->> '$.holder.%s')`,
+		Unsorted: `+%s`,
 	}
 }
 

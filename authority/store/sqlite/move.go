@@ -86,7 +86,11 @@ func (s *moveSource) ReadState(ctx context.Context) (f move.File, err error) {
 	}
 	m, err := s.marker.load()
 	f.Marker = move.Marker{
-		Path: s.marker.path, Authority: m.Authority, Generation: m.Generation, Replica: m.Replica, Stale: m.staleFileReason(incarnation, renewals),
+		Path:               s.marker.path,
+		Authority:          m.Authority,
+		Generation:         m.Generation,
+		Replica:            m.Replica,
+		Stale:              m.staleFileReason(incarnation, renewals),
 		IsOfEarlierRelease: m.Replica == "" && m.WrittenAt.IsZero(),
 	}
 	return f, err

@@ -60,7 +60,12 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 		st.Longest = p.silence.Longest(inc, st.Now, st.Cut)
 		incarnation := max(p.incarnation, marker.Incarnation) + 1
 		written = restoreMarker{
-			Authority: identity.System, Incarnation: incarnation, Generation: st.Generation, Renewals: p.renewals, Longest: st.Longest, Starting: true,
+			Authority:   identity.System,
+			Incarnation: incarnation,
+			Generation:  st.Generation,
+			Renewals:    p.renewals,
+			Longest:     st.Longest,
+			Starting:    true,
 		}
 		if err := s.marker.save(written); err != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)

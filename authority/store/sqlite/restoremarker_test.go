@@ -34,10 +34,13 @@ func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 				s, err := sqlitetest.Open(t.Context(), cfg)
 				require.NoError(t, err)
 				defer s.Close()
-				st, err := s.Enlist(t.Context(), store.Incarnation{ID: id, Forget: func(_ store.Loaded, why string) (store.Changes, error) {
-					whys = append(whys, why)
-					return store.Changes{}, nil
-				}})
+				st, err := s.Enlist(t.Context(), store.Incarnation{
+					ID: id,
+					Forget: func(_ store.Loaded, why string) (store.Changes, error) {
+						whys = append(whys, why)
+						return store.Changes{}, nil
+					},
+				})
 				require.NoError(t, err)
 				return st
 			}

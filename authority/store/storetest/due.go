@@ -349,8 +349,15 @@ func (b *Bench) acquireForLineage(t testing.TB, sc scope.Scope, s lease.Session,
 	var held lease.Lease
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
 		ch, a := lease.Acquire(leaseFacts(l), exclusivePolicy(), leaseCaseOf(l, sc), lease.AcquireRequest{
-			Session: s.ID, Nonce: s.Nonce, LeaseID: b.nextID("L"), Holder: lease.Holder{Kind: lease.HolderRun, ID: lineage}, Purpose: lease.Work,
-			Lineage: lineage, Ordinal: 1<<63 + 3, Supersedable: true, Origin: lease.Origin{Link: "https://ci.example.com/runs/7", By: "oncall-1"},
+			Session:      s.ID,
+			Nonce:        s.Nonce,
+			LeaseID:      b.nextID("L"),
+			Holder:       lease.Holder{Kind: lease.HolderRun, ID: lineage},
+			Purpose:      lease.Work,
+			Lineage:      lineage,
+			Ordinal:      1<<63 + 3,
+			Supersedable: true,
+			Origin:       lease.Origin{Link: "https://ci.example.com/runs/7", By: "oncall-1"},
 		})
 		held = *a.Lease
 		return toStoreChanges(ch), nil
@@ -398,8 +405,16 @@ func testCapacitySlotsRoundTrip(t *testing.T, b *Bench) {
 	for _, units := range []int{2, 1, 0} {
 		require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
 			ch, a := lease.Acquire(leaseFacts(l), wide, leaseCaseOf(l, sc), lease.AcquireRequest{
-				Session: s.ID, Nonce: s.Nonce, LeaseID: b.nextID("L"), Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"}, Purpose: lease.Work,
-				Units: units, Beside: units == 0, Lineage: "run 5", Ordinal: 1<<63 + 1, Supersedable: true,
+				Session:      s.ID,
+				Nonce:        s.Nonce,
+				LeaseID:      b.nextID("L"),
+				Holder:       lease.Holder{Kind: lease.HolderRun, ID: "r"},
+				Purpose:      lease.Work,
+				Units:        units,
+				Beside:       units == 0,
+				Lineage:      "run 5",
+				Ordinal:      1<<63 + 1,
+				Supersedable: true,
 			})
 			require.Equal(t, lease.Acquired, a.Code, a.Detail)
 			granted = append(granted, *a.Lease)

@@ -31,8 +31,18 @@ func evidenceCases() []Case {
 
 func newEffect(l lease.Lease, state effect.State) effect.Effect {
 	return effect.Effect{
-		ID: ulid.Make().String(), Lease: l.ID, Scope: l.Scope, Provider: "plans", Operation: "put-plan", Safety: effect.InspectBeforeRetry,
-		Key: "k1", Digest: [32]byte{7}, State: state, Status: 202, Reason: "why", StartedAt: time.Now().UTC().Truncate(time.Microsecond),
+		ID:        ulid.Make().String(),
+		Lease:     l.ID,
+		Scope:     l.Scope,
+		Provider:  "plans",
+		Operation: "put-plan",
+		Safety:    effect.InspectBeforeRetry,
+		Key:       "k1",
+		Digest:    [32]byte{7},
+		State:     state,
+		Status:    202,
+		Reason:    "why",
+		StartedAt: time.Now().UTC().Truncate(time.Microsecond),
 	}
 }
 
@@ -93,7 +103,9 @@ func testSettledEffectsAreNotListed(t *testing.T, b *Bench) {
 func (b *Bench) confirmEffect(t *testing.T, l lease.Lease, s lease.Session, e effect.Effect) bool {
 	t.Helper()
 	ok, err := b.Store.Confirm(t.Context(), store.Confirmation{
-		Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch}, Node: s.Node, Effect: e,
+		Ref:    lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch},
+		Node:   s.Node,
+		Effect: e,
 	})
 	require.NoError(t, err)
 	return ok
@@ -140,7 +152,9 @@ func reconcilePolicy() lease.Policy {
 func releaseDecision(l lease.Lease, s lease.Session, q lease.Quiescence) func(store.Loaded) (store.Changes, error) {
 	return func(ld store.Loaded) (store.Changes, error) {
 		ch, _ := lease.Release(leaseFacts(ld), reconcilePolicy(), leaseCaseOf(ld, l.Scope), lease.ReleaseRequest{
-			Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch}, Why: lease.Released, Quiescence: q,
+			Ref:        lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch},
+			Why:        lease.Released,
+			Quiescence: q,
 		})
 		return toStoreChanges(ch), nil
 	}
@@ -160,7 +174,9 @@ func testConfirmRacesWithRelease(t *testing.T, b *Bench) {
 		once.Do(func() {
 			go func() {
 				ok, err := other.Confirm(context.Background(), store.Confirmation{
-					Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch}, Node: s.Node, Effect: newEffect(l, effect.Started),
+					Ref:    lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch},
+					Node:   s.Node,
+					Effect: newEffect(l, effect.Started),
 				})
 				confirmed <- ok && err == nil
 			}()
@@ -215,7 +231,9 @@ func testSessionListedAfterSecondDataLoss(t *testing.T, b *Bench) {
 	b.acquireAndClaim(t, sc, b.openSession(t, "n2", MaxTTL))
 	cut := func() time.Time {
 		_, err := b.Store.Enlist(t.Context(), store.Incarnation{
-			ID: "I1", Live: time.Minute, Recover: "a test",
+			ID:      "I1",
+			Live:    time.Minute,
+			Recover: "a test",
 			Forget: func(ld store.Loaded, why string) (store.Changes, error) {
 				return decide.Forget(leaseFacts(ld), ld, func(scope.Scope) lease.Policy { return reconcilePolicy() }, why)
 			},
@@ -246,7 +264,9 @@ func testRecoveryDrainsLeases(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.NoError(t, b.Store.NodeReported(t.Context(), s.Node, s.Tenants, b.Start.Now.Add(time.Hour)))
 	st, err := b.Store.Enlist(t.Context(), store.Incarnation{
-		ID: "I1", Live: time.Minute, Recover: "a test",
+		ID:      "I1",
+		Live:    time.Minute,
+		Recover: "a test",
 		Forget: func(ld store.Loaded, why string) (store.Changes, error) {
 			require.Contains(t, why, "a test")
 			return decide.Forget(leaseFacts(ld), ld, func(scope.Scope) lease.Policy { return reconcilePolicy() }, why)

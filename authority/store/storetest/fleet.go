@@ -137,11 +137,21 @@ func testSameNodeNameAcrossTenants(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	for _, tenant := range []string{"t1", "t2"} {
 		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{
-			Name: "n1", Tenants: []string{tenant}, From: store.NodeAdmitted, To: store.NodeRevoked, By: "p", Reason: "r",
+			Name:    "n1",
+			Tenants: []string{tenant},
+			From:    store.NodeAdmitted,
+			To:      store.NodeRevoked,
+			By:      "p",
+			Reason:  "r",
 		}))
 	}
 	require.ErrorIs(t, b.Store.ChangeNode(t.Context(), store.NodeChange{
-		Name: "n1", Tenants: []string{"t0", "t1"}, From: store.NodeAdmitted, To: store.NodeRevoked, By: "p", Reason: "r",
+		Name:    "n1",
+		Tenants: []string{"t0", "t1"},
+		From:    store.NodeAdmitted,
+		To:      store.NodeRevoked,
+		By:      "p",
+		Reason:  "r",
 	}), store.ErrConflict, "no node has these tenants")
 	named, err := other.Named(t.Context(), "n1")
 	require.NoError(t, err)
@@ -265,7 +275,10 @@ func testTransientNodesArePruned(t *testing.T, b *Bench) {
 func testExpiredJoinTokenIsPruned(t *testing.T, b *Bench) {
 	for name, ago := range map[string]time.Duration{"old": 3 * time.Hour, "lately": time.Minute} {
 		require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
-			Hash: sha256.Sum256([]byte(name)), Tenants: []string{name}, UsesLeft: 1, ExpiresAt: b.Start.Now.Add(-ago),
+			Hash:      sha256.Sum256([]byte(name)),
+			Tenants:   []string{name},
+			UsesLeft:  1,
+			ExpiresAt: b.Start.Now.Add(-ago),
 		}))
 	}
 	require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: 2 * time.Hour, Audit: 3 * time.Hour}, 100))
@@ -339,8 +352,11 @@ func testNodeHealthIsMerged(t *testing.T, b *Bench) {
 	visit("gamma")
 	at := b.Start.Now.UTC().Round(0)
 	first := nodehealth.Report{
-		Place: "eu-west-2c", Observed: time.Hour, Renewal: nodehealth.Renewal{Usual: time.Millisecond, Slowest: time.Second}, ClockAhead: new(-time.Minute),
-		Uncertain: []nodehealth.Past{{Ago: time.Minute, Lasted: 7 * time.Second, Cause: nodehealth.SlowDisk, Lost: true}},
+		Place:      "eu-west-2c",
+		Observed:   time.Hour,
+		Renewal:    nodehealth.Renewal{Usual: time.Millisecond, Slowest: time.Second},
+		ClockAhead: new(-time.Minute),
+		Uncertain:  []nodehealth.Past{{Ago: time.Minute, Lasted: 7 * time.Second, Cause: nodehealth.SlowDisk, Lost: true}},
 	}
 	restarted := nodehealth.Report{Place: "lab", Observed: time.Second}
 	require.NoError(t, b.Store.ReportHealth(t.Context(), []store.HealthReport{
@@ -367,7 +383,9 @@ func (b *Bench) seeMachine(t *testing.T, name string, life time.Duration) {
 	t.Helper()
 	end := b.Start.Now.Truncate(time.Second).Add(-time.Minute)
 	_, err := b.Store.SeeNode(t.Context(), store.Visit{
-		Node: name, Tenants: []string{"acme"}, Certificate: store.Certificate{Issuer: "ca", IssuedAt: end.Add(-life), ExpiresAt: end},
+		Node:        name,
+		Tenants:     []string{"acme"},
+		Certificate: store.Certificate{Issuer: "ca", IssuedAt: end.Add(-life), ExpiresAt: end},
 	})
 	require.NoError(t, err)
 }

@@ -119,8 +119,12 @@ func (b *Bench) completeStore(t *testing.T) fullstore.Store {
 // exclusivePolicy is that of every scope of the suite.
 func exclusivePolicy() lease.Policy {
 	return lease.Policy{
-		Requirement: lease.Exclusive, MinTTL: lease.TTLFloor, MaxTTL: MaxTTL, LockDelay: time.Second,
-		ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
+		Requirement:  lease.Exclusive,
+		MinTTL:       lease.TTLFloor,
+		MaxTTL:       MaxTTL,
+		LockDelay:    time.Second,
+		ClaimTimeout: 10 * time.Second,
+		OnUncleanEnd: lease.FreeAfter,
 	}
 }
 
@@ -149,8 +153,13 @@ func (b *Bench) openSession(t testing.TB, node string, ttl time.Duration) lease.
 	var s lease.Session
 	err := b.Store.Transact(t.Context(), store.Batch{Nodes: []string{node}}, func(l store.Loaded) (store.Changes, error) {
 		ch, a := lease.Register(leaseFacts(l), nil, lease.RegisterRequest{
-			Session: "S-" + node, Node: node, Tenants: []string{"acme"}, Nonce: "nonce-" + node, BootID: "boot",
-			LockFile: lease.LockFile{Device: 1, Inode: 1<<63 + 7}, TTL: ttl,
+			Session:  "S-" + node,
+			Node:     node,
+			Tenants:  []string{"acme"},
+			Nonce:    "nonce-" + node,
+			BootID:   "boot",
+			LockFile: lease.LockFile{Device: 1, Inode: 1<<63 + 7},
+			TTL:      ttl,
 		})
 		s = *a.Session
 		return store.Changes{Sessions: ch.Sessions}, nil
@@ -179,7 +188,11 @@ func (b *Bench) acquireLease(ctx context.Context, st store.Store, sc scope.Scope
 	err := st.Transact(ctx, store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
 		var ch lease.Change
 		ch, a = lease.Acquire(leaseFacts(l), exclusivePolicy(), leaseCaseOf(l, sc), lease.AcquireRequest{
-			Session: s.ID, Nonce: s.Nonce, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderRun, ID: s.Node}, Purpose: lease.Work,
+			Session: s.ID,
+			Nonce:   s.Nonce,
+			LeaseID: id,
+			Holder:  lease.Holder{Kind: lease.HolderRun, ID: s.Node},
+			Purpose: lease.Work,
 		})
 		return toStoreChanges(ch), nil
 	})

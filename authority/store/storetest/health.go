@@ -53,7 +53,9 @@ func testSurveyReadsLiveRecords(t *testing.T, b *Bench) {
 	idle.EndedAt = b.Start.Now
 	blocked := lease.Record{Scope: left.Scope, Epoch: left.Epoch, State: lease.Blocked, Reason: "expired"}
 	b.writeChanges(t, store.Batch{Scopes: []scope.Scope{left.Scope, over.Scope}, Sessions: []string{closed.ID, idle.ID}}, store.Changes{
-		Scopes: []lease.Record{blocked}, Leases: []lease.Lease{b.asExpired(left, true), b.asExpired(over, false)}, Sessions: []lease.Session{closed, idle},
+		Scopes:   []lease.Record{blocked},
+		Leases:   []lease.Lease{b.asExpired(left, true), b.asExpired(over, false)},
+		Sessions: []lease.Session{closed, idle},
 	})
 	for _, node := range []string{"n1", "n3"} {
 		_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: node, Tenants: []string{"acme"}})
@@ -87,7 +89,8 @@ func testEpochsArePaged(t *testing.T, b *Bench) {
 		l := b.acquireAndClaim(t, scopeNamed(t, fmt.Sprint("s", i)), s)
 		fallen := l.Epoch - epoch.Epoch(i)
 		b.writeChanges(t, store.Batch{Scopes: []scope.Scope{l.Scope}}, store.Changes{
-			Scopes: []lease.Record{{Scope: l.Scope, Epoch: fallen, State: lease.Open}}, Leases: []lease.Lease{b.asExpired(l, false)},
+			Scopes: []lease.Record{{Scope: l.Scope, Epoch: fallen, State: lease.Open}},
+			Leases: []lease.Lease{b.asExpired(l, false)},
 		})
 		want[l.Scope] = store.Epochs{Scope: l.Scope, Stored: fallen, Issued: l.Epoch}
 	}

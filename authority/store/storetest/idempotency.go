@@ -71,7 +71,9 @@ func beginRule(s lease.Session, n idempotency.Name, attempt string) keyRule {
 func completeRule(s lease.Session, n idempotency.Name, attempt string, state idempotency.State) keyRule {
 	return func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 		return idempotency.Complete(f, keyPolicy(), c, idempotency.CompleteRequest{
-			Caller: callerOf(s, n), Attempt: attempt, Outcome: idempotency.Outcome{State: state, Ref: "result of " + attempt},
+			Caller:  callerOf(s, n),
+			Attempt: attempt,
+			Outcome: idempotency.Outcome{State: state, Ref: "result of " + attempt},
 		})
 	}
 }
@@ -94,8 +96,17 @@ func testKeyRoundTrip(t *testing.T, b *Bench) {
 	at := b.Start.Now.Truncate(time.Microsecond)
 	n := keyNamed(`k "ö" \ 1`)
 	rec := idempotency.Record{
-		Name: n, Digest: idempotency.Request{Method: "PUT"}.Digest(), State: idempotency.FailedTerminal, Ref: "<r> & 1", ExitCode: 7,
-		Attempt: "A1", Session: "S", Node: "n", BegunAt: at, EndedAt: at.Add(time.Second), KeepUntil: at.Add(time.Hour),
+		Name:       n,
+		Digest:     idempotency.Request{Method: "PUT"}.Digest(),
+		State:      idempotency.FailedTerminal,
+		Ref:        "<r> & 1",
+		ExitCode:   7,
+		Attempt:    "A1",
+		Session:    "S",
+		Node:       "n",
+		BegunAt:    at,
+		EndedAt:    at.Add(time.Second),
+		KeepUntil:  at.Add(time.Hour),
 		Late:       &idempotency.Late{Outcome: idempotency.Outcome{State: idempotency.Succeeded, Ref: "r"}, At: at},
 		Resolution: &idempotency.Resolution{By: "person:ann", Seen: "x", At: at, Rerun: true},
 	}

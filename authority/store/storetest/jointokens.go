@@ -25,7 +25,10 @@ func tokenCases() []Case {
 func testJoinTokenUsesAreLimited(t *testing.T, b *Bench) {
 	hash := sha256.Sum256([]byte("secret"))
 	require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
-		Hash: hash, Tenants: []string{"acme", "beta"}, UsesLeft: 3, ExpiresAt: b.Start.Now.Add(time.Hour),
+		Hash:      hash,
+		Tenants:   []string{"acme", "beta"},
+		UsesLeft:  3,
+		ExpiresAt: b.Start.Now.Add(time.Hour),
 	}))
 	stores := []store.Store{b.Store, b.DB.Open(t)}
 	var spent, refused atomic.Int64
@@ -51,7 +54,10 @@ func testJoinTokenUsesAreLimited(t *testing.T, b *Bench) {
 func testBadJoinTokenIsRejected(t *testing.T, b *Bench) {
 	hash := sha256.Sum256([]byte("old"))
 	require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
-		Hash: hash, Tenants: []string{"acme"}, UsesLeft: 3, ExpiresAt: b.Start.Now.Add(-time.Second),
+		Hash:      hash,
+		Tenants:   []string{"acme"},
+		UsesLeft:  3,
+		ExpiresAt: b.Start.Now.Add(-time.Second),
 	}))
 	_, err := b.Store.SpendJoinToken(t.Context(), hash)
 	require.ErrorIs(t, err, store.ErrTokenRefused)
@@ -69,7 +75,10 @@ func testJoinTokenLimitOnlyLowersUses(t *testing.T, b *Bench) {
 	}
 	require.False(t, limit(0), "it has no row")
 	require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
-		Hash: hash, Tenants: []string{"acme"}, UsesLeft: 5, ExpiresAt: b.Start.Now.Add(time.Hour),
+		Hash:      hash,
+		Tenants:   []string{"acme"},
+		UsesLeft:  5,
+		ExpiresAt: b.Start.Now.Add(time.Hour),
 	}))
 	require.True(t, limit(2))
 	require.False(t, limit(2))

@@ -271,8 +271,9 @@ func testLeasePaging(t *testing.T, b *Bench) {
 				}
 				return b.setLeaseState(t, b.acquireAndClaim(t, f.Scope, s), lease.Ended)
 			},
-			end: func(l lease.Lease, _ time.Time) { b.setLeaseState(t, l, lease.Ended) },
-			id:  func(l lease.Lease) string { return l.ID }, cursor: f.Cursor,
+			end:    func(l lease.Lease, _ time.Time) { b.setLeaseState(t, l, lease.Ended) },
+			id:     func(l lease.Lease) string { return l.ID },
+			cursor: f.Cursor,
 			read: func(after *store.Cursor, limit int) ([]lease.Lease, error) {
 				f.After, f.Limit = after, limit
 				return b.Store.Leases(t.Context(), f)
@@ -293,8 +294,9 @@ func testWaiterPaging(t *testing.T, b *Bench) {
 				b.writeWaiters(t, w)
 				return w
 			},
-			end: func(w waitqueue.Waiter, at time.Time) { b.writeWaiters(t, w.Serve(at)) },
-			id:  func(w waitqueue.Waiter) string { return w.ID }, cursor: f.Cursor,
+			end:    func(w waitqueue.Waiter, at time.Time) { b.writeWaiters(t, w.Serve(at)) },
+			id:     func(w waitqueue.Waiter) string { return w.ID },
+			cursor: f.Cursor,
 			read: func(after *store.Cursor, limit int) ([]waitqueue.Waiter, error) {
 				f.After, f.Limit = after, limit
 				return b.Store.Waiters(t.Context(), f)
@@ -318,7 +320,8 @@ func testReservationPaging(t *testing.T, b *Bench) {
 				r.State, r.EndedAt = reservation.Released, at
 				put(sc, r)
 			},
-			id: func(r reservation.Reservation) string { return r.ID }, cursor: f.Cursor,
+			id:     func(r reservation.Reservation) string { return r.ID },
+			cursor: f.Cursor,
 			read: func(after *store.Cursor, limit int) ([]reservation.Reservation, error) {
 				f.After, f.Limit = after, limit
 				return b.Store.Promises(t.Context(), f)
@@ -343,7 +346,8 @@ func testKeyPaging(t *testing.T, b *Bench) {
 			r.State, r.EndedAt = idempotency.Succeeded, at
 			put(r)
 		},
-		id: func(r idempotency.Record) string { return r.Name.Key }, cursor: f.Cursor,
+		id:     func(r idempotency.Record) string { return r.Name.Key },
+		cursor: f.Cursor,
 		read: func(after *store.Cursor, limit int) ([]idempotency.Record, error) {
 			f.After, f.Limit = after, limit
 			return b.Store.Keys(t.Context(), f)

@@ -33,8 +33,13 @@ const aging = time.Minute
 // newWaiter returns a request that has arrived after all the others of this case.
 func (b *Bench) newWaiter(s lease.Session, priority int, scopes ...scope.Scope) waitqueue.Waiter {
 	w := waitqueue.Waiter{
-		ID: b.nextID("W"), Session: s.ID, Node: s.Node, Holder: lease.Holder{Kind: lease.HolderRun, ID: b.nextID("run-")},
-		Purpose: lease.Work, Mode: lease.ModeQueue, Priority: priority,
+		ID:       b.nextID("W"),
+		Session:  s.ID,
+		Node:     s.Node,
+		Holder:   lease.Holder{Kind: lease.HolderRun, ID: b.nextID("run-")},
+		Purpose:  lease.Work,
+		Mode:     lease.ModeQueue,
+		Priority: priority,
 	}
 	for _, sc := range scopes {
 		w.Asks = append(w.Asks, waitqueue.Ask{Scope: sc, Units: 1, Lease: b.nextID("L")})

@@ -238,7 +238,10 @@ func dataLossCases() []Case {
 func (b *Bench) declareDataLoss(t *testing.T, storedUntil time.Time) lease.DataLoss {
 	t.Helper()
 	st, err := b.Store.Enlist(t.Context(), store.Incarnation{
-		ID: "I1", Live: time.Minute, Recover: "a test", StoredUntil: storedUntil,
+		ID:          "I1",
+		Live:        time.Minute,
+		Recover:     "a test",
+		StoredUntil: storedUntil,
 		Forget: func(ld store.Loaded, why string) (store.Changes, error) {
 			return decide.Forget(leaseFacts(ld), ld, func(scope.Scope) lease.Policy { return reconcilePolicy() }, why)
 		},

@@ -31,11 +31,17 @@ func siteCases() []Case {
 func (b *Bench) newSiteChange(t *testing.T) store.SiteChange {
 	read, err := b.Store.ReadSites(t.Context())
 	require.NoError(t, err)
-	return store.SiteChange{Read: read.Standing, Version: b.nextID("V"), State: domain.State{
-		Site: "east", Serial: read.State.Serial + 1, CutAt: read.CutAt,
-		Peers: []domain.Peer{{Name: "west", Credentials: domain.Credentials{Keys: []string{"key"}}, Silence: time.Minute}},
-		Rows:  []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: 7, Last: domain.Move{Why: `"größer"`}}, Restored: "west"}},
-	}}
+	return store.SiteChange{
+		Read:    read.Standing,
+		Version: b.nextID("V"),
+		State: domain.State{
+			Site:   "east",
+			Serial: read.State.Serial + 1,
+			CutAt:  read.CutAt,
+			Peers:  []domain.Peer{{Name: "west", Credentials: domain.Credentials{Keys: []string{"key"}}, Silence: time.Minute}},
+			Rows:   []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: 7, Last: domain.Move{Why: `"größer"`}}, Restored: "west"}},
+		},
+	}
 }
 
 func testSitesRoundTrip(t *testing.T, b *Bench) {

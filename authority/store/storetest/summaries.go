@@ -138,7 +138,12 @@ func testEffectsUnderSettledLease(t *testing.T, b *Bench) {
 func testFreezeKeepsExceptions(t *testing.T, b *Bench) {
 	frozen, spared := scopeNamed(t, "us-1"), scopeNamed(t, "eu-1")
 	freeze := reservation.Reservation{
-		ID: b.nextID("R"), Kind: reservation.Freeze, On: "acme/*", Except: "acme/device:* acme/environment:eu-*", State: reservation.Active, StartsAt: b.Start.Now,
+		ID:       b.nextID("R"),
+		Kind:     reservation.Freeze,
+		On:       "acme/*",
+		Except:   "acme/device:* acme/environment:eu-*",
+		State:    reservation.Active,
+		StartsAt: b.Start.Now,
 	}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Promises: []reservation.Reservation{freeze}}, nil

@@ -430,7 +430,8 @@ func (b *Bench) releaseAndKeep(t *testing.T, held lease.Lease, s lease.Session, 
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{held.Scope}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
 		c := leaseCaseOf(l, held.Scope)
 		ch, a := lease.Release(leaseFacts(l), exclusivePolicy(), c, lease.ReleaseRequest{
-			Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: held.ID, Epoch: held.Epoch}, Why: lease.Released,
+			Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: held.ID, Epoch: held.Epoch},
+			Why: lease.Released,
 		})
 		ch, _ = lease.Keep(leaseFacts(l), exclusivePolicy(), c, ch, a, lease.KeepRequest{LeaseID: b.nextID("L"), For: d})
 		kept = c.Apply(ch).Leases[0]

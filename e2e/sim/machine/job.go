@@ -282,9 +282,16 @@ func (j *Job) buildRequest() node.Start {
 	}
 	scopeRequests[0].Units, scopeRequests[0].Reservation = plan.Units, j.host.Site.Person.Reservation(plan.Reservation)
 	r := node.Request{
-		Ask: scopeRequests[0], More: scopeRequests[1:], Holder: lease.Holder{Kind: lease.HolderRun, ID: plan.Job}, Purpose: j.purpose,
-		Wait: plan.Wait, Binding: j.binding(""), Claims: !plan.Bound, Job: j.id, Callers: j.listCallers(),
-		Manner: node.Manner{Patient: plan.Patient, Priority: plan.Priority, Lineage: j.lineage, Heir: plan.After != ""},
+		Ask:     scopeRequests[0],
+		More:    scopeRequests[1:],
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: plan.Job},
+		Purpose: j.purpose,
+		Wait:    plan.Wait,
+		Binding: j.binding(""),
+		Claims:  !plan.Bound,
+		Job:     j.id,
+		Callers: j.listCallers(),
+		Manner:  node.Manner{Patient: plan.Patient, Priority: plan.Priority, Lineage: j.lineage, Heir: plan.After != ""},
 	}
 	switch {
 	case plan.Supersede:

@@ -56,7 +56,13 @@ func New(as story.Node, at *site.Site, notes *agenda.Notes) *Machine {
 
 func newMachine(name string, as story.Node, at *site.Site, notes *agenda.Notes) *Machine {
 	m := &Machine{
-		Site: at, name: name, settings: as, agenda: notes.Agenda, notes: notes, judge: at.Judge, dice: agenda.NewDice(name, 0),
+		Site:     at,
+		name:     name,
+		settings: as,
+		agenda:   notes.Agenda,
+		notes:    notes,
+		judge:    at.Judge,
+		dice:     agenda.NewDice(name, 0),
 		lockFile: lease.LockFile{Device: 1, Inode: 1},
 	}
 	m.clocks.agenda, m.network.Machine = m.agenda, m

@@ -154,7 +154,9 @@ func (j *Job) lineageAtNode() string {
 func (m *Machine) GiveBack(v story.GiveBack) {
 	status, sentAt := m.process.node.Status(), m.agenda.Now()
 	command := node.Command{
-		ID: m.dice.ULID(m.clocks.Now()), Session: status.Session, Nonce: status.Nonce,
+		ID:       m.dice.ULID(m.clocks.Now()),
+		Session:  status.Session,
+		Nonce:    status.Nonce,
 		GiveBack: &node.GiveBackCommand{Scope: site.Scope(v.Scope), Lineage: v.Pipeline},
 	}
 	m.callAuthority(func(ctx context.Context, c *connection) func() {

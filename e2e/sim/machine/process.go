@@ -197,11 +197,15 @@ func (p *process) freeze(d time.Duration) {
 // armWatchdog lets the kernel kill the process if it is paused past the deadline of a hold (DESIGN 6.7).
 func (p *process) armWatchdog(key ownership.Key) {
 	since := p.last
-	timer := &alarm{clocks: &p.clocks, actor: p.kernel, onDue: func() {
-		if p.last == since {
-			p.exit(time.Second)
-		}
-	}}
+	timer := &alarm{
+		clocks: &p.clocks,
+		actor:  p.kernel,
+		onDue: func() {
+			if p.last == since {
+				p.exit(time.Second)
+			}
+		},
+	}
 	timer.set(p.gate.Term(key).Deadline.Add((p.budget.Margin + p.budget.LockDelay) / 2))
 }
 

@@ -296,9 +296,12 @@ func (c *connection) close() {
 // peer is the process as the replica sees it.
 func (c *connection) peer() nodetest.Peer {
 	peer := nodetest.Peer{
-		Node: c.settings.Name, Tenants: []string{site.Tenant}, Inspect: c.inspect, ResetHooks: c.listDeclaredHooks(),
-		Nudged:  func(v lease.SetVersion) { c.toProcess(func() { c.handleEvent(node.Nudged{Version: v}) }) },
-		Dropped: func() { c.toProcess(c.end) },
+		Node:       c.settings.Name,
+		Tenants:    []string{site.Tenant},
+		Inspect:    c.inspect,
+		ResetHooks: c.listDeclaredHooks(),
+		Nudged:     func(v lease.SetVersion) { c.toProcess(func() { c.handleEvent(node.Nudged{Version: v}) }) },
+		Dropped:    func() { c.toProcess(c.end) },
 	}
 	if !c.settings.Claims {
 		peer.News = func(news node.News) { c.toProcess(func() { c.handleEvent(news) }) }
@@ -316,7 +319,8 @@ func (c *connection) inspect(inmemory.Question) (inmemory.Report, error) {
 	}
 	uncovered := func(cover node.Cover) bool { return cover.Journal != c.disk.journal.id }
 	return inmemory.Report{
-		Node: c.settings.Name, Effects: c.journal.listEffects(func(e *entry) bool { return !e.isSettled() }),
+		Node:     c.settings.Name,
+		Effects:  c.journal.listEffects(func(e *entry) bool { return !e.isSettled() }),
 		Complete: c.node.Status().KnowsWhatIsLeft(c.clocks.Boot(), c.process.budget) && !slices.ContainsFunc(c.disk.cache.Covers, uncovered),
 	}, nil
 }

@@ -244,8 +244,11 @@ func (w *watch) trackContact(q *pendingMessage, r *node.Reply) {
 			g.NoteContact(w.contact.since)
 		}
 		w.noteSurvivorContact(w.contact.since)
-		w.contact = contact{since: q.firstSentAt, ended: slices.DeleteFunc(slices.Clone(w.succeeded), func(g *judge.Grant) bool {
-			return slices.ContainsFunc(w.disk.cache.Holds, func(h node.HoldRecord) bool { return h.Lease == g.LeaseID() })
-		})}
+		w.contact = contact{
+			since: q.firstSentAt,
+			ended: slices.DeleteFunc(slices.Clone(w.succeeded), func(g *judge.Grant) bool {
+				return slices.ContainsFunc(w.disk.cache.Holds, func(h node.HoldRecord) bool { return h.Lease == g.LeaseID() })
+			}),
+		}
 	}
 }

@@ -35,8 +35,13 @@ type Person struct {
 
 func newOperator(s *Site, as story.Authority) *Person {
 	p := &Person{
-		site: s, who: inmemory.Admin("op2"), every: cmp.Or(as.OnCall, 30*time.Second), hasty: as.Hasty,
-		revocations: map[string]*revocation{}, reservations: map[string]string{}, keepUntil: map[string]time.Duration{},
+		site:         s,
+		who:          inmemory.Admin("op2"),
+		every:        cmp.Or(as.OnCall, 30*time.Second),
+		hasty:        as.Hasty,
+		revocations:  map[string]*revocation{},
+		reservations: map[string]string{},
+		keepUntil:    map[string]time.Duration{},
 	}
 	s.agenda.After(p.every, p.doOnCallRound)
 	return p
@@ -123,7 +128,11 @@ func (p *Person) ForceRelease(v story.ForceRelease) {
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		a, _, _ := r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
-			CommandID: r.NewID(), Scope: l.Scope.String(), Epoch: l.Epoch, Reason: "stuck", AcceptUnreconciled: v.Accept,
+			CommandID:          r.NewID(),
+			Scope:              l.Scope.String(),
+			Epoch:              l.Epoch,
+			Reason:             "stuck",
+			AcceptUnreconciled: v.Accept,
 		})
 		if a.Code == lease.Done || a.Code == lease.IsDraining {
 			p.site.notes.Struck(v)
@@ -250,8 +259,12 @@ func (p *Person) Reserve(v story.Reserve) {
 	p.keepUntil[v.Name] = p.site.agenda.Now() + v.In + v.For
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		a, _, _ := r.People.CreateReservation(ctx, p.who, inmemory.Promise{
-			CommandID: r.NewID(), On: Scope(v.Scope).String(), Owner: "run:" + v.Job, Why: v.Name,
-			StartsAt: p.site.database.now().Add(v.In), For: v.For,
+			CommandID: r.NewID(),
+			On:        Scope(v.Scope).String(),
+			Owner:     "run:" + v.Job,
+			Why:       v.Name,
+			StartsAt:  p.site.database.now().Add(v.In),
+			For:       v.For,
 		})
 		if a.Code == lease.Done {
 			p.reservations[v.Name] = a.Reservation.ID
@@ -440,7 +453,11 @@ func (p *Person) waitsForSurvivors(ctx context.Context, r *Replica, s scope.Scop
 	case isReported && !p.site.Judge.HasSurvivors(s) && left.Holder == nil:
 		p.site.Judge.Checked(s, nil)
 		_, _, _ = r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
-			CommandID: r.NewID(), Scope: s.String(), Epoch: left.Record.Epoch, Reason: "its processes have ended", AcceptUnreconciled: true,
+			CommandID:          r.NewID(),
+			Scope:              s.String(),
+			Epoch:              left.Record.Epoch,
+			Reason:             "its processes have ended",
+			AcceptUnreconciled: true,
 		})
 	}
 	return isReported

@@ -170,7 +170,9 @@ func (w *world) startJob(ctx context.Context, g *freezer, n *node, scope string)
 	}
 	called := w.history.At(time.Now())
 	job, err := cluster.Start(cluster.Command{
-		Name: "job-" + n.name, Dir: w.dir, Path: "/bin/sh",
+		Name: "job-" + n.name,
+		Dir:  w.dir,
+		Path: "/bin/sh",
 		Args: []string{"-c", `echo $$ >"$0" && exec "$@"`, filepath.Join(g.dir, "cgroup.procs"), filepath.Join(w.opts.Bin, "forgeyard"), "run",
 			"--socket", n.Socket, "--scope", scope, "--wait", "1m", "--patient", "--priority", "9", "--", "sh", "-c", writes},
 		Prepare: func(c *exec.Cmd) { c.Stdout = in },

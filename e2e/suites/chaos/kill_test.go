@@ -90,7 +90,10 @@ func newKilling(t *testing.T, store string) *killRun {
 	session := cluster.Session{TTL: 2 * time.Second, Interval: 300 * time.Millisecond, UncertainAfter: 800 * time.Millisecond, KillGrace: 300 * time.Millisecond, Margin: 600 * time.Millisecond}
 	for _, node := range []string{"node-a", "node-b"} {
 		s := w.StartSidecar(cluster.SidecarConfig{
-			Node: node, Session: session, Settle: time.Second, Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
+			Node:      node,
+			Session:   session,
+			Settle:    time.Second,
+			Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
 		})
 		w.sidecars = append(w.sidecars, s)
 	}

@@ -127,7 +127,12 @@ func (w *world) acquireScope(ctx context.Context, local *cluster.Local, n *node,
 	hold, err := local.Acquire(ctx, &pb.HoldRequest{Scope: scope, Pid: int32(controller.Process.Pid), Wait: durationpb.New(wait)})
 	if err == nil {
 		w.history.Granted(history.Grant{
-			Scope: scope, Node: n.name, Lease: hold.GetLease(), Epoch: hold.GetEpoch(), Called: called, Returned: w.history.At(time.Now()),
+			Scope:      scope,
+			Node:       n.name,
+			Lease:      hold.GetLease(),
+			Epoch:      hold.GetEpoch(),
+			Called:     called,
+			Returned:   w.history.At(time.Now()),
 			Reconciles: strings.HasPrefix(scope, "acme/environment:rec-"),
 		})
 	}

@@ -52,10 +52,15 @@ func (w *world) newOperator() (*operator, error) {
 	}
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(pem)
-	return &operator{world: w, token: string(token), silent: map[string]time.Time{}, client: &http.Client{
-		Timeout:   3 * time.Second,
-		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 2},
-	}}, nil
+	return &operator{
+		world:  w,
+		token:  string(token),
+		silent: map[string]time.Time{},
+		client: &http.Client{
+			Timeout:   3 * time.Second,
+			Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 2},
+		},
+	}, nil
 }
 
 // reopenBlockedScopes settles what is blocked, again and again, until ctx is done.

@@ -115,8 +115,10 @@ func (w *world) addReplica(i int) {
 	db, err := relay.New(w.db.address())
 	require.NoError(t, err)
 	serving := cluster.Serving{
-		PostgresURL: fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", db.Addr, w.db.name), Policy: policyFile(), Replica: i,
-		Timing: map[string]any{"max_ttl": maxTTL.String(), "lock_delay": lockDelay.String(), "interval": "1s", "sweep": sweep.String(), "sweep_grace": ttl.String()},
+		PostgresURL: fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", db.Addr, w.db.name),
+		Policy:      policyFile(),
+		Replica:     i,
+		Timing:      map[string]any{"max_ttl": maxTTL.String(), "lock_delay": lockDelay.String(), "interval": "1s", "sweep": sweep.String(), "sweep_grace": ttl.String()},
 	}
 	if i > 0 {
 		serving.Of = w.replicas[0].Authority
@@ -141,10 +143,16 @@ func (w *world) addNode(name string) {
 		n.paths, addresses = append(n.paths, p), append(addresses, p.Addr)
 	}
 	n.Sidecar, err = cluster.StartSidecar(t.Context(), w.opts, w.replicas[0].Authority, cluster.SidecarConfig{
-		Node: name, Addresses: addresses, Settle: time.Second,
+		Node:      name,
+		Addresses: addresses,
+		Settle:    time.Second,
 		Providers: []cluster.Provider{{Name: "target", URL: w.upstream}},
 		Session: cluster.Session{
-			TTL: ttl, Interval: 300 * time.Millisecond, UncertainAfter: uncertain, KillGrace: 300 * time.Millisecond, Margin: margin,
+			TTL:            ttl,
+			Interval:       300 * time.Millisecond,
+			UncertainAfter: uncertain,
+			KillGrace:      300 * time.Millisecond,
+			Margin:         margin,
 		},
 	})
 	require.NoError(t, err)
@@ -179,7 +187,10 @@ func startPooler(dir string, server int) (*pooler, error) {
 	}
 	p.done = make(chan struct{})
 	return p, p.keepRunning(cluster.Command{
-		Name: "pgbouncer", Path: bin, Args: []string{p.ini}, Dir: dir,
+		Name:    "pgbouncer",
+		Path:    bin,
+		Args:    []string{p.ini},
+		Dir:     dir,
 		Prepare: func(c *exec.Cmd) { c.SysProcAttr.Credential = postgresUser() }, // it refuses root
 	})
 }

@@ -63,18 +63,25 @@ func newConfinedStack(t *testing.T) *confinedStack {
 	git, api := serve("GIT", startGitBackend(s), false), serve("CLUSTER", startAPIServer(s), true)
 
 	public := t.TempDir()
-	stack.StartAuthority(cluster.Serving{Policy: map[string]any{
-		"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "no way around the sidecar", "confine": "required"}},
-	}, Timing: map[string]any{"lock_delay": "3s"}})
-	ca, socket := filepath.Join(public, "ca.pem"), filepath.Join(public, "s")
-	stack.StartSidecar(cluster.SidecarConfig{Node: "runner-1", Session: patient, More: map[string]any{
-		"local": map[string]any{"socket": socket}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca},
-		"providers": []any{
-			map[string]any{"name": "plans", "url": plans.url},
-			map[string]any{"name": "git", "url": git.url, "profile": "git"},
-			map[string]any{"name": "cluster", "url": api.url, "profile": "kubernetes", "ca_file": api.caFile, "intercept": true},
+	stack.StartAuthority(cluster.Serving{
+		Policy: map[string]any{
+			"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "no way around the sidecar", "confine": "required"}},
 		},
-	}})
+		Timing: map[string]any{"lock_delay": "3s"},
+	})
+	ca, socket := filepath.Join(public, "ca.pem"), filepath.Join(public, "s")
+	stack.StartSidecar(cluster.SidecarConfig{
+		Node:    "runner-1",
+		Session: patient,
+		More: map[string]any{
+			"local": map[string]any{"socket": socket}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca},
+			"providers": []any{
+				map[string]any{"name": "plans", "url": plans.url},
+				map[string]any{"name": "git", "url": git.url, "profile": "git"},
+				map[string]any{"name": "cluster", "url": api.url, "profile": "kubernetes", "ca_file": api.caFile, "intercept": true},
+			},
+		},
+	})
 	exectest.Open(t, public, 0o755)
 	require.NoError(t, os.Chmod(socket, 0o666))
 	kubectl, err := exec.LookPath("kubectl")

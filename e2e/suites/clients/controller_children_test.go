@@ -73,7 +73,10 @@ func (g *gitOps) startReplica(name string, isFenced bool) *cluster.Process {
 func (k *controlPlane) startLibraryController(call, name string, env ...string) *cluster.Process {
 	s := k.site
 	p, err := cluster.Start(cluster.Command{
-		Name: "controller-" + name, Path: "libraries", Args: []string{"controller", call}, Dir: s.dir,
+		Name:    "controller-" + name,
+		Path:    "libraries",
+		Args:    []string{"controller", call},
+		Dir:     s.dir,
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = s.work, slices.Concat(s.env, env, []string{"NAME=" + name}) },
 	})
 	require.NoError(s.t, err)

@@ -246,7 +246,10 @@ func controllerFlags() []string {
 func (k *controlPlane) startController(name, kubeconfig string, flags ...string) *cluster.Process {
 	s := k.site
 	p, err := cluster.Start(cluster.Command{
-		Name: name, Path: "kube-controller-manager", Args: slices.Concat(controllerFlags(), flags, []string{"--kubeconfig", kubeconfig}), Dir: s.dir,
+		Name:    name,
+		Path:    "kube-controller-manager",
+		Args:    slices.Concat(controllerFlags(), flags, []string{"--kubeconfig", kubeconfig}),
+		Dir:     s.dir,
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = s.dir, s.env },
 	})
 	require.NoError(s.t, err)

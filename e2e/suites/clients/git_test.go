@@ -39,7 +39,9 @@ func gitClients() []client {
 func startGitBackend(s *site) http.Handler {
 	s.runShell("git init -q --bare -b main ../shop.git")
 	return &cgi.Handler{
-		Path: filepath.Join(strings.TrimSpace(s.runShell("git --exec-path")), "git-http-backend"), Root: "/", Dir: s.dir,
-		Env: []string{"GIT_PROJECT_ROOT=" + s.dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=ci"},
+		Path: filepath.Join(strings.TrimSpace(s.runShell("git --exec-path")), "git-http-backend"),
+		Root: "/",
+		Dir:  s.dir,
+		Env:  []string{"GIT_PROJECT_ROOT=" + s.dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=ci"},
 	}
 }

@@ -36,13 +36,17 @@ func newStack(s *site, provider map[string]any) *stack {
 	t := s.t
 	t.Helper()
 	base := fixture.NewIn(t, s.dir)
-	base.StartAuthority(cluster.Serving{Policy: map[string]any{
-		"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "clients", "on_unclean_end": "reconcile"}},
-	}, Timing: map[string]any{"lock_delay": "3s"}})
+	base.StartAuthority(cluster.Serving{
+		Policy: map[string]any{
+			"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "clients", "on_unclean_end": "reconcile"}},
+		},
+		Timing: map[string]any{"lock_delay": "3s"},
+	})
 	ca := filepath.Join(s.dir, "sidecar-ca.pem")
 	sidecar := base.StartSidecar(cluster.SidecarConfig{
-		Node: "runner-1", Session: patient,
-		More: map[string]any{"providers": []any{provider}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}},
+		Node:    "runner-1",
+		Session: patient,
+		More:    map[string]any{"providers": []any{provider}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}},
 	})
 	s.setenv("SIDECAR_CA=" + ca)
 	return &stack{Stack: base, site: s, sidecar: sidecar}
@@ -76,7 +80,9 @@ func (s *stack) startJob(t *testing.T, script string) *job {
 	require.NoError(t, out.SetReadDeadline(time.Now().Add(waitTimeout)))
 	logs := t.TempDir()
 	run, err := cluster.Start(cluster.Command{
-		Name: "run", Path: s.Forgeyard(), Dir: logs,
+		Name: "run",
+		Path: s.Forgeyard(),
+		Dir:  logs,
 		Args: []string{"run", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", waitTimeout.String(), "--", "sh", "-c", twoPauses, "sh", script},
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir = s.site.work

@@ -34,7 +34,8 @@ func TestClientsOfKubernetesWorkAndAreFenced(t *testing.T) { tryAll(t, kubernete
 func kubernetesClients() []client {
 	apiserver := server{
 		program: program{"kube-apiserver", []string{"kube-apiserver", "etcd"}, "kube-apiserver --version"},
-		profile: "kubernetes", start: startAPIServer,
+		profile: "kubernetes",
+		start:   startAPIServer,
 	}
 	return []client{{
 		program: program{"kubectl", []string{"kubectl"}, "kubectl version --client"},

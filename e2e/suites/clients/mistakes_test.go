@@ -107,30 +107,35 @@ func kubernetesMistakes() mistakeGroup {
 	const webhookDown = "failed calling webhook"
 	kubectl := kubernetesClients()[0]
 	kubectl.needs = []string{"kubectl", "helm"}
-	return mistakeGroup{client: kubectl, define: kubernetesFunctions, setUp: kubernetesSetUp, mistakes: []mistake{
-		{name: "a misspelt field in a chart", script: "install_chart typo 'imag: web'", prints: "field not declared in schema"},
-		{name: "a wrong unit in a chart", script: "install_chart unit 'resources: {limits: {memory: 1GB}}'", prints: "quantities must match"},
-		{name: "a number for a string", script: "deployment 'env: [{name: A, value: 1}]' | kubectl apply -f -", prints: "The request is invalid"},
-		{
-			name:   "a secret that is not base64",
-			script: `printf 'apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {a: plain text}' | kubectl apply --server-side -f -`,
-			prints: "illegal base64 data",
+	return mistakeGroup{
+		client: kubectl,
+		define: kubernetesFunctions,
+		setUp:  kubernetesSetUp,
+		mistakes: []mistake{
+			{name: "a misspelt field in a chart", script: "install_chart typo 'imag: web'", prints: "field not declared in schema"},
+			{name: "a wrong unit in a chart", script: "install_chart unit 'resources: {limits: {memory: 1GB}}'", prints: "quantities must match"},
+			{name: "a number for a string", script: "deployment 'env: [{name: A, value: 1}]' | kubectl apply -f -", prints: "The request is invalid"},
+			{
+				name:   "a secret that is not base64",
+				script: `printf 'apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {a: plain text}' | kubectl apply --server-side -f -`,
+				prints: "illegal base64 data",
+			},
+			{name: "an immutable field", script: "app=other deployment | kubectl apply -f -", prints: "field is immutable"},
+			{name: "a missing namespace", script: "kubectl create -n nowhere configmap plan", prints: "not found"},
+			{name: "a name that is taken", script: "deployment | kubectl create -f -", prints: "already exists"},
+			{name: "a patch without the merge key", script: `patch_containers '[{"image": "web:2"}]'`, prints: "declared merge key"},
+			{name: "a patch with a string for an object", script: `patch_containers '["web"]'`, prints: "types are not identical"},
+			{name: "a patch with a wrong directive", script: `patch_containers '[{"name": "web", "$patch": "remove"}]'`, prints: "unknown patch type"},
+			{name: "an object that etcd rejects", script: "large 1700000 | kubectl apply --server-side -f -", prints: "request is too large"},
+			{name: "an object that cannot be sent to etcd", script: "large 2500000 | kubectl create -f -", prints: "larger than max"},
+			// This command uses protobuf, and so does the response.
+			{name: "a create while a webhook is down", script: "kubectl create -n checked configmap other", prints: webhookDown},
+			{name: "a patch while a webhook is down", script: "kubectl label -n checked configmap plan tier=web", prints: webhookDown},
+			{name: "an update while a webhook is down", script: "kubectl get -n checked configmap plan -o json | kubectl replace -f -", prints: webhookDown},
+			{name: "a forbidden delete", script: "kubectl delete namespace default", prints: "Forbidden"},
+			{name: "a wrong token", script: "kubectl --token wrong create configmap plan", prints: "Unauthorized"},
 		},
-		{name: "an immutable field", script: "app=other deployment | kubectl apply -f -", prints: "field is immutable"},
-		{name: "a missing namespace", script: "kubectl create -n nowhere configmap plan", prints: "not found"},
-		{name: "a name that is taken", script: "deployment | kubectl create -f -", prints: "already exists"},
-		{name: "a patch without the merge key", script: `patch_containers '[{"image": "web:2"}]'`, prints: "declared merge key"},
-		{name: "a patch with a string for an object", script: `patch_containers '["web"]'`, prints: "types are not identical"},
-		{name: "a patch with a wrong directive", script: `patch_containers '[{"name": "web", "$patch": "remove"}]'`, prints: "unknown patch type"},
-		{name: "an object that etcd rejects", script: "large 1700000 | kubectl apply --server-side -f -", prints: "request is too large"},
-		{name: "an object that cannot be sent to etcd", script: "large 2500000 | kubectl create -f -", prints: "larger than max"},
-		// This command uses protobuf, and so does the response.
-		{name: "a create while a webhook is down", script: "kubectl create -n checked configmap other", prints: webhookDown},
-		{name: "a patch while a webhook is down", script: "kubectl label -n checked configmap plan tier=web", prints: webhookDown},
-		{name: "an update while a webhook is down", script: "kubectl get -n checked configmap plan -o json | kubectl replace -f -", prints: webhookDown},
-		{name: "a forbidden delete", script: "kubectl delete namespace default", prints: "Forbidden"},
-		{name: "a wrong token", script: "kubectl --token wrong create configmap plan", prints: "Unauthorized"},
-	}}
+	}
 }
 
 func registryMistakes() mistakeGroup {
@@ -167,21 +172,26 @@ rclone() {
 func s3Mistakes() mistakeGroup {
 	both := s3Clients()[0]
 	both.needs = append(both.needs, "rclone")
-	return mistakeGroup{client: both, define: s3Functions, setUp: "aws s3 mb s3://plans", mistakes: []mistake{
-		{name: "a missing bucket", script: "aws s3 cp large s3://nothing/large", prints: "NoSuchBucket"},
-		{name: "a wrong key", script: "AWS_SECRET_ACCESS_KEY=wrong aws s3api delete-object $key", prints: "SignatureDoesNotMatch"},
-		{name: "a wrong checksum", script: "aws s3api put-object $key --body site/index.html --checksum-crc32 AAAAAA==", prints: "ChecksumMismatch"},
-		{
-			name: "the end of an aborted upload", prints: "NoSuchUpload",
-			script: joinLines(
-				"id=$(aws s3api create-multipart-upload $key --query UploadId --output text)",
-				`aws s3api abort-multipart-upload $key --upload-id="$id"`,
-				`aws s3api complete-multipart-upload $key --upload-id="$id" --multipart-upload 'Parts=[{ETag=a,PartNumber=1}]'`,
-			),
+	return mistakeGroup{
+		client: both,
+		define: s3Functions,
+		setUp:  "aws s3 mb s3://plans",
+		mistakes: []mistake{
+			{name: "a missing bucket", script: "aws s3 cp large s3://nothing/large", prints: "NoSuchBucket"},
+			{name: "a wrong key", script: "AWS_SECRET_ACCESS_KEY=wrong aws s3api delete-object $key", prints: "SignatureDoesNotMatch"},
+			{name: "a wrong checksum", script: "aws s3api put-object $key --body site/index.html --checksum-crc32 AAAAAA==", prints: "ChecksumMismatch"},
+			{
+				name: "the end of an aborted upload", prints: "NoSuchUpload",
+				script: joinLines(
+					"id=$(aws s3api create-multipart-upload $key --query UploadId --output text)",
+					`aws s3api abort-multipart-upload $key --upload-id="$id"`,
+					`aws s3api complete-multipart-upload $key --upload-id="$id" --multipart-upload 'Parts=[{ETag=a,PartNumber=1}]'`,
+				),
+			},
+			{name: "a bad name of a bucket", script: "rclone mkdir :s3:Bad_Name", prints: "InvalidBucketName"},
+			{name: "a bucket that is not empty", script: "rclone copy site :s3:plans; rclone rmdir :s3:plans", prints: "BucketNotEmpty"},
 		},
-		{name: "a bad name of a bucket", script: "rclone mkdir :s3:Bad_Name", prints: "InvalidBucketName"},
-		{name: "a bucket that is not empty", script: "rclone copy site :s3:plans; rclone rmdir :s3:plans", prints: "BucketNotEmpty"},
-	}}
+	}
 }
 
 func gitMistakes() mistakeGroup {
@@ -207,12 +217,16 @@ func gitMistakes() mistakeGroup {
 }
 
 func npmMistakes() mistakeGroup {
-	return mistakeGroup{client: npmClients()[0], setUp: "cd shop; npm publish", mistakes: []mistake{
-		// Without --force, newer versions of npm notice this themselves and send nothing.
-		{name: "a version that exists", script: "cd shop; npm publish --force", prints: "E409"},
-		{name: "a tag for a missing version", script: "npm dist-tag add @acme/shop@9.0.0 stable", prints: "E404"},
-		{name: "no login", script: `cd shop; sed -i /_authToken/d "$HOME/.npmrc"; npm publish`, prints: "ENEEDAUTH"},
-	}}
+	return mistakeGroup{
+		client: npmClients()[0],
+		setUp:  "cd shop; npm publish",
+		mistakes: []mistake{
+			// Without --force, newer versions of npm notice this themselves and send nothing.
+			{name: "a version that exists", script: "cd shop; npm publish --force", prints: "E409"},
+			{name: "a tag for a missing version", script: "npm dist-tag add @acme/shop@9.0.0 stable", prints: "E404"},
+			{name: "no login", script: `cd shop; sed -i /_authToken/d "$HOME/.npmrc"; npm publish`, prints: "ENEEDAUTH"},
+		},
+	}
 }
 
 func terraformMistakes() mistakeGroup {

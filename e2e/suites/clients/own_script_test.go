@@ -35,7 +35,10 @@ func (p *project) startScript(runner int, line string, variables ...string) *scr
 	s := &script{project: p, runner: p.runners[runner], in: in}
 	env := slices.Concat(p.env, variables, []string{"FORGEYARD_SOCKET=" + s.runner.Socket, "SIDECAR_CA=" + p.sidecarCA(s.runner.Node), "TMPDIR=" + p.dir})
 	s.Process, err = cluster.Start(cluster.Command{
-		Name: "script", Path: "sh", Args: []string{"-c", `exec "$0"/` + line, p.jobs}, Dir: p.t.TempDir(),
+		Name: "script",
+		Path: "sh",
+		Args: []string{"-c", `exec "$0"/` + line, p.jobs},
+		Dir:  p.t.TempDir(),
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir = p.work
 			cmd.Env = env

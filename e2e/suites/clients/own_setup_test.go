@@ -45,7 +45,10 @@ func (p *project) startStack() {
 	p.setenv("FORGEYARD_CONFIG=" + stack.Authority.OperatorConfig)
 	for i, name := range []string{"runner-1", "runner-2"} {
 		p.runners[i] = stack.StartSidecar(cluster.SidecarConfig{
-			Node: name, Tenants: []string{"forgeyard"}, Session: patient, More: p.sidecarConfig(name),
+			Node:    name,
+			Tenants: []string{"forgeyard"},
+			Session: patient,
+			More:    p.sidecarConfig(name),
 		})
 	}
 }

@@ -42,10 +42,13 @@ func (s *site) recordOn(host net.IP, server http.Handler, secure bool) *recorder
 	rec := &recorder{}
 	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: host})
 	require.NoError(s.t, err)
-	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rec.recordRequest(r)
-		server.ServeHTTP(w, r)
-	})}}
+	srv := &httptest.Server{
+		Listener: ln,
+		Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			rec.recordRequest(r)
+			server.ServeHTTP(w, r)
+		})},
+	}
 	if secure {
 		ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)
 		require.NoError(s.t, err)
@@ -84,7 +87,9 @@ func (rec *recorder) takeArrivals() []arrival {
 // signatures cover them.
 func passTo(scheme, address string) http.Handler {
 	return &httputil.ReverseProxy{
-		Transport: newDirectTransport(), FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
+		Transport:     newDirectTransport(),
+		FlushInterval: -1,
+		ErrorLog:      log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: scheme, Host: address})
 			r.Out.Host, r.Out.URL.RawQuery = r.In.Host, r.In.URL.RawQuery

@@ -22,12 +22,14 @@ func TestClientsOfRegistriesWorkAndAreFenced(t *testing.T) { tryAll(t, registryC
 
 func registryClients() []client {
 	inMemory := server{
-		program: program{name: "go-containerregistry"}, profile: "oci",
-		start: withImage(func(*site) http.Handler { return registry.New(registry.Logger(log.New(io.Discard, "", 0))) }),
+		program: program{name: "go-containerregistry"},
+		profile: "oci",
+		start:   withImage(func(*site) http.Handler { return registry.New(registry.Logger(log.New(io.Discard, "", 0))) }),
 	}
 	distribution := server{
 		program: program{"Distribution", []string{"docker-registry"}, "docker-registry --version"},
-		profile: "oci", start: withImage(startDistribution),
+		profile: "oci",
+		start:   withImage(startDistribution),
 	}
 	zot := server{program: program{name: "zot", needs: []string{"zot"}}, profile: "oci", start: withImage(startZot)}
 	atNight := craneClient(zot)
@@ -37,7 +39,9 @@ func registryClients() []client {
 
 func craneClient(registry server) client {
 	return client{
-		program: program{"crane", []string{"crane"}, "crane version"}, server: registry, way: ownAddress,
+		program: program{"crane", []string{"crane"}, "crane version"},
+		server:  registry,
+		way:     ownAddress,
 		connect: `repo="$FORGEYARD_ADDR_SERVICE/acme/shop"; crane() { command crane --insecure "$@"; }`,
 		commands: []command{
 			{kind: fenced, name: "push", script: `crane push image "$repo:1"`, prints: "acme/shop@sha256:"},
@@ -54,7 +58,9 @@ func craneClient(registry server) client {
 
 func skopeoClient(registry server) client {
 	return client{
-		program: program{"skopeo", []string{"skopeo"}, "skopeo --version"}, server: registry, way: ownAddress,
+		program: program{"skopeo", []string{"skopeo"}, "skopeo --version"},
+		server:  registry,
+		way:     ownAddress,
 		connect: `repo="docker://$FORGEYARD_ADDR_SERVICE/acme/shop"
 			copy() { skopeo --insecure-policy copy --src-tls-verify=false --dest-tls-verify=false "$@"; }`,
 		commands: []command{

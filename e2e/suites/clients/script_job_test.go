@@ -41,7 +41,9 @@ func (m *machine) startJob(scope, command string, flags ...string) *scriptJob {
 	id := strconv.Itoa(int(m.uid))
 	args := append([]string{"--reuid", id, "--regid", id, "--clear-groups", "forgeyard", "run", "--scope", scope, "--wait", waitTimeout.String()}, flags...)
 	run, err := cluster.Start(cluster.Command{
-		Name: "run", Path: "setpriv", Dir: dir,
+		Name:    "run",
+		Path:    "setpriv",
+		Dir:     dir,
 		Args:    append(args, "--", "sh", "-c", `echo $$ >"$JOB/pid"; `+command),
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = m.work, append([]string{"JOB=" + dir}, m.env...) },
 	})

@@ -39,7 +39,10 @@ func (f *fleet) startNode(m *machine, name string, session cluster.Session) *clu
 	ca := filepath.Join(m.dir, name+"-ca.pem")
 	keys["proxy"] = map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}
 	sidecar := f.Clone(m.t).StartSidecar(cluster.SidecarConfig{
-		Node: name, Session: session, Settle: time.Minute, More: keys,
+		Node:    name,
+		Session: session,
+		Settle:  time.Minute,
+		More:    keys,
 	})
 	m.openSocket(sidecar.Socket)
 	m.runShell("cat " + ca + " >>.kube/ca.pem")

@@ -133,7 +133,10 @@ func (s *site) readVersion(script string) string {
 func (s *site) startServer(program string, args ...string) *cluster.Process {
 	s.t.Helper()
 	p, err := cluster.Start(cluster.Command{
-		Name: program, Path: program, Args: args, Dir: s.dir,
+		Name:    program,
+		Path:    program,
+		Args:    args,
+		Dir:     s.dir,
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = s.dir, s.env },
 	})
 	require.NoError(s.t, err)

@@ -9,11 +9,13 @@ func TestClientsOfStripeWorkAndAreFenced(t *testing.T) { tryAll(t, stripeClients
 
 func stripeClients() []client {
 	return []client{{
-		program: libraryProgram("stripe-go", "github.com/stripe/stripe-go/v85"), nightly: true,
-		way: ownAddress, // the library refuses an address with a path
+		program: libraryProgram("stripe-go", "github.com/stripe/stripe-go/v85"),
+		nightly: true,
+		way:     ownAddress, // the library refuses an address with a path
 		server: server{
 			program: program{"stripe-mock", []string{"stripe-mock"}, `go version -m "$(command -v stripe-mock)" | grep -w mod`},
-			profile: "stripe", start: startStripeMock,
+			profile: "stripe",
+			start:   startStripeMock,
 		},
 		commands: []command{
 			{kind: fenced, name: "Customers.Create", script: "libraries stripe create", prints: "cus_"},

@@ -30,7 +30,8 @@ func terraformClients() []client {
 	return []client{{
 		program: program{"OpenTofu", []string{"tofu"}, "tofu version"},
 		server:  server{program: program{name: "the state guard"}, profile: "terraform", start: startStateGuard},
-		prepare: mainTF, refusal: "412",
+		prepare: mainTF,
+		refusal: "412",
 		connect: `export TF_IN_AUTOMATION=1 TF_INPUT=0 TF_CLI_ARGS=-no-color TF_HTTP_ADDRESS="$FORGEYARD_URL_SERVICE/$FORGEYARD_SCOPE"
 			export TF_HTTP_LOCK_ADDRESS="$TF_HTTP_ADDRESS" TF_HTTP_UNLOCK_ADDRESS="$TF_HTTP_ADDRESS"`,
 		commands: []command{

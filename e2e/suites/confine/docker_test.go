@@ -48,9 +48,14 @@ func (m *machine) startDocker() *engine {
 		})
 	})
 	m.run("sh", "-ec", prepareEngine)
-	e := &engine{m, m.start(cluster.Command{Name: "dockerd", Path: "dockerd", Contained: true, Args: []string{
-		"--host", dockerHost, "--data-root", "/run/engine-data", "--exec-root", "/run/engine", "--pidfile", "/run/engine.pid", "--cgroup-parent", "/" + cgroup,
-	}})}
+	e := &engine{m, m.start(cluster.Command{
+		Name:      "dockerd",
+		Path:      "dockerd",
+		Contained: true,
+		Args: []string{
+			"--host", dockerHost, "--data-root", "/run/engine-data", "--exec-root", "/run/engine", "--pidfile", "/run/engine.pid", "--cgroup-parent", "/" + cgroup,
+		},
+	})}
 	m.awaitLog(e.process, "API listen on")
 	m.run("sh", "-ec", importImage)
 	return e

@@ -15,10 +15,14 @@ func TestIdentity(t *testing.T) {
 	m.run("usermod", "--append", "--groups", "web", "ci")
 	m.run("install", "-d", "-o", "ci", "/run/podman-of-ci")
 	// podman keeps a process for its namespace, which `system migrate` ends.
-	podman := row{name: "rootless podman", want: `^\s*0 .*\n\s*1 +\d+ +65536\n$`, script: `
+	podman := row{
+		name: "rootless podman",
+		want: `^\s*0 .*\n\s*1 +\d+ +65536\n$`,
+		script: `
 		export XDG_RUNTIME_DIR=/run/podman-of-ci STORAGE_DRIVER=vfs
 		podman unshare cat /proc/self/uid_map 2>/dev/null
-		podman system migrate 2>/dev/null`}
+		podman system migrate 2>/dev/null`,
+	}
 
 	recipe := withRecipe(t, asUser())
 	recipe.wrapper = recipe.groups

@@ -22,8 +22,11 @@ func TestRows_OnATunedMachine(t *testing.T) {
 
 	m.run("sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6")
 	for _, in := range []setting{asRoot(), asUser()} {
-		m.compare(in, []row{{name: "IPv6 is disabled", script: `python3 -c 'import socket; socket.socket(socket.AF_INET6).bind(("::1", 0))' 2>&1 | tail -n 1; curl -sS dual`,
-			want: "(?s)Cannot assign.*192.0.2.10:80"}})
+		m.compare(in, []row{{
+			name:   "IPv6 is disabled",
+			script: `python3 -c 'import socket; socket.socket(socket.AF_INET6).bind(("::1", 0))' 2>&1 | tail -n 1; curl -sS dual`,
+			want:   "(?s)Cannot assign.*192.0.2.10:80",
+		}})
 	}
 }
 

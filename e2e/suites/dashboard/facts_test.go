@@ -77,9 +77,13 @@ func TestBlocked_NamesAnUnknownWriteOnlyWhereThereIsOne(t *testing.T) {
 func TestFailedReset_IsNamedAsTheCause(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
-	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: steadySession(), Cleaning: []cluster.Cleaning{
-		{Match: broken, Command: []string{"false"}, Timeout: time.Hour},
-	}})
+	node := s.startSidecar(cluster.SidecarConfig{
+		Node:    "node-a",
+		Session: steadySession(),
+		Cleaning: []cluster.Cleaning{
+			{Match: broken, Command: []string{"false"}, Timeout: time.Hour},
+		},
+	})
 	_ = s.runScript(node, "run:tests", broken, "true") // the state of the scope says it
 	v := s.signInAs("oncall-1")
 	v.waitForText("/blocked", "1 scope: a reset failed.")

@@ -183,7 +183,9 @@ func TestABlockedScopeShowsItsPendingProbe(t *testing.T) {
 	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	t.Cleanup(plans.Close)
 	node := s.StartSidecar(cluster.SidecarConfig{
-		Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL, Profile: "http"}},
+		Node:      "node-a",
+		Session:   cluster.LongSession(),
+		Providers: []cluster.Provider{{Name: "plans", URL: plans.URL, Profile: "http"}},
 	})
 	out, err := s.JobCommand(node, "run", "--scope", prod, "--", "sh", "-c", `curl -sS -X PUT -d v2 "$FORGEYARD_URL_PLANS/plans/prod"`).CombinedOutput()
 	require.Contains(t, string(out), "a probe for its outcome is due at", "%v", err)

@@ -73,8 +73,12 @@ func (s *stack) startNginx(program string) string {
 	config := filepath.Join(s.Dir, "nginx.conf")
 	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, s.readNginxBlock(l.Addr().String())), 0o600))
 	p, err := cluster.Start(cluster.Command{
-		Name: "nginx", Path: program, Args: []string{"-p", s.Dir, "-c", config}, Dir: s.Dir,
-		Env: []string{"NGINX=3;"}, Prepare: func(cmd *exec.Cmd) {
+		Name: "nginx",
+		Path: program,
+		Args: []string{"-p", s.Dir, "-c", config},
+		Dir:  s.Dir,
+		Env:  []string{"NGINX=3;"},
+		Prepare: func(cmd *exec.Cmd) {
 			cmd.ExtraFiles = []*os.File{socket}
 			cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM // so that it ends its worker
 		},

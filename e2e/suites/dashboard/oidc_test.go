@@ -47,7 +47,8 @@ func startIdentityProvider(t testing.TB, callback string) *identityProvider {
 	p := &identityProvider{key: key, callback: callback}
 	p.user.Store(map[string]any{"sub": "3", "email": email, "email_verified": true})
 	discovery := &oidctest.Server{
-		PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.ES256}}, Algorithms: []string{oidc.ES256},
+		PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.ES256}},
+		Algorithms: []string{oidc.ES256},
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", discovery)

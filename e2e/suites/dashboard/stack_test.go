@@ -173,10 +173,13 @@ func (s *stack) jobOf(command []string, on *cluster.Sidecar, holder, scope strin
 	var log strings.Builder
 	cmd.Stderr = &log
 	require.NoError(s.t, cmd.Start())
-	j := job{stop: func() { input.Close() }, wait: sync.OnceValues(func() (int, string) {
-		_ = cmd.Wait() // the code says it
-		return cmd.ProcessState.ExitCode(), log.String()
-	})}
+	j := job{
+		stop: func() { input.Close() },
+		wait: sync.OnceValues(func() (int, string) {
+			_ = cmd.Wait() // the code says it
+			return cmd.ProcessState.ExitCode(), log.String()
+		}),
+	}
 	s.t.Cleanup(func() { j.stop(); j.wait() })
 	s.waitForOutput(holder, "explain", scope)
 	return j

@@ -52,9 +52,13 @@ func inEveryState(t *testing.T) *stack {
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
 	s := startStack(t, cluster.Serving{PostgresURL: db.URL("postgres"), Policy: policyOf(poolRule(), map[string]any{"match": sideways, "requirement": "none"})})
-	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: steadySession(), Cleaning: []cluster.Cleaning{
-		{Match: broken, Command: []string{"false"}, Timeout: time.Hour},
-	}})
+	node := s.startSidecar(cluster.SidecarConfig{
+		Node:    "node-a",
+		Session: steadySession(),
+		Cleaning: []cluster.Cleaning{
+			{Match: broken, Command: []string{"false"}, Timeout: time.Hour},
+		},
+	})
 	for _, scope := range []string{billing, claimed, broken, unwashed} {
 		s.killJobDuringWrite(node, "deployment:dead", scope)
 	}

@@ -38,8 +38,9 @@ func startStack(t *testing.T, postgresURL string, providers ...cluster.Provider)
 	s := &stack{Stack: fixture.New(t)}
 	s.Env = []string{"HOME=" + s.Dir}
 	s.StartAuthority(cluster.Serving{
-		PostgresURL: postgresURL, Timing: map[string]any{"lock_delay": "3s"},
-		Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": delegatedPrefix + "*", "on_unclean_end": "free", "delegate": "1m"}}},
+		PostgresURL: postgresURL,
+		Timing:      map[string]any{"lock_delay": "3s"},
+		Policy:      map[string]any{"version": 1, "rules": []any{map[string]any{"match": delegatedPrefix + "*", "on_unclean_end": "free", "delegate": "1m"}}},
 	})
 	for name, n := range map[string]*node{"a": &s.a, "b": &s.b} {
 		n.Sidecar = s.StartSidecar(cluster.SidecarConfig{Node: name, Session: cluster.LongSession(), Providers: providers})

@@ -188,7 +188,8 @@ func (l *lab) startGuideNode(bin string) *cluster.Sidecar {
 	host := l.Clone(l.t)
 	host.Bin = bin
 	return host.StartSidecar(cluster.SidecarConfig{
-		Node: "lab-1", Session: cluster.LongSession(),
+		Node:      "lab-1",
+		Session:   cluster.LongSession(),
 		Providers: []cluster.Provider{{Name: "adb", URL: "tcp://{labels.host}:5555", Scopes: []string{"acme/device:*"}}},
 		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{"/bin/sh", "-c", hook, l.Dir}}},
 	})

@@ -17,9 +17,13 @@ func (l *lab) startHealingNode(name string) *cluster.Sidecar {
 	l.t.Helper()
 	const script = `cd "$0"; if test -e unplugged; then echo failed >>resets; exit 1; fi; rm -f dirty; echo "$FORGEYARD_LABEL_SERIAL" >>resets`
 	return l.StartSidecar(cluster.SidecarConfig{
-		Node: name, Session: cluster.LongSession(),
+		Node:    name,
+		Session: cluster.LongSession(),
 		Cleaning: []cluster.Cleaning{{
-			Match: "acme/device:*", Command: []string{"/bin/sh", "-c", script, l.Dir}, Timeout: waitTimeout, Every: 10 * time.Second,
+			Match:   "acme/device:*",
+			Command: []string{"/bin/sh", "-c", script, l.Dir},
+			Timeout: waitTimeout,
+			Every:   10 * time.Second,
 		}},
 	})
 }

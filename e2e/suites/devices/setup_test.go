@@ -48,9 +48,13 @@ func phoneEntry(n int, more ...any) map[string]any {
 func (l *lab) startNode(c cluster.SidecarConfig) *cluster.Sidecar {
 	l.t.Helper()
 	c.Session = cluster.LongSession()
-	c.Cleaning = []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{
-		"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_LABEL_SERIAL" >>resets && ! test -e "broken-$FORGEYARD_LABEL_SERIAL"`, l.Dir,
-	}}}
+	c.Cleaning = []cluster.Cleaning{{
+		Match:   "acme/device:*",
+		Timeout: waitTimeout,
+		Command: []string{
+			"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_LABEL_SERIAL" >>resets && ! test -e "broken-$FORGEYARD_LABEL_SERIAL"`, l.Dir,
+		},
+	}}
 	return l.StartSidecar(c)
 }
 

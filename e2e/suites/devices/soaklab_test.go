@@ -59,7 +59,9 @@ func startSoakLab(t *testing.T) *soakLab {
 	s.saveGuideScript("ui-tests.sh")
 	s.saveGuideScript("reset-device.sh")
 	hook := cluster.Cleaning{
-		Match: "acme/device:*", Timeout: 2 * time.Minute, Every: 10 * time.Second,
+		Match:   "acme/device:*",
+		Timeout: 2 * time.Minute,
+		Every:   10 * time.Second,
 		Command: []string{"/usr/bin/env", "HOME=" + s.Dir, "TMPDIR=" + s.Dir, "/bin/sh", filepath.Join(s.Dir, "reset-device.sh")},
 	}
 	s.hosts = []*cluster.Sidecar{s.startHost("lab-1", hook), s.startHost("lab-2", hook), s.startHost("no-hook")}
@@ -85,7 +87,9 @@ func (s *soakLab) addWebhook() {
 // startHost starts a sidecar with the session of an installed one.
 func (s *soakLab) startHost(name string, hooks ...cluster.Cleaning) *cluster.Sidecar {
 	return s.StartSidecar(cluster.SidecarConfig{
-		Node: name, Cleaning: hooks, More: map[string]any{"session": map[string]any{"grace": "2m"}},
+		Node:      name,
+		Cleaning:  hooks,
+		More:      map[string]any{"session": map[string]any{"grace": "2m"}},
 		Providers: []cluster.Provider{{Name: "adb", URL: "tcp://{labels.host}:5555", Scopes: []string{"acme/device:*"}}},
 	})
 }

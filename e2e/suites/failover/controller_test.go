@@ -41,7 +41,8 @@ func (f *fleet) startController() *controller {
 	c := &controller{t: f.t, dir: shortdir.NewForLogs(f.t), pods: 1}
 	c.startAPIServer()
 	c.sidecar = f.StartSidecar(cluster.SidecarConfig{
-		Node: "controller", Addresses: []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes},
+		Node:      "controller",
+		Addresses: []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes},
 		More: map[string]any{"session": sessionSettings(), "providers": []any{map[string]any{
 			"name": "cluster", "url": c.server, "ca_file": c.caFile(), "profile": "kubernetes",
 			"leader": map[string]any{
@@ -50,10 +51,15 @@ func (f *fleet) startController() *controller {
 			},
 		}}},
 	})
-	c.process = startProcess(f.t, cluster.Command{Name: "controller", Path: findProgram(f.t, "kube-controller-manager"), Dir: c.dir, Args: []string{
-		"--secure-port", "0", "--controllers", "replicaset-controller", "--leader-elect-resource-name", "shop",
-		"--kubeconfig", filepath.Join(c.dir, "files", "kubeconfig"),
-	}})
+	c.process = startProcess(f.t, cluster.Command{
+		Name: "controller",
+		Path: findProgram(f.t, "kube-controller-manager"),
+		Dir:  c.dir,
+		Args: []string{
+			"--secure-port", "0", "--controllers", "replicaset-controller", "--leader-elect-resource-name", "shop",
+			"--kubeconfig", filepath.Join(c.dir, "files", "kubeconfig"),
+		},
+	})
 	c.mustKubectl("create", "-f", c.writeFile("replicaset.yaml", replicaSet))
 	c.awaitPods()
 	return c
@@ -68,13 +74,18 @@ func (c *controller) startAPIServer() {
 	port := reservePort(c.t)
 	c.server = "https://" + loopbackAddress(port)
 	etcd, _ := startEtcd(c.t, c.dir)
-	startProcess(c.t, cluster.Command{Name: "apiserver", Path: findProgram(c.t, "kube-apiserver"), Dir: c.dir, Args: []string{
-		"--etcd-servers", "http://" + etcd, "--cert-dir", c.dir,
-		"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", fmt.Sprint(port),
-		"--service-account-issuer", c.server, "--service-account-key-file", keyFile, "--service-account-signing-key-file", keyFile,
-		"--token-auth-file", c.writeFile("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
-		"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none",
-	}})
+	startProcess(c.t, cluster.Command{
+		Name: "apiserver",
+		Path: findProgram(c.t, "kube-apiserver"),
+		Dir:  c.dir,
+		Args: []string{
+			"--etcd-servers", "http://" + etcd, "--cert-dir", c.dir,
+			"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", fmt.Sprint(port),
+			"--service-account-issuer", c.server, "--service-account-key-file", keyFile, "--service-account-signing-key-file", keyFile,
+			"--token-auth-file", c.writeFile("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
+			"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none",
+		},
+	})
 	waitUntil(c.t, "the API server serves", func() bool {
 		_, err := c.kubectl("get", "--raw", "/api/v1/namespaces/default")
 		return err == nil

@@ -121,11 +121,14 @@ func (f *fleet) startReplica(number int, failover string) {
 	}
 	key := func(name string) string { return filepath.Join(f.Dir, "authority", name) }
 	tls := map[string]any{"certificate": key("server.pem"), "key": key("server-key.pem"), "ca": key("ca.pem"), "node_ca_key": key("ca-key.pem")}
-	serving := cluster.Serving{More: map[string]any{"store": store, "tls": tls}, Policy: map[string]any{"version": 1, "rules": []any{
-		map[string]any{"match": "acme/environment:*", "why": "deployments", "on_unclean_end": "reconcile"},
-		map[string]any{"match": "acme/workflow-group:*", "why": "builds", "on_unclean_end": "free"},
-		map[string]any{"match": "acme/device:*", "why": "boards", "on_unclean_end": "clean"},
-	}}}
+	serving := cluster.Serving{
+		More: map[string]any{"store": store, "tls": tls},
+		Policy: map[string]any{"version": 1, "rules": []any{
+			map[string]any{"match": "acme/environment:*", "why": "deployments", "on_unclean_end": "reconcile"},
+			map[string]any{"match": "acme/workflow-group:*", "why": "builds", "on_unclean_end": "free"},
+			map[string]any{"match": "acme/device:*", "why": "boards", "on_unclean_end": "clean"},
+		}},
+	}
 	f.StartAuthority(serving)
 }
 
@@ -193,7 +196,9 @@ func (f *fleet) startJobs() {
 
 func (f *fleet) startJob(on *cluster.Sidecar, kind, name string) {
 	f.jobs = append(f.jobs, startProcess(f.t, cluster.Command{
-		Name: name, Path: f.Forgeyard(), Dir: f.Dir,
+		Name: name,
+		Path: f.Forgeyard(),
+		Dir:  f.Dir,
 		Args: runArgs(on, kind+name, repeatStep(writeOnce), name, f.stopFile()),
 	}))
 }

@@ -62,7 +62,10 @@ func (f *fleet) jobEnv(socket string) []string {
 
 func (f *fleet) acquireCommand(on *cluster.Sidecar, name, stopFile string) cluster.Command {
 	return cluster.Command{
-		Name: name, Path: "sh", Dir: f.Dir, Env: f.jobEnv(on.Socket),
+		Name: name,
+		Path: "sh",
+		Dir:  f.Dir,
+		Env:  f.jobEnv(on.Socket),
 		Args: []string{"-ec", acquireScript, name, stopFile, writeOnce},
 	}
 }
@@ -71,7 +74,10 @@ func (f *fleet) pythonCommand(on *cluster.Sidecar, name, stopFile string, grace 
 	module, err := filepath.Abs("../../../sidecar/client/python")
 	require.NoError(f.t, err)
 	return cluster.Command{
-		Name: name, Path: findProgram(f.t, "python3"), Dir: f.Dir, Env: append(f.jobEnv(on.Socket), "PYTHONPATH="+module),
+		Name: name,
+		Path: findProgram(f.t, "python3"),
+		Dir:  f.Dir,
+		Env:  append(f.jobEnv(on.Socket), "PYTHONPATH="+module),
 		Args: []string{"-B", "-c", pythonScript, name, stopFile, fmt.Sprint(grace)},
 	}
 }
@@ -162,11 +168,18 @@ func (f *fleet) startPod(name, joinToken string) *pod {
 	require.NoError(f.t, os.WriteFile(file(".yaml"), config, 0o600))
 	p := &pod{name: name, endFile: file(".end")}
 	p.job = startProcess(f.t, cluster.Command{
-		Name: name, Path: "sh", Dir: f.Dir, Env: f.jobEnv(file(".sock")), Args: []string{"-ec", podScript, name, p.endFile, writeOnce},
+		Name: name,
+		Path: "sh",
+		Dir:  f.Dir,
+		Env:  f.jobEnv(file(".sock")),
+		Args: []string{"-ec", podScript, name, p.endFile, writeOnce},
 	})
 	require.NoError(f.t, os.WriteFile(file(".pid"), fmt.Appendln(nil, p.job.PID()), 0o600))
 	p.sidecar = startProcess(f.t, cluster.Command{
-		Name: name + "-sidecar", Path: filepath.Join(f.Bin, "forgeyard-sidecar"), Dir: f.Dir, Args: []string{"run", "--config", file(".yaml")},
+		Name: name + "-sidecar",
+		Path: filepath.Join(f.Bin, "forgeyard-sidecar"),
+		Dir:  f.Dir,
+		Args: []string{"run", "--config", file(".yaml")},
 	})
 	return p
 }

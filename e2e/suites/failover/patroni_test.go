@@ -122,7 +122,11 @@ func (d *database) stopPostgresAtExit(m *member) {
 
 func (d *database) startMember(m *member) {
 	m.patroni = startProcess(d.t, cluster.Command{
-		Name: m.name, Path: findProgram(d.t, "patroni"), Args: []string{"patroni.yaml"}, Dir: d.dir, Env: []string{"HOME=" + m.dir},
+		Name:    m.name,
+		Path:    findProgram(d.t, "patroni"),
+		Args:    []string{"patroni.yaml"},
+		Dir:     d.dir,
+		Env:     []string{"HOME=" + m.dir},
 		Prepare: func(c *exec.Cmd) { c.Dir, c.SysProcAttr.Credential = m.dir, postgresCredential(d.t) },
 	})
 }

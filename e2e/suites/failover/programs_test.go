@@ -116,10 +116,15 @@ func readDeployFile(t *testing.T, name string) []byte {
 // startEtcd returns the address for its clients.
 func startEtcd(t *testing.T, dir string) (string, *cluster.Process) {
 	clients, peers := loopbackAddress(reservePort(t)), "http://"+loopbackAddress(reservePort(t))
-	p := startProcess(t, cluster.Command{Name: "etcd", Path: findProgram(t, "etcd"), Dir: dir, Args: []string{
-		"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
-	}})
+	p := startProcess(t, cluster.Command{
+		Name: "etcd",
+		Path: findProgram(t, "etcd"),
+		Dir:  dir,
+		Args: []string{
+			"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
+			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
+		},
+	})
 	waitUntil(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
 	return clients, p
 }

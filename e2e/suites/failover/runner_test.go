@@ -82,9 +82,10 @@ func startRunner(t *testing.T) *runner {
 	startIdleProcesses(t, r.Dir, idleProcesses)
 	demo := filepath.Join(r.Bin, "demo")
 	r.sidecar = r.startSidecarWith(cluster.SidecarConfig{
-		Node: "installed", Providers: r.targets.listProviders(),
-		Cleaning: []cluster.Cleaning{{Match: "acme/device:*", Timeout: time.Minute, Command: []string{demo, "-board", r.targets.board, "device", "reset:"}}},
-		More:     map[string]any{"session": installedSession(), "proxy": map[string]any{"listen": loopbackAddress(reservePort(t))}},
+		Node:      "installed",
+		Providers: r.targets.listProviders(),
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Timeout: time.Minute, Command: []string{demo, "-board", r.targets.board, "device", "reset:"}}},
+		More:      map[string]any{"session": installedSession(), "proxy": map[string]any{"listen": loopbackAddress(reservePort(t))}},
 	})
 	r.startCountingJobs()
 	require.Empty(t, r.awaitProgress(r.listJobs()...))
@@ -119,7 +120,9 @@ func (r *runner) startCountingJobs() {
 
 func (r *runner) scriptCommand(name, scope, script string) cluster.Command {
 	return cluster.Command{
-		Name: name, Path: r.Forgeyard(), Dir: r.Dir,
+		Name: name,
+		Path: r.Forgeyard(),
+		Dir:  r.Dir,
 		Args: runArgs(r.sidecar, scope, script, name, r.stopFileOf(name)),
 		Env:  append(r.jobEnv(r.sidecar.Socket), r.targets.jobEnv()...),
 	}

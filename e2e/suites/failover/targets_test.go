@@ -60,8 +60,11 @@ func startTargets(t *testing.T) *targets {
 func (s *targets) startSSH() {
 	asUser := func(c *exec.Cmd) { c.Dir, c.SysProcAttr.Credential = s.records, postgresCredential(s.t) }
 	sshd := startProcess(s.t, cluster.Command{
-		Name: "sshd", Path: "sh", Dir: s.records, Prepare: asUser,
-		Args: []string{"-ec", serveSSH, fmt.Sprint(reservePort(s.t)), findProgram(s.t, "sshd")},
+		Name:    "sshd",
+		Path:    "sh",
+		Dir:     s.records,
+		Prepare: asUser,
+		Args:    []string{"-ec", serveSSH, fmt.Sprint(reservePort(s.t)), findProgram(s.t, "sshd")},
 	})
 	waitUntil(s.t, "sshd listens", func() bool {
 		require.False(s.t, hasEnded(sshd), sshd.Tail())

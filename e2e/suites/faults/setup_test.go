@@ -61,8 +61,11 @@ func (b *bench) startSidecar(node string, callLimit time.Duration, cells ...*cel
 		providers = append(providers, cluster.Provider{Name: c.id(), URL: c.form.scheme + "://" + c.provider.address, Scopes: []string{scopeOf(c.id())}, Routes: c.form.routes})
 	}
 	s := b.StartSidecar(cluster.SidecarConfig{
-		Node: node, Providers: providers, CallLimit: callLimit, Settle: time.Second,
-		Session: cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second},
+		Node:      node,
+		Providers: providers,
+		CallLimit: callLimit,
+		Settle:    time.Second,
+		Session:   cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second},
 	})
 	for _, c := range cells {
 		c.sidecar, c.forgeyard = s, b.Forgeyard()

@@ -92,7 +92,10 @@ func startWebServer(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 
 	sshd, err := cluster.Start(cluster.Command{
-		Name: "sshd", Path: "/usr/sbin/sshd", Args: []string{"-D", "-e", "-f", filepath.Join(dir, "sshd_config")}, Dir: dir,
+		Name: "sshd",
+		Path: "/usr/sbin/sshd",
+		Args: []string{"-D", "-e", "-f", filepath.Join(dir, "sshd_config")},
+		Dir:  dir,
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = sshd.Stop() }) // it ends by the signal

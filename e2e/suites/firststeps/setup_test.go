@@ -41,10 +41,16 @@ func newNewcomer(t *testing.T) *newcomer {
 	bin := fixture.Programs(t)
 	home := shortdir.New(t)
 	runtime := t.TempDir()
-	return &newcomer{t: t, dir: t.TempDir(), home: home, bin: bin, environ: []string{
-		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, "XDG_RUNTIME_DIR=" + runtime, "XDG_STATE_HOME=",
-		places.SocketVariable + "=", places.ConfigVariable + "=", "http_proxy=", "HTTP_PROXY=",
-	}}
+	return &newcomer{
+		t:    t,
+		dir:  t.TempDir(),
+		home: home,
+		bin:  bin,
+		environ: []string{
+			"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, "XDG_RUNTIME_DIR=" + runtime, "XDG_STATE_HOME=",
+			places.SocketVariable + "=", places.ConfigVariable + "=", "http_proxy=", "HTTP_PROXY=",
+		},
+	}
 }
 
 func (n *newcomer) setWorkDir(cmd *exec.Cmd) { cmd.Dir = n.dir }
@@ -68,7 +74,12 @@ func (n *newcomer) startInTerminal(command string) terminal {
 	log, err := os.MkdirTemp(n.t.TempDir(), "terminal")
 	require.NoError(n.t, err)
 	p, err := cluster.Start(cluster.Command{
-		Name: "screen", Path: "sh", Args: []string{"-c", "exec " + command}, Env: n.environ, Dir: log, Prepare: n.setWorkDir,
+		Name:    "screen",
+		Path:    "sh",
+		Args:    []string{"-c", "exec " + command},
+		Env:     n.environ,
+		Dir:     log,
+		Prepare: n.setWorkDir,
 	})
 	require.NoError(n.t, err)
 	n.t.Cleanup(func() { _ = p.Stop() }) // it may have ended

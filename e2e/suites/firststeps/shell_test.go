@@ -53,7 +53,10 @@ func (n *newcomer) openShell() *shell {
 	defer input.Close()
 	s.keyboard = keyboard
 	s.process, err = cluster.Start(cluster.Command{
-		Name: "screen", Path: "script", Args: []string{"--quiet", "--echo=never", "--command", interactiveBash, "/dev/null"}, Dir: t.TempDir(),
+		Name:    "screen",
+		Path:    "script",
+		Args:    []string{"--quiet", "--echo=never", "--command", interactiveBash, "/dev/null"},
+		Dir:     t.TempDir(),
 		Env:     append([]string{"MAKEFILE=" + makefile, "MAKEFLAGS=", "SHELL=/bin/sh", "TMPDIR=" + shortdir.New(t)}, n.environ...),
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Stdin = s.checkout, input },
 	})

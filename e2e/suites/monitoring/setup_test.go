@@ -33,9 +33,17 @@ func (s *stack) startReplica(c cluster.Serving) *cluster.Authority {
 }
 
 func (s *stack) startSidecar(node string, hooks ...cluster.Cleaning) *cluster.Sidecar {
-	return s.StartSidecar(cluster.SidecarConfig{Node: node, Cleaning: hooks, Session: cluster.Session{
-		TTL: 15 * time.Second, Interval: 500 * time.Millisecond, UncertainAfter: 9 * time.Second, KillGrace: time.Second, Margin: time.Second,
-	}})
+	return s.StartSidecar(cluster.SidecarConfig{
+		Node:     node,
+		Cleaning: hooks,
+		Session: cluster.Session{
+			TTL:            15 * time.Second,
+			Interval:       500 * time.Millisecond,
+			UncertainAfter: 9 * time.Second,
+			KillGrace:      time.Second,
+			Margin:         time.Second,
+		},
+	})
 }
 
 // getFromOps asks an ops port.

@@ -113,16 +113,19 @@ func (k kubernetes) startProvider() pausingProvider {
 	p := pausingProvider{tokens: make(chan string, 10), resume: make(chan struct{})}
 	listener, err := net.Listen("tcp", nodeAddress+":0")
 	require.NoError(k, err)
-	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
-			p.tokens <- r.Header.Get(guard.HeaderToken)
-			return
-		}
-		select {
-		case <-p.resume:
-		case <-k.Context().Done():
-		}
-	})}}
+	server := &httptest.Server{
+		Listener: listener,
+		Config: &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodGet {
+				p.tokens <- r.Header.Get(guard.HeaderToken)
+				return
+			}
+			select {
+			case <-p.resume:
+			case <-k.Context().Done():
+			}
+		})},
+	}
 	server.Start()
 	k.Cleanup(server.Close)
 	p.url = server.URL

@@ -65,10 +65,16 @@ func (s site) runProgram(as account, args ...string) string {
 // startDaemon starts a program that ends with the test.
 func (s site) startDaemon(as account, args ...string) *cluster.Process {
 	s.Helper()
-	p, err := cluster.Start(cluster.Command{Name: filepath.Base(args[0]), Path: args[0], Args: args[1:], Dir: s.TempDir(), Prepare: func(cmd *exec.Cmd) {
-		cmd.Dir, cmd.SysProcAttr = "/", as.chrootAttributes(s.root)
-		cmd.SysProcAttr.Setpgid = true
-	}})
+	p, err := cluster.Start(cluster.Command{
+		Name: filepath.Base(args[0]),
+		Path: args[0],
+		Args: args[1:],
+		Dir:  s.TempDir(),
+		Prepare: func(cmd *exec.Cmd) {
+			cmd.Dir, cmd.SysProcAttr = "/", as.chrootAttributes(s.root)
+			cmd.SysProcAttr.Setpgid = true
+		},
+	})
 	require.NoError(s, err)
 	s.Cleanup(func() { require.NoError(s, p.Stop()) })
 	return p

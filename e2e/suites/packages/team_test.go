@@ -43,9 +43,12 @@ func TestTeamPage_WorksAsPrinted(t *testing.T) {
 	n.bootMachine("web1").startSSHServer()
 	first.writeScript("deploy.sh", deployScript)
 	second.writeScript("deploy.sh", deployScript)
-	team := &team{T: t, places: map[string][]container{
-		"the authority's machine": {authority}, "each runner": {first, second}, "a runner": {first}, "the laptop": {laptop},
-	}}
+	team := &team{
+		T: t,
+		places: map[string][]container{
+			"the authority's machine": {authority}, "each runner": {first, second}, "a runner": {first}, "the laptop": {laptop},
+		},
+	}
 
 	team.runSection("2. Start the authority")
 	require.Contains(t, team.runSection("3. Join the runners"), "Node runner-1 has joined. Its sidecar runs, and starts with the machine.\n")

@@ -105,8 +105,9 @@ func startStackWithRule(t *testing.T, rule map[string]any, phones ...string) *st
 		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]any{"model": "pixel8", "serial": name}})
 	}
 	s.StartAuthority(cluster.Serving{
-		Policy: map[string]any{"version": 1, "rules": []any{rule}}, Timing: map[string]any{"lock_delay": "3s"},
-		More: map[string]any{"devices": devices},
+		Policy: map[string]any{"version": 1, "rules": []any{rule}},
+		Timing: map[string]any{"lock_delay": "3s"},
+		More:   map[string]any{"devices": devices},
 	})
 	return s
 }
@@ -163,7 +164,10 @@ func (s *stack) startProgram(socket, path string, args ...string) *program {
 	p := &program{t: s.t, read: map[string]int{}}
 	var inputErr, err error
 	p.Process, err = cluster.Start(cluster.Command{
-		Name: fmt.Sprint(filepath.Base(path), "-", s.started), Path: path, Args: args, Dir: s.Dir,
+		Name: fmt.Sprint(filepath.Base(path), "-", s.started),
+		Path: path,
+		Args: args,
+		Dir:  s.Dir,
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir, cmd.Env = s.Dir, []string{"FORGEYARD_SOCKET=" + socket, "PATH=" + s.Bin, "COLUMNS=200"}
 			p.input, inputErr = cmd.StdinPipe()

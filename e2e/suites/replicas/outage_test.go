@@ -88,7 +88,9 @@ func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 func (s *site) startHolderProcess(node string, session sidecar.SessionConfig) (*cluster.Sidecar, scope.Scope) {
 	s.t.Helper()
 	other := s.StartSidecar(cluster.SidecarConfig{
-		Node: node, Session: cluster.Session(session), Addresses: s.addresses(),
+		Node:      node,
+		Session:   cluster.Session(session),
+		Addresses: s.addresses(),
 	})
 	held := environmentScope(s.t, node)
 	got, err := other.Local().Acquire(s.t.Context(), &pb.HoldRequest{Scope: held.String(), Pid: int32(os.Getpid()), Wait: durationpb.New(time.Minute)})

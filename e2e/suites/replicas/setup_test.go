@@ -19,7 +19,11 @@ import (
 // shortSession is a session that a test can outwait.
 func shortSession() sidecar.SessionConfig {
 	return sidecar.SessionConfig{
-		TTL: 6 * time.Second, Interval: time.Second, UncertainAfter: 3 * time.Second, KillGrace: 500 * time.Millisecond, Margin: time.Second,
+		TTL:            6 * time.Second,
+		Interval:       time.Second,
+		UncertainAfter: 3 * time.Second,
+		KillGrace:      500 * time.Millisecond,
+		Margin:         time.Second,
 	}
 }
 
@@ -27,7 +31,11 @@ func shortSession() sidecar.SessionConfig {
 // authorities: ten seconds is what such a machine can starve nobody for.
 func steadySession() sidecar.SessionConfig {
 	return sidecar.SessionConfig{
-		TTL: 10 * time.Second, Interval: 2 * time.Second, UncertainAfter: 6 * time.Second, KillGrace: time.Second, Margin: time.Second,
+		TTL:            10 * time.Second,
+		Interval:       2 * time.Second,
+		UncertainAfter: 6 * time.Second,
+		KillGrace:      time.Second,
+		Margin:         time.Second,
 	}
 }
 

@@ -16,7 +16,9 @@ func TestViews_ShowANodeOfAnotherReplica(t *testing.T) {
 	plans := httptest.NewServer(provider.New())
 	t.Cleanup(plans.Close)
 	far := s.StartSidecar(cluster.SidecarConfig{
-		Node: "far", Session: cluster.Session(longSession()), Addresses: []string{s.Replicas[1].Nodes},
+		Node:      "far",
+		Session:   cluster.Session(longSession()),
+		Addresses: []string{s.Replicas[1].Nodes},
 		Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}},
 	})
 	s.MustRun("--socket", far.Socket, "run", "--scope", prod, "--wait", "1m", "--",

@@ -141,9 +141,17 @@ type node struct {
 
 func (s *stack) startNode(name string, tenants ...string) node {
 	s.t.Helper()
-	sidecar := s.StartSidecar(cluster.SidecarConfig{Node: name, Tenants: tenants, Session: cluster.Session{
-		TTL: 30 * time.Second, Interval: time.Second, UncertainAfter: 20 * time.Second, KillGrace: 2 * time.Second, Margin: 5 * time.Second,
-	}})
+	sidecar := s.StartSidecar(cluster.SidecarConfig{
+		Node:    name,
+		Tenants: tenants,
+		Session: cluster.Session{
+			TTL:            30 * time.Second,
+			Interval:       time.Second,
+			UncertainAfter: 20 * time.Second,
+			KillGrace:      2 * time.Second,
+			Margin:         5 * time.Second,
+		},
+	})
 	cc, err := grpc.NewClient("unix://"+sidecar.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { cc.Close() })
@@ -153,7 +161,10 @@ func (s *stack) startNode(name string, tenants ...string) node {
 // awaitGrant blocks until the scope is granted or refused, or the test has ended.
 func (n node) awaitGrant(scope, holder string) (*pb.HoldEvent, error) {
 	return n.Acquire(n.t.Context(), &pb.HoldRequest{
-		Scope: scope, Holder: &pb.Holder{Kind: "run", Id: holder}, Wait: durationpb.New(10 * time.Minute), Pid: int32(os.Getpid()),
+		Scope:  scope,
+		Holder: &pb.Holder{Kind: "run", Id: holder},
+		Wait:   durationpb.New(10 * time.Minute),
+		Pid:    int32(os.Getpid()),
 	})
 }
 

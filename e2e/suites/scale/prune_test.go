@@ -88,9 +88,10 @@ func startPruningLoad(b *testing.B, bin, postgresURL string) *pruningLoad {
 	stack := fixture.NewIn(b, b.TempDir())
 	stack.Bin = bin
 	a := stack.StartAuthority(cluster.Serving{
-		PostgresURL: postgresURL, Policy: map[string]any{"version": 1},
-		Timing: map[string]any{"max_ttl": ttl.String()}, // nothing is deleted during the expiry pause after the start
-		More:   map[string]any{"retention": map[string]any{"commands": keep, "ended": keep, "audit": keep}},
+		PostgresURL: postgresURL,
+		Policy:      map[string]any{"version": 1},
+		Timing:      map[string]any{"max_ttl": ttl.String()}, // nothing is deleted during the expiry pause after the start
+		More:        map[string]any{"retention": map[string]any{"commands": keep, "ended": keep, "audit": keep}},
 	})
 	driver, source := "pgx", postgresURL
 	if postgresURL == "" {

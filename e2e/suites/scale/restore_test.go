@@ -151,7 +151,9 @@ func (r *restorable) grantFirstLease(name string) {
 	}
 	waitForStatus(func(s *pb.GetStatusResponse) bool { return !s.GetTimePause() })
 	ended, err := pb.NewBlockedServiceClient(conn).ReopenScopes(ctx, &pb.ReopenScopesRequest{
-		CommandId: ulid.Make().String(), Seen: "benchmark", EndRecovery: true,
+		CommandId:   ulid.Make().String(),
+		Seen:        "benchmark",
+		EndRecovery: true,
 	})
 	require.NoError(b, err)
 	require.True(b, ended.GetRecoveryEnd().GetWasNeeded(), "the authority has noticed the restore")

@@ -82,8 +82,9 @@ func startWorld(b *testing.B) *world {
 	}))
 	b.Cleanup(srv.Close)
 	w.sidecar = stack.StartSidecar(cluster.SidecarConfig{
-		Node: "node", Providers: []cluster.Provider{{Name: "slow", URL: srv.URL}},
-		Session: defaultSession(),
+		Node:      "node",
+		Providers: []cluster.Provider{{Name: "slow", URL: srv.URL}},
+		Session:   defaultSession(),
 	})
 	return w
 }
@@ -172,8 +173,14 @@ func fillJournal(b *testing.B, file string) {
 		writers.Go(func() {
 			for i := range numbers {
 				e := effect.Effect{
-					ID: ulid.Make().String(), Lease: fmt.Sprintf("01JF8Z6M000000000000%06d", i/100), Scope: s, Epoch: 105923651685056514,
-					Provider: "deployments", Operation: "PUT /plans/prod", Safety: effect.ManualOnly, StartedAt: time.Now(),
+					ID:        ulid.Make().String(),
+					Lease:     fmt.Sprintf("01JF8Z6M000000000000%06d", i/100),
+					Scope:     s,
+					Epoch:     105923651685056514,
+					Provider:  "deployments",
+					Operation: "PUT /plans/prod",
+					Safety:    effect.ManualOnly,
+					StartedAt: time.Now(),
 				}
 				if i%2 == 0 {
 					e.Key = ulid.Make().String()

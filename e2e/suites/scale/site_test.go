@@ -65,7 +65,8 @@ func startSiteAt(b *testing.B, urlOf func(*site) string) *site {
 	require.NoError(b, err)
 	b.Cleanup(s.postgres.Stop)
 	s.StartAuthority(cluster.Serving{
-		PostgresURL: urlOf(s), More: map[string]any{"profiling": true, "log": map[string]any{"format": "json"}},
+		PostgresURL: urlOf(s),
+		More:        map[string]any{"profiling": true, "log": map[string]any{"format": "json"}},
 		Policy: map[string]any{"version": 1, "rules": []any{
 			map[string]any{"match": "acme/*", "why": "benchmark", "on_unclean_end": "free", "queue_limit": manyWaiters},
 		}},

@@ -67,10 +67,14 @@ func startBusyNode(t *testing.T) *busyNode {
 	leader := map[string]any{"lease": "system/shop", "scope": "acme/custom:shop", "listen": n.leaderAt, "dir": n.leaderDir}
 	session := cluster.LongSession()
 	session.Grace = 2 * time.Minute
-	n.sidecar = n.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, More: map[string]any{"providers": []any{
-		map[string]any{"name": "plans", "url": service.URL},
-		map[string]any{"name": "cluster", "url": service.URL, "profile": "kubernetes", "leader": leader},
-	}}})
+	n.sidecar = n.StartSidecar(cluster.SidecarConfig{
+		Node:    "node-a",
+		Session: session,
+		More: map[string]any{"providers": []any{
+			map[string]any{"name": "plans", "url": service.URL},
+			map[string]any{"name": "cluster", "url": service.URL, "profile": "kubernetes", "leader": leader},
+		}},
+	})
 	n.environ = append(os.Environ(), "PATH="+n.Bin+":"+os.Getenv("PATH"), "FORGEYARD_SOCKET="+n.sidecar.Socket, "no_proxy=*")
 	return n
 }

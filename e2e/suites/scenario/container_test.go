@@ -32,9 +32,15 @@ func TestI5_AFrozenContainerIsSilentBeforeTheNextGrant(t *testing.T) {
 	other := b.StartSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 	for n := range rounds {
 		address, begun, ended := startSlowReader(t)
-		box := container{t: t, sidecar: b.StartSidecar(cluster.SidecarConfig{
-			Node: fmt.Sprintf("container-%d", n), Session: shortSession(), Contained: true, Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}},
-		})}
+		box := container{
+			t: t,
+			sidecar: b.StartSidecar(cluster.SidecarConfig{
+				Node:      fmt.Sprintf("container-%d", n),
+				Session:   shortSession(),
+				Contained: true,
+				Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}},
+			}),
+		}
 		url := box.startJob(b.Bin)
 		body := make([]byte, 4<<20)
 		go func() {

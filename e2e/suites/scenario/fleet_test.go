@@ -105,7 +105,9 @@ func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 
 			b.MustRun("concurrency", "nodes", "restore", "node-a", "--reason", "found in the morning")
 			_, err := first.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
-				Scope: "acme/merge-target:other", Wait: durationpb.New(30 * time.Second), Pid: int32(os.Getpid()),
+				Scope: "acme/merge-target:other",
+				Wait:  durationpb.New(30 * time.Second),
+				Pid:   int32(os.Getpid()),
 			})
 			require.NoError(t, err)
 		})

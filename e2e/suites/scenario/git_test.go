@@ -62,7 +62,10 @@ func acquireMergeTarget(t *testing.T, s *cluster.Sidecar, name string) *pb.HoldE
 	t.Helper()
 	// A former holder gets its time anew whenever the authority was paused.
 	hold, err := s.Local().Acquire(timeoutContext(t, 6*time.Minute), &pb.HoldRequest{
-		Scope: mergeTarget, Holder: &pb.Holder{Kind: "controller", Id: name}, Wait: durationpb.New(5 * time.Minute), Pid: int32(os.Getpid()),
+		Scope:  mergeTarget,
+		Holder: &pb.Holder{Kind: "controller", Id: name},
+		Wait:   durationpb.New(5 * time.Minute),
+		Pid:    int32(os.Getpid()),
 	})
 	require.NoError(t, err)
 	require.Equal(t, "owned", hold.GetState())
@@ -83,8 +86,10 @@ func serveGit(t *testing.T) gitServer {
 	runGit(t, seed, "push", "-q", "origin", "HEAD:main")
 	path := strings.TrimSpace(runGit(t, root, "--exec-path"))
 	srv := httptest.NewServer(&cgi.Handler{
-		Path: filepath.Join(path, "git-http-backend"), Root: "/", Dir: root,
-		Env: []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=controller"},
+		Path: filepath.Join(path, "git-http-backend"),
+		Root: "/",
+		Dir:  root,
+		Env:  []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=controller"},
 	})
 	t.Cleanup(srv.Close)
 	return gitServer{root: root, url: srv.URL}

@@ -88,7 +88,11 @@ func newService(t *testing.T) *service {
 func (s *service) start(kind string, args ...string) *cluster.Process {
 	s.t.Helper()
 	p, err := cluster.Start(cluster.Command{
-		Name: kind, Path: os.Args[0], Args: append([]string{filepath.Join(s.dir, "marks.db")}, args...), Dir: s.dir, Env: []string{asService + "=" + kind},
+		Name:    kind,
+		Path:    os.Args[0],
+		Args:    append([]string{filepath.Join(s.dir, "marks.db")}, args...),
+		Dir:     s.dir,
+		Env:     []string{asService + "=" + kind},
 		Prepare: func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{s.listener} },
 	})
 	require.NoError(s.t, err)

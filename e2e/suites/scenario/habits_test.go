@@ -42,7 +42,10 @@ func TestLatestLetsADeploymentFinishAndReplacesTheOneThatWaits(t *testing.T) {
 	local := q.nodes[0].Local()
 	defer local.Close()
 	_, err := local.Acquire(timeoutContext(t, waitTimeout), &pb.HoldRequest{
-		Scope: "acme/environment:prod", Mode: "latest", Wait: durationpb.New(time.Minute), Waited: durationpb.New(time.Hour),
+		Scope:  "acme/environment:prod",
+		Mode:   "latest",
+		Wait:   durationpb.New(time.Minute),
+		Waited: durationpb.New(time.Hour),
 	})
 	require.ErrorContains(t, err, "by deployment:3, which asked later")
 

@@ -20,9 +20,13 @@ func TestACallWaitsWhileTheSidecarIsReplaced(t *testing.T) {
 	b := startBench(t, "sqlite")
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(srv.Close)
-	a := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
-		{Name: "plans", URL: srv.URL}, {Name: "console", URL: "tcp://" + startGreetingServer(t)},
-	}})
+	a := b.StartSidecar(cluster.SidecarConfig{
+		Node:    "node-a",
+		Session: longSession(),
+		Providers: []cluster.Provider{
+			{Name: "plans", URL: srv.URL}, {Name: "console", URL: "tcp://" + startGreetingServer(t)},
+		},
+	})
 	held := acquireMergeTarget(t, a, "deployer")
 	for range 3 {
 		require.NoError(t, a.Stop())

@@ -48,7 +48,12 @@ func (b *bench) newRawSession(node string) *rawSession {
 	a.stream, err = pb.NewSessionServiceClient(cc).Open(context.Background())
 	require.NoError(b.t, err)
 	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: &pb.Register{
-		ProtocolMin: 1, ProtocolMax: 1, Nonce: a.nonce, BootId: "boot-" + node, Ttl: durationpb.New(15 * time.Second), CommandId: ulid.Make().String(),
+		ProtocolMin: 1,
+		ProtocolMax: 1,
+		Nonce:       a.nonce,
+		BootId:      "boot-" + node,
+		Ttl:         durationpb.New(15 * time.Second),
+		CommandId:   ulid.Make().String(),
 	}}})
 	require.Equal(b.t, "registered", got.GetRegistered().GetCode(), "%v", got)
 	a.session = got.GetRegistered().GetSession()
@@ -70,10 +75,11 @@ func (a *rawSession) roundTrip(f *pb.UpFrame) *pb.DownFrame {
 func (a *rawSession) beginRequest() *pb.IdempotencyAnswer {
 	a.t.Helper()
 	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: &pb.IdempotencyRequest{
-		Session: a.session, Nonce: a.nonce,
-		Name:   &pb.IdempotencyKey{Tenant: "acme", Operation: "deploy", Subject: "acme/environment:prod", Key: "build-7"},
-		Digest: idempotency.Request{Method: "POST", Path: "/deployments", Type: "application/json", Body: []byte(`{"app":"web"}`)}.Digest().String(),
-		Action: &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: ulid.Make().String()}},
+		Session: a.session,
+		Nonce:   a.nonce,
+		Name:    &pb.IdempotencyKey{Tenant: "acme", Operation: "deploy", Subject: "acme/environment:prod", Key: "build-7"},
+		Digest:  idempotency.Request{Method: "POST", Path: "/deployments", Type: "application/json", Body: []byte(`{"app":"web"}`)}.Digest().String(),
+		Action:  &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: ulid.Make().String()}},
 	}}})
 	require.Nil(a.t, got.GetFault(), "%v", got.GetFault())
 	return got.GetIdempotency()

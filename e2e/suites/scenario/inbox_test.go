@@ -68,15 +68,19 @@ func openInbox(t *testing.T) *manualSession {
 	in := &manualSession{transcript: &transcript{t: t}, b: b, plans: provider.New(), home: t.TempDir()}
 	srv := httptest.NewServer(in.plans)
 	t.Cleanup(srv.Close)
-	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
-		{Name: "plans", URL: srv.URL},
-		{Name: "probed", URL: srv.URL, Routes: []map[string]any{{
-			"name": "put-plan", "methods": []string{"PUT"}, "path": "/plans/{name}", "kind": "mutation", "retry_safety": "inspect-before-retry",
-			"probe": map[string]any{"path": "/plans/{name}", "window": "2s", "answers": []any{
-				map[string]any{"status": 200, "at": "body:sha256", "is": "{body:sha256}", "says": "applied"},
-			}},
-		}}},
-	}})
+	node := b.StartSidecar(cluster.SidecarConfig{
+		Node:    "node-a",
+		Session: longSession(),
+		Providers: []cluster.Provider{
+			{Name: "plans", URL: srv.URL},
+			{Name: "probed", URL: srv.URL, Routes: []map[string]any{{
+				"name": "put-plan", "methods": []string{"PUT"}, "path": "/plans/{name}", "kind": "mutation", "retry_safety": "inspect-before-retry",
+				"probe": map[string]any{"path": "/plans/{name}", "window": "2s", "answers": []any{
+					map[string]any{"status": 200, "at": "body:sha256", "is": "{body:sha256}", "says": "applied"},
+				}},
+			}}},
+		},
+	})
 	in.env = append(os.Environ(), "PATH="+b.Bin+":"+os.Getenv("PATH"), "FORGEYARD_CONFIG="+b.Authority.OperatorConfig, "FORGEYARD_SOCKET="+node.Socket)
 	require.NoError(t, os.Symlink(b.Dir, filepath.Join(in.home, ".run")))
 	text, err := json.Marshal(map[string]string{"plans": srv.Listener.Addr().String()})

@@ -84,11 +84,19 @@ func startLab(t *testing.T) *lab {
 	_, port, err := net.SplitHostPort(l.b.Authority.Nodes)
 	require.NoError(t, err)
 	for i, name := range []string{"host-a", "host-b", "host-c"} {
-		l.hosts[name] = &labHost{lab: l, name: name, address: fmt.Sprintf("10.77.0.%d", 11+i), Sidecar: l.b.StartSidecar(cluster.SidecarConfig{
-			Node: name, Session: sessionOf(name), Network: "/run/netns/" + name, Via: "10.77.0.1:" + port,
-			Providers: []cluster.Provider{{Name: "console", URL: "tcp://{name}.lab:5555", Scopes: []string{"acme/device:*"}}},
-			Cleaning:  []cluster.Cleaning{{Match: cleanedBy(name), Timeout: 20 * time.Second, Command: []string{"sh", "-c", `exec "$0" -board "${FORGEYARD_SCOPE#*:}.lab:5555" device reset:`, l.b.Bin + "/demo"}}},
-		})}
+		l.hosts[name] = &labHost{
+			lab:     l,
+			name:    name,
+			address: fmt.Sprintf("10.77.0.%d", 11+i),
+			Sidecar: l.b.StartSidecar(cluster.SidecarConfig{
+				Node:      name,
+				Session:   sessionOf(name),
+				Network:   "/run/netns/" + name,
+				Via:       "10.77.0.1:" + port,
+				Providers: []cluster.Provider{{Name: "console", URL: "tcp://{name}.lab:5555", Scopes: []string{"acme/device:*"}}},
+				Cleaning:  []cluster.Cleaning{{Match: cleanedBy(name), Timeout: 20 * time.Second, Command: []string{"sh", "-c", `exec "$0" -board "${FORGEYARD_SCOPE#*:}.lab:5555" device reset:`, l.b.Bin + "/demo"}}},
+			}),
+		}
 	}
 	return l
 }

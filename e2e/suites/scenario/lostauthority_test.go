@@ -92,7 +92,9 @@ func newLostStore(t *testing.T, store string) *lostStore {
 	}
 	section["memory_path"] = d.path("state/memory/marker.json")
 	d.StartAuthority(cluster.Serving{
-		Policy: map[string]any{"version": 1}, Timing: map[string]any{"max_ttl": d.session.TTL.String()}, More: map[string]any{"store": section},
+		Policy: map[string]any{"version": 1},
+		Timing: map[string]any{"max_ttl": d.session.TTL.String()},
+		More:   map[string]any{"store": section},
 	})
 	server := httptest.NewServer(d.plans)
 	t.Cleanup(server.Close)
@@ -196,7 +198,9 @@ func (d *lostStore) runLine(on *cluster.Sidecar, scope, wait string) string {
 func (d *lostStore) startFormerJob(on *cluster.Sidecar, scope string) {
 	script := "while :; do " + d.writeScript(scope, "former") + "; sleep 0.5; done"
 	job, err := cluster.Start(cluster.Command{
-		Name: "job-" + url.PathEscape(scope), Dir: d.Dir, Path: d.Forgeyard(),
+		Name: "job-" + url.PathEscape(scope),
+		Dir:  d.Dir,
+		Path: d.Forgeyard(),
 		Args: []string{"--socket", on.Socket, "run", "--scope", scope, "--wait", "2m", "--", "sh", "-c", script},
 	})
 	require.NoError(d.t, err)

@@ -95,7 +95,10 @@ func TestManyHolds_OutlastAFreezeARestartAndAnOutage(t *testing.T) {
 	session := cluster.InstalledSession()
 	node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
 	holder, err := cluster.Start(cluster.Command{
-		Name: "holder", Path: os.Args[0], Env: []string{asHolderOfMany + "=" + node.Socket}, Dir: b.Dir,
+		Name: "holder",
+		Path: os.Args[0],
+		Env:  []string{asHolderOfMany + "=" + node.Socket},
+		Dir:  b.Dir,
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = holder.Kill() })

@@ -48,8 +48,12 @@ func (b *bench) restAPI() *restAPI {
 	token, err := os.ReadFile(b.Authority.AdminTokenFile)
 	require.NoError(b.t, err)
 	a := &restAPI{
-		t: b.t, base: "https://" + b.Authority.People, token: string(token), routes: map[string]*routers.Route{}, succeeded: map[string]bool{},
-		client: &http.Client{Transport: &http.Transport{TLSClientConfig: identity.ClientTLS(nil, pool, "localhost")}},
+		t:         b.t,
+		base:      "https://" + b.Authority.People,
+		token:     string(token),
+		routes:    map[string]*routers.Route{},
+		succeeded: map[string]bool{},
+		client:    &http.Client{Transport: &http.Transport{TLSClientConfig: identity.ClientTLS(nil, pool, "localhost")}},
 	}
 	b.t.Cleanup(a.client.CloseIdleConnections)
 	resp, err := a.client.Get(a.base + "/openapi.json")
@@ -113,8 +117,10 @@ func (a *restAPI) tryCall(operation string, f fields) (*http.Response, []byte) {
 	require.NoError(a.t, err)
 	require.NoError(a.t, openapi3filter.ValidateResponse(a.t.Context(), &openapi3filter.ResponseValidationInput{
 		RequestValidationInput: &openapi3filter.RequestValidationInput{Request: resp.Request, Route: route},
-		Status:                 resp.StatusCode, Header: resp.Header, Body: io.NopCloser(bytes.NewReader(text)),
-		Options: &openapi3filter.Options{IncludeResponseStatus: true},
+		Status:                 resp.StatusCode,
+		Header:                 resp.Header,
+		Body:                   io.NopCloser(bytes.NewReader(text)),
+		Options:                &openapi3filter.Options{IncludeResponseStatus: true},
 	}), "%s: %s", operation, text)
 	require.Empty(a.t, resp.Header.Get("Forgeyard-Warning"), operation)
 	a.succeeded[operation] = a.succeeded[operation] || resp.StatusCode == http.StatusOK

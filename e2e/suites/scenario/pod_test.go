@@ -65,8 +65,11 @@ func (b *bench) newPod(t *testing.T, file, name, script string) *pod {
 	exectest.NeedNamespaces(t)
 	spec := readManifest(t, file).Spec.Template.Spec
 	p := &pod{
-		bench: &bench{Stack: b.Clone(t), t: t}, name: name, dir: filepath.Join(b.Dir, name),
-		containers: slices.Concat(spec.InitContainers, spec.Containers), plans: provider.New(),
+		bench:      &bench{Stack: b.Clone(t), t: t},
+		name:       name,
+		dir:        filepath.Join(b.Dir, name),
+		containers: slices.Concat(spec.InitContainers, spec.Containers),
+		plans:      provider.New(),
 	}
 	plans := httptest.NewServer(p.plans)
 	t.Cleanup(plans.Close)
@@ -117,8 +120,13 @@ func (p *pod) startContainer(name string, command ...string) *cluster.Process {
 	script, err := os.Open(filepath.Join(p.dir, "deploy.sh"))
 	require.NoError(p.t, err)
 	defer script.Close()
-	process, err := cluster.Start(cluster.Command{Name: name, Path: "env", Args: append([]string{"-i"}, args...), Dir: p.dir,
-		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Stdin = p.dir, script }})
+	process, err := cluster.Start(cluster.Command{
+		Name:    name,
+		Path:    "env",
+		Args:    append([]string{"-i"}, args...),
+		Dir:     p.dir,
+		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Stdin = p.dir, script },
+	})
 	require.NoError(p.t, err)
 	p.t.Cleanup(func() { process.Kill() })
 	return process

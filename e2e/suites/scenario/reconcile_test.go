@@ -26,7 +26,8 @@ const guarded = "acme/merge-target:main" // what acquire asks for
 func startReconcilingBench(t *testing.T, rules ...any) *bench {
 	t.Helper()
 	return startBenchWith(t, cluster.Serving{
-		Policy: map[string]any{"version": 1, "rules": rules}, Timing: map[string]any{"sweep": "200ms", "sweep_grace": "500ms"},
+		Policy: map[string]any{"version": 1, "rules": rules},
+		Timing: map[string]any{"sweep": "200ms", "sweep_grace": "500ms"},
 	})
 }
 

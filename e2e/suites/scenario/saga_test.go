@@ -115,9 +115,12 @@ func twoSites(t *testing.T) sites {
 	s := sites{t: t, how: map[string]site{}}
 	session := cluster.Session{TTL: 6 * time.Second, Interval: 500 * time.Millisecond, UncertainAfter: 3 * time.Second, KillGrace: 500 * time.Millisecond, Margin: time.Second}
 	for _, name := range []string{"east", "west"} {
-		b := startBenchWith(t, cluster.Serving{Policy: noInspectionPolicy(), Timing: map[string]any{
-			"max_ttl": session.TTL.String(), "lock_delay": "1.2s", "interval": "1s", "sweep": "200ms", "sweep_grace": "500ms",
-		}})
+		b := startBenchWith(t, cluster.Serving{
+			Policy: noInspectionPolicy(),
+			Timing: map[string]any{
+				"max_ttl": session.TTL.String(), "lock_delay": "1.2s", "interval": "1s", "sweep": "200ms", "sweep_grace": "500ms",
+			},
+		})
 		s.how[name] = site{b.Authority.OperatorConfig, b.StartSidecar(cluster.SidecarConfig{Node: "node-" + name, Session: session}).Socket}
 		s.logs = b.Dir
 	}

@@ -27,8 +27,11 @@ func noInspectionPolicy() map[string]any {
 // patient.
 func shortSession() cluster.Session {
 	return cluster.Session{
-		TTL: 4 * time.Second, Interval: 300 * time.Millisecond, UncertainAfter: 2 * time.Second,
-		KillGrace: 300 * time.Millisecond, Margin: 800 * time.Millisecond,
+		TTL:            4 * time.Second,
+		Interval:       300 * time.Millisecond,
+		UncertainAfter: 2 * time.Second,
+		KillGrace:      300 * time.Millisecond,
+		Margin:         800 * time.Millisecond,
 	}
 }
 

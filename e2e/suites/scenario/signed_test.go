@@ -57,7 +57,10 @@ func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	s := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: backend.URL, FencingSignature: true}}})
 	const path = "/acme/infra-env:prod"
 	hold, err := s.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
-		Scope: path[1:], Holder: &pb.Holder{Kind: "infrastructure-apply", Id: "plan-7"}, Wait: durationpb.New(30 * time.Second), Pid: int32(os.Getpid()),
+		Scope:  path[1:],
+		Holder: &pb.Holder{Kind: "infrastructure-apply", Id: "plan-7"},
+		Wait:   durationpb.New(30 * time.Second),
+		Pid:    int32(os.Getpid()),
 	})
 	require.NoError(t, err)
 	send := func(method, base, body string, header http.Header) (int, string) {

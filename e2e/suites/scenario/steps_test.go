@@ -84,7 +84,9 @@ func (s *killRun) run(at step) {
 	t := s.t
 	mine := s.git.clone(t, "mine") // first: a hold is for the push
 	hold, err := s.first.Local().Acquire(timeoutContext(t, 30*time.Second), &pb.HoldRequest{
-		Scope: mergeTarget, Pid: int32(s.controller.Process.Pid), Wait: durationpb.New(20 * time.Second),
+		Scope: mergeTarget,
+		Pid:   int32(s.controller.Process.Pid),
+		Wait:  durationpb.New(20 * time.Second),
 	})
 	require.NoError(t, err)
 	switch at {

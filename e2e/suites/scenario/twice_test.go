@@ -50,7 +50,8 @@ func secondWaitsForFirst(t *testing.T, another func(first *cluster.Sidecar) *clu
 	t.Cleanup(func() { second.Kill() })
 
 	_, err := second.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
-		Scope: "acme/merge-target:other", Wait: durationpb.New(2 * session.TTL),
+		Scope: "acme/merge-target:other",
+		Wait:  durationpb.New(2 * session.TTL),
 	})
 	require.Error(t, err, "a scope that is free, but not for a node that is not registered")
 	status, err := second.Local().Status(t.Context())

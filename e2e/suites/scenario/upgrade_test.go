@@ -71,9 +71,13 @@ func upgradeOn(t *testing.T, store string) *upgrade {
 		<-r.Context().Done()
 	}))
 	t.Cleanup(stuck.Close)
-	u.sidecar = b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
-		{Name: "plans", URL: srv.URL}, {Name: "stuck", URL: stuck.URL},
-	}})
+	u.sidecar = b.StartSidecar(cluster.SidecarConfig{
+		Node:    "node-a",
+		Session: longSession(),
+		Providers: []cluster.Provider{
+			{Name: "plans", URL: srv.URL}, {Name: "stuck", URL: stuck.URL},
+		},
+	})
 	u.startWriters()
 	return u
 }
@@ -111,8 +115,12 @@ func (u *upgrade) byPid() {
 	require.Equal(t, "owned", hold.GetState())
 	u.urls = hold.GetBaseUrls()
 	u.writers = append(u.writers, &writer{
-		t: t, name: "pid hold", epoch: hold.GetEpoch(), base: func() string { return hold.GetBaseUrls()["plans"] }, lost: func() error { return nil },
-		sure: func() bool { return true },
+		t:     t,
+		name:  "pid hold",
+		epoch: hold.GetEpoch(),
+		base:  func() string { return hold.GetBaseUrls()["plans"] },
+		lost:  func() error { return nil },
+		sure:  func() bool { return true },
 	})
 }
 
@@ -126,8 +134,12 @@ func (u *upgrade) byStream() {
 	hold, err := c.Acquire(timeoutContext(t, time.Minute), s)
 	require.NoError(t, err)
 	u.writers = append(u.writers, &writer{
-		t: t, name: "stream hold", epoch: uint64(hold.Token()), base: func() string { return hold.BaseURLs()["plans"] }, lost: func() error { return context.Cause(hold.Context()) },
-		sure: func() bool { return hold.Current().State == ownership.Owned },
+		t:     t,
+		name:  "stream hold",
+		epoch: uint64(hold.Token()),
+		base:  func() string { return hold.BaseURLs()["plans"] },
+		lost:  func() error { return context.Cause(hold.Context()) },
+		sure:  func() bool { return hold.Current().State == ownership.Owned },
 	})
 }
 

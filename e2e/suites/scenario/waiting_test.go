@@ -67,7 +67,9 @@ func startQueueWith(t *testing.T, store string, second cluster.Session) *queue {
 	t.Cleanup(srv.Close)
 	for i, session := range []cluster.Session{longSession(), second} {
 		q.nodes[i] = q.b.StartSidecar(cluster.SidecarConfig{
-			Node: fmt.Sprintf("node-%c", 'a'+i), Session: session, Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
+			Node:      fmt.Sprintf("node-%c", 'a'+i),
+			Session:   session,
+			Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
 		})
 		var err error
 		q.clients[i], err = client.Dial(q.nodes[i].Socket)

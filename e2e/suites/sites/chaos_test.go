@@ -92,8 +92,11 @@ func TestSitesUnderAllFaults(t *testing.T) {
 // take-over, so that the pause after it matters.
 func newRun(t *testing.T, seed uint64) *run {
 	w := newWorld(t, layout{
-		swapped: seed%2 == 0, ownServer: true, bin: withoutGuard(t),
-		east: newSession(6*time.Second, 4*time.Second), west: newSession(16*time.Second, 14*time.Second),
+		swapped:   seed%2 == 0,
+		ownServer: true,
+		bin:       withoutGuard(t),
+		east:      newSession(6*time.Second, 4*time.Second),
+		west:      newSession(16*time.Second, 14*time.Second),
 	})
 	r := &run{world: w, seed: seed, backups: map[*site][]backup{}, faults: map[string]int{}, codes: map[int]int{}}
 	w.east.namesStandby(acme)

@@ -121,9 +121,13 @@ func (s *site) addNode() *cluster.Sidecar {
 	s.w.Helper()
 	replica := s.Replicas[len(s.nodes)%len(s.Replicas)]
 	n := s.StartSidecar(cluster.SidecarConfig{
-		Node: fmt.Sprint(s.name, "-", len(s.nodes)+1), Site: s.name, Tenants: []string{"acme", "globex"},
-		Session: s.session, Providers: s.w.urls, Settle: time.Second,
-		Via: replica.Nodes,
+		Node:      fmt.Sprint(s.name, "-", len(s.nodes)+1),
+		Site:      s.name,
+		Tenants:   []string{"acme", "globex"},
+		Session:   s.session,
+		Providers: s.w.urls,
+		Settle:    time.Second,
+		Via:       replica.Nodes,
 	})
 	s.nodes = append(s.nodes, n)
 	return n

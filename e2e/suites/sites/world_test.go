@@ -132,7 +132,13 @@ func (w *world) takeAll(out http.ResponseWriter, r *http.Request) {
 	}
 	at := w.history.At(came)
 	w.history.Wrote(history.Write{
-		Scope: r.Header.Get(guard.HeaderScope), Lease: mark.Lease, Token: uint64(mark.Epoch), Accepted: true, Arrived: at, LastByte: at, Finished: at,
+		Scope:    r.Header.Get(guard.HeaderScope),
+		Lease:    mark.Lease,
+		Token:    uint64(mark.Epoch),
+		Accepted: true,
+		Arrived:  at,
+		LastByte: at,
+		Finished: at,
 	})
 	out.WriteHeader(http.StatusNoContent)
 }

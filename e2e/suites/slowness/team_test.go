@@ -189,7 +189,10 @@ func (m *team) portOf(link *relay.Relay) string {
 // start runs a program until the test ends. Its log has the name.
 func (m *team) start(name string, user uint32, program string, args ...string) *cluster.Process {
 	process, err := cluster.Start(cluster.Command{
-		Name: name, Path: program, Args: args, Dir: m.logs,
+		Name:    name,
+		Path:    program,
+		Args:    args,
+		Dir:     m.logs,
 		Prepare: func(cmd *exec.Cmd) { setUser(cmd, user) },
 	})
 	require.NoError(m.t, err)

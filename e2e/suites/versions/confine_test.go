@@ -42,7 +42,9 @@ func testConfineReachesProviders(t *testing.T, from release) {
 		dir := shortdir.New(t)
 		authority := current.newStack(t, dir, nil).StartDevAuthority("")
 		node := pair.sidecar.newStack(t, dir, authority).StartSidecar(cluster.SidecarConfig{
-			Node: "runner", Session: steadySession(), More: map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
+			Node:    "runner",
+			Session: steadySession(),
+			More:    map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
 		})
 
 		script := fmt.Sprintf("curl -sS -d v41 %s/plans %s/console; curl -s %s || echo refused", plans, console, unlisted)

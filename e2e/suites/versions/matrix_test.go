@@ -64,8 +64,10 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 					t.Run(sidecar.name+" sidecar, "+command.name+" command", func(t *testing.T) {
 						t.Parallel()
 						p := &pair{
-							user: user{t: t, command: command, authority: a}, provider: provider.New(),
-							nodes: sidecar.newStack(t, dir, a), name: sidecar.name + "-" + command.name,
+							user:     user{t: t, command: command, authority: a},
+							provider: provider.New(),
+							nodes:    sidecar.newStack(t, dir, a),
+							name:     sidecar.name + "-" + command.name,
 						}
 						srv := httptest.NewServer(p.provider)
 						t.Cleanup(srv.Close)
@@ -93,7 +95,9 @@ func (p *pair) enrollNode(node string) *cluster.Sidecar {
 	a.JoinTokenFile = token
 	p.nodes.Authority = &a
 	return p.nodes.StartSidecar(cluster.SidecarConfig{
-		Node: p.name + "-" + node, Session: steadySession(), Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
+		Node:      p.name + "-" + node,
+		Session:   steadySession(),
+		Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
 	})
 }
 

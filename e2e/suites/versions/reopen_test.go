@@ -27,8 +27,10 @@ func TestReopen_WorksInEveryMixOfVersions(t *testing.T) {
 					srv := httptest.NewServer(provider.New())
 					t.Cleanup(srv.Close)
 					p := &pair{
-						user: user{t: t, command: command, authority: a}, url: srv.URL,
-						nodes: sidecar.newStack(t, dir, a), name: sidecar.name + "-" + command.name,
+						user:  user{t: t, command: command, authority: a},
+						url:   srv.URL,
+						nodes: sidecar.newStack(t, dir, a),
+						name:  sidecar.name + "-" + command.name,
 					}
 					node := p.enrollNode("a")
 					p.reopensInEachForm(node, "FORGEYARD_CONFIG="+a.OperatorConfig)

@@ -104,7 +104,10 @@ func (m *machine) upgradeReplicasOneByOne() {
 func (m *machine) addNode(name string, addresses ...string) {
 	m.t.Helper()
 	s := m.StartSidecar(cluster.SidecarConfig{
-		Node: name, Session: m.session, Providers: []cluster.Provider{{Name: "plans", URL: m.plansURL}}, Addresses: addresses,
+		Node:      name,
+		Session:   m.session,
+		Providers: []cluster.Provider{{Name: "plans", URL: m.plansURL}},
+		Addresses: addresses,
 	})
 	m.nodes = append(m.nodes, s)
 }

@@ -27,8 +27,10 @@ func rules(t *testing.T, texts ...string) []githook.Rule {
 // pushing is one run of the hook for a ref.
 func pushing(t *testing.T, marks, ref string, environ ...string) error {
 	return githook.Push{
-		Rules: rules(t, "refs/heads/*=acme/merge-target:shop/*", "refs/tags/v1=acme/custom:v1"), Marks: marks,
-		Updates: strings.NewReader("0000 1111 " + ref + "\n"), Environ: environ,
+		Rules:   rules(t, "refs/heads/*=acme/merge-target:shop/*", "refs/tags/v1=acme/custom:v1"),
+		Marks:   marks,
+		Updates: strings.NewReader("0000 1111 " + ref + "\n"),
+		Environ: environ,
 	}.Check(context.Background())
 }
 
@@ -48,7 +50,9 @@ func TestConformance(t *testing.T) {
 				}
 				name := keys[0].Scope.Name()
 				err := githook.Push{
-					Rules: rules(t, "refs/heads/"+name+"="+keys[0].Scope.String()), Marks: marks, Environ: environ,
+					Rules:   rules(t, "refs/heads/"+name+"="+keys[0].Scope.String()),
+					Marks:   marks,
+					Environ: environ,
 					Updates: strings.NewReader("0000 1111 refs/heads/" + name + "\n"),
 				}.Check(ctx)
 				if errors.Is(err, guard.ErrConflict) {
@@ -56,7 +60,9 @@ func TestConformance(t *testing.T) {
 				}
 				return errors.Join(err, ifNil(err, write))
 			},
-			Restart: func() {}, Reported: func() int { return conflicts }, Before: true,
+			Restart:  func() {},
+			Reported: func() int { return conflicts },
+			Before:   true,
 		}
 	})
 }

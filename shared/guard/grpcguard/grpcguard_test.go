@@ -83,14 +83,18 @@ func (p *plans) deaf(_ any, s grpc.ServerStream) error {
 
 func (p *plans) description() *grpc.ServiceDesc {
 	method := func(name, full string) grpc.MethodDesc {
-		return grpc.MethodDesc{MethodName: name, Handler: func(srv any, ctx context.Context, dec func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
-			return p.unary(srv, ctx, dec, i, full)
-		}}
+		return grpc.MethodDesc{
+			MethodName: name,
+			Handler: func(srv any, ctx context.Context, dec func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
+				return p.unary(srv, ctx, dec, i, full)
+			},
+		}
 	}
 	return &grpc.ServiceDesc{
-		ServiceName: "plans.Plans", HandlerType: (*any)(nil),
-		Methods: []grpc.MethodDesc{method("Put", put), method("Get", get)},
-		Streams: []grpc.StreamDesc{{StreamName: "Upload", Handler: p.upload, ClientStreams: true}, {StreamName: "Deaf", Handler: p.deaf, ClientStreams: true}},
+		ServiceName: "plans.Plans",
+		HandlerType: (*any)(nil),
+		Methods:     []grpc.MethodDesc{method("Put", put), method("Get", get)},
+		Streams:     []grpc.StreamDesc{{StreamName: "Upload", Handler: p.upload, ClientStreams: true}, {StreamName: "Deaf", Handler: p.deaf, ClientStreams: true}},
 	}
 }
 

@@ -52,11 +52,14 @@ func (a *Authority) rotateKeys(files ...[]byte) {
 
 // Check is for the guard.
 func (a *Authority) Check(h http.Header, keys []guard.Key, m guard.Mark) error {
-	return signed.Verifier{Clock: a.clock, Keys: func() signed.Keys {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return a.known
-	}}.Check(h, keys, m)
+	return signed.Verifier{
+		Clock: a.clock,
+		Keys: func() signed.Keys {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return a.known
+		},
+	}.Check(h, keys, m)
 }
 
 // Vouch signs a token, which the client of a write sends as guard.HeaderSignature.

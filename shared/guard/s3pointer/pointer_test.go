@@ -34,7 +34,9 @@ func TestConformance(t *testing.T) {
 				}
 				return write()
 			},
-			Restart: func() {}, Reported: func() int { return conflicts }, Before: true,
+			Restart:  func() {},
+			Reported: func() int { return conflicts },
+			Before:   true,
 		}
 	})
 }
@@ -55,12 +57,15 @@ func TestAWriteThatArrivesLateMovesNothing(t *testing.T) {
 	require.NoError(t, now.Point(t.Context(), keys, guard.Mark{Epoch: 7, Lease: "A"}, "v1"))
 	arrived, leave := make(chan struct{}), make(chan struct{})
 	var once sync.Once
-	late := s3pointer.Pointer{URL: url, Do: func(r *http.Request) (*http.Response, error) {
-		if r.Method == http.MethodPut {
-			once.Do(func() { close(arrived); <-leave })
-		}
-		return client.Do(r)
-	}}
+	late := s3pointer.Pointer{
+		URL: url,
+		Do: func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodPut {
+				once.Do(func() { close(arrived); <-leave })
+			}
+			return client.Do(r)
+		},
+	}
 	done := make(chan error, 1)
 	go func() {
 		done <- late.Point(context.Background(), keys, guard.Mark{Epoch: 7, Lease: "A"}, "v0")

@@ -59,7 +59,11 @@ func (g Grant) validate() error {
 
 func (g Grant) toClaims() claims {
 	return claims{
-		Scope: g.Scope.String(), Slots: g.Slots, Epoch: g.Epoch.String(), Lease: g.Lease, Node: g.Node,
+		Scope:  g.Scope.String(),
+		Slots:  g.Slots,
+		Epoch:  g.Epoch.String(),
+		Lease:  g.Lease,
+		Node:   g.Node,
 		Claims: jwt.Claims{Issuer: g.Authority, Expiry: jwt.NewNumericDate(g.Expires)},
 	}
 }

@@ -57,7 +57,13 @@ func grant(t testing.TB) signed.Grant {
 	s, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	return signed.Grant{
-		Authority: "eu-1", Scope: s, Slots: []uint32{0}, Epoch: 1<<62 + 1, Lease: "L1", Node: "node-a", Expires: now.Add(time.Hour),
+		Authority: "eu-1",
+		Scope:     s,
+		Slots:     []uint32{0},
+		Epoch:     1<<62 + 1,
+		Lease:     "L1",
+		Node:      "node-a",
+		Expires:   now.Add(time.Hour),
 	}
 }
 

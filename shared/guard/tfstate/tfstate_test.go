@@ -98,7 +98,9 @@ func TestConformance(t *testing.T) {
 				}
 				return guard.Refused(problem.Code, problem.Detail)
 			},
-			Restart: func() { s.restart(t) }, Reported: func() int { return int(s.conflict.Load()) }, Before: true,
+			Restart:  func() { s.restart(t) },
+			Reported: func() int { return int(s.conflict.Load()) },
+			Before:   true,
 		}
 	})
 }

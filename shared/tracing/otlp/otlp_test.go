@@ -21,8 +21,10 @@ import (
 func service() (s otlp.Service, failures chan error, results chan string) {
 	failures, results = make(chan error, 100), make(chan string, 100)
 	return otlp.Service{
-		Name: "test", Clock: clocktest.New(time.Unix(1e9, 0)),
-		Failed: func(err error) { failures <- err }, Counted: func(result string, _ int) { results <- result },
+		Name:    "test",
+		Clock:   clocktest.New(time.Unix(1e9, 0)),
+		Failed:  func(err error) { failures <- err },
+		Counted: func(result string, _ int) { results <- result },
 	}, failures, results
 }
 

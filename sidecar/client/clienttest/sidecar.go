@@ -85,17 +85,38 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 
 	p.kept = &localapi.KeptReleases{Folder: keptrelease.In(dir), Effects: p.journal, Gate: p.gate, Clock: n.machine, Log: log}
 	p.keeper, err = keeper.New(keeper.Config{
-		Node: name, BootID: boot, Budget: budget, Grace: c.cfg.Grace, SettleTimeout: settleTimeout,
-		Cache: stored, LockFile: lease.LockFile{Device: 1, Inode: 1}, Gate: p.gate, Effects: p.journal,
-		Clock: n.machine, Log: log, Registerer: prometheus.NewRegistry(), KeptReleases: p.kept.Restore,
-		Alive: observe.MayRun, Children: localapi.Children, Kill: localapi.KillCommand, Search: localapi.SearchProcesses,
+		Node:          name,
+		BootID:        boot,
+		Budget:        budget,
+		Grace:         c.cfg.Grace,
+		SettleTimeout: settleTimeout,
+		Cache:         stored,
+		LockFile:      lease.LockFile{Device: 1, Inode: 1},
+		Gate:          p.gate,
+		Effects:       p.journal,
+		Clock:         n.machine,
+		Log:           log,
+		Registerer:    prometheus.NewRegistry(),
+		KeptReleases:  p.kept.Restore,
+		Alive:         observe.MayRun,
+		Children:      localapi.Children,
+		Kill:          localapi.KillCommand,
+		Search:        localapi.SearchProcesses,
 	}, rand.Text())
 	require.NoError(t, err)
 	p.attempts, err = once.New(once.Config{Node: name, BootID: boot, Authority: n.link, Cache: stored, Clock: n.machine, Log: log})
 	require.NoError(t, err)
 	p.proxy, err = proxy.New(proxy.Config{
-		Node: name, Providers: c.providers.list, Dial: c.providers.dial, Gate: p.gate, Journal: p.journal, Confirmer: p.keeper,
-		Clock: n.machine, Log: log, Registerer: prometheus.NewRegistry(), TTL: budget.TTL,
+		Node:       name,
+		Providers:  c.providers.list,
+		Dial:       c.providers.dial,
+		Gate:       p.gate,
+		Journal:    p.journal,
+		Confirmer:  p.keeper,
+		Clock:      n.machine,
+		Log:        log,
+		Registerer: prometheus.NewRegistry(),
+		TTL:        budget.TTL,
 	})
 	require.NoError(t, err)
 	return p
@@ -103,8 +124,12 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 
 func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 	effects := declared.New(declared.Config{
-		Gate: p.gate, Journal: p.journal, Clock: n.machine, Log: p.log, Registerer: prometheus.NewRegistry(),
-		Intents: egress.Intents{Node: p.name, Journal: p.journal, Confirmer: p.keeper, Log: p.log, TTL: lease.DefaultBudget().TTL},
+		Gate:       p.gate,
+		Journal:    p.journal,
+		Clock:      n.machine,
+		Log:        p.log,
+		Registerer: prometheus.NewRegistry(),
+		Intents:    egress.Intents{Node: p.name, Journal: p.journal, Confirmer: p.keeper, Log: p.log, TTL: lease.DefaultBudget().TTL},
 	})
 	return localapi.New(localapi.Config{
 		Node:          p.name,

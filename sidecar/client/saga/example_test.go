@@ -40,7 +40,9 @@ func Example() {
 	east, west := place("east", "us-prod"), place("west", "eu-prod")
 
 	held, err := sites.Acquire(context.Background(), saga.Request{
-		Places: []saga.Place{west, east}, Within: time.Minute, Holder: lease.Holder{Kind: lease.HolderRelease, ID: "web-42"},
+		Places: []saga.Place{west, east},
+		Within: time.Minute,
+		Holder: lease.Holder{Kind: lease.HolderRelease, ID: "web-42"},
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -59,8 +59,11 @@ func (p *part) runStep(ctx context.Context, a Action) error {
 func (p *part) reserve(ctx context.Context) error {
 	if p.request == nil {
 		p.request = &pb.CreateReservationRequest{
-			CommandId: ulid.Make().String(), On: p.scope.String(), Owner: p.reservationOwner(), Why: "taken together with scopes of other domains",
-			Last: durationpb.New(max(p.until.Sub(p.clock.Boot()), 1)), // on the authority's clock, whatever that says
+			CommandId: ulid.Make().String(),
+			On:        p.scope.String(),
+			Owner:     p.reservationOwner(),
+			Why:       "taken together with scopes of other domains",
+			Last:      durationpb.New(max(p.until.Sub(p.clock.Boot()), 1)), // on the authority's clock, whatever that says
 		}
 	}
 	made, err := p.domain.Authority.CreateReservation(ctx, p.request)
@@ -98,7 +101,9 @@ func (p *part) cancelReservation(ctx context.Context) error {
 		}
 	}
 	_, err := p.domain.Authority.ReleaseReservation(ctx, &pb.ReleaseReservationRequest{
-		CommandId: ulid.Make().String(), Reservation: p.reservation, Why: "not all could be taken together",
+		CommandId:   ulid.Make().String(),
+		Reservation: p.reservation,
+		Why:         "not all could be taken together",
 	})
 	return toClientError(err)
 }
@@ -136,10 +141,22 @@ func (p *part) newBusyError(row *pb.LeaseRow) error {
 	if err != nil {
 		return err
 	}
-	return &transientError{&client.BusyError{Scope: p.scope.String(), Waited: true, Cause: string(refusal.Busy), Holder: lease.Summary{
-		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Node: l.Node, Epoch: l.Epoch, State: l.State, Since: l.AcquiredAt,
-		Alive: row.GetAlive(), ExpiresIn: row.GetExpiresIn().AsDuration(),
-	}}}
+	return &transientError{&client.BusyError{
+		Scope:  p.scope.String(),
+		Waited: true,
+		Cause:  string(refusal.Busy),
+		Holder: lease.Summary{
+			Scope:     l.Scope,
+			Lease:     l.ID,
+			Holder:    l.Holder,
+			Node:      l.Node,
+			Epoch:     l.Epoch,
+			State:     l.State,
+			Since:     l.AcquiredAt,
+			Alive:     row.GetAlive(),
+			ExpiresIn: row.GetExpiresIn().AsDuration(),
+		},
+	}}
 }
 
 // acquireHold never waits: other scopes would be held meanwhile.

@@ -94,7 +94,11 @@ func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 }
 
 func newRunCommand(environ []string) *cobra.Command {
-	return addConfigFlags(&cobra.Command{Use: "run", Aliases: []string{"serve"}, Short: "Run the sidecar until SIGTERM, or until the end of one job", Args: cmdline.NoArgs,
+	return addConfigFlags(&cobra.Command{
+		Use:     "run",
+		Aliases: []string{"serve"},
+		Short:   "Run the sidecar until SIGTERM, or until the end of one job",
+		Args:    cmdline.NoArgs,
 		Long: "Run the sidecar until SIGTERM, or until the end of one job.\n\n" +
 			"Without -c and without variables, it reads " + packagedConfig + ".\n\n" +
 			"On SIGHUP the sidecar reloads its configuration. New leases get its providers and reset\n" +
@@ -112,7 +116,8 @@ func newRunCommand(environ []string) *cobra.Command {
 				return err
 			}
 			return runInstalledSidecar(cmd.Context(), cfg, environ, reloader{hangups: hangups, load: load})
-		}})
+		},
+	})
 }
 
 // runInstalledSidecar is runSidecar, and leaves the error of a failed start where jobs find it. That file is only
@@ -231,7 +236,10 @@ func publishSocketPath(socket string, environ []string, log *zap.Logger) (withdr
 
 func newCheckConfigCommand(environ []string) *cobra.Command {
 	explain := ""
-	cmd := addConfigFlags(&cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cmdline.NoArgs,
+	cmd := addConfigFlags(&cobra.Command{
+		Use:   "check-config",
+		Short: "Check the configuration and print OK or every problem",
+		Args:  cmdline.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. Run it as the user of the service. It changes nothing.\n\n" +
 			"Without -c and without variables, it checks " + packagedConfig + ".\n" +
@@ -260,7 +268,8 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")
 			return nil
-		}})
+		},
+	})
 	cmd.Flags().StringVar(&explain, "explain", "",
 		"show how the proxy classifies a request, given as \"METHOD provider /path\", and by which route. Only that provider is checked")
 	return cmd
@@ -280,7 +289,10 @@ func warnOfUnresolvedHosts(ctx context.Context, to io.Writer, cfg sidecar.Config
 // newStatusCommand asks a running sidecar over its socket.
 func newStatusCommand(environ []string) *cobra.Command {
 	socket := ""
-	cmd := &cobra.Command{Use: "status", Short: "Print the status of a running sidecar as JSON", Args: cmdline.NoArgs,
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Print the status of a running sidecar as JSON",
+		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("socket") {
 				socket = places.Of(environ).Socket(places.UnitSocket)
@@ -290,7 +302,8 @@ func newStatusCommand(environ []string) *cobra.Command {
 				return err
 			}
 			return redact.Process{Environ: environ, Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}.PrintStatus(cmd.Flags(), text)
-		}}
+		},
+	}
 	redact.AddFlag(cmd.Flags())
 	cmd.Flags().StringVar(&socket, "socket", places.StatusSocket,
 		"the sidecar's socket. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then the default, then your own sidecar")
@@ -299,9 +312,12 @@ func newStatusCommand(environ []string) *cobra.Command {
 
 // fetchStatus returns the status of the sidecar at a socket as JSON.
 func fetchStatus(ctx context.Context, socket string) ([]byte, error) {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-	}}}
+	client := &http.Client{Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
+		},
+	}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://sidecar/v1/status", nil)
 	if err != nil {
 		return nil, err
@@ -329,7 +345,9 @@ func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 // newSuperviseHookCommand is the parent of a reset hook, started by a running sidecar.
 func newSuperviseHookCommand(environ []string) *cobra.Command {
 	return &cobra.Command{
-		Use: resethook.SuperviseCommand + " PID COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		Use:                resethook.SuperviseCommand + " PID COMMAND [ARG ...]",
+		Hidden:             true,
+		DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			code, err := resethook.Supervise(args, environ)
 			if err == nil && code != 0 {

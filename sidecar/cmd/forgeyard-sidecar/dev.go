@@ -31,7 +31,10 @@ const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can 
 func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
 	cmd := addConfigFlags(&cobra.Command{
-		Use: "dev", Short: "Run a sidecar for the dev authority of this machine", Long: devLong, Args: cmdline.NoArgs,
+		Use:     "dev",
+		Short:   "Run a sidecar for the dev authority of this machine",
+		Long:    devLong,
+		Args:    cmdline.NoArgs,
 		Example: "  forgeyard-sidecar dev " + places.CatchAllFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := loadConfigOver(devDefaults(), configSources(cmd, environ))

@@ -58,7 +58,10 @@ replaces one in its own layout, unless that sidecar is connected.`
 func newInitCommand() *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Long: initLong, Args: rejectTokenArgument,
+		Use:   "init",
+		Short: "Set up a new sidecar, with a join token from standard input",
+		Long:  initLong,
+		Args:  rejectTokenArgument,
 		Example: "  echo TOKEN | forgeyard-sidecar init --authority authority.example.com --ca-fingerprint sha256:... --provider all='connect://*' --start --user ci\n" +
 			"  forgeyard-sidecar init --authority authority.example.com --ca-file ca.pem < join.token",
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.setUpSidecar(cmd) },

@@ -92,30 +92,64 @@ func holder() *pb.Holder { return &pb.Holder{Kind: "deployment", Id: "web-42"} }
 
 func summary() *pb.Summary {
 	return &pb.Summary{
-		Scope: prod, Lease: "01JF8Z6M000000000000000001", Holder: holder(), Node: "node-b", Epoch: 18446744073709551615,
-		State: "live", Since: at(4), Alive: true, ExpiresIn: durationpb.New(12300 * time.Millisecond),
-		Origin: &pb.Origin{Link: "https://ci.example.com/42", By: "dev-1"},
+		Scope:     prod,
+		Lease:     "01JF8Z6M000000000000000001",
+		Holder:    holder(),
+		Node:      "node-b",
+		Epoch:     18446744073709551615,
+		State:     "live",
+		Since:     at(4),
+		Alive:     true,
+		ExpiresIn: durationpb.New(12300 * time.Millisecond),
+		Origin:    &pb.Origin{Link: "https://ci.example.com/42", By: "dev-1"},
 	}
 }
 
 func liveLease() *pb.Lease {
 	return &pb.Lease{
-		Id: "01JF8Z6M000000000000000001", Scope: prod, Slots: []int32{0}, Exclusive: true, Holder: holder(), Session: "01JF8Z6M00000000000SESSION",
-		Node: "node-b", Epoch: 18446744073709551615, Purpose: "hold", State: "live", AcquiredAt: at(4),
+		Id:         "01JF8Z6M000000000000000001",
+		Scope:      prod,
+		Slots:      []int32{0},
+		Exclusive:  true,
+		Holder:     holder(),
+		Session:    "01JF8Z6M00000000000SESSION",
+		Node:       "node-b",
+		Epoch:      18446744073709551615,
+		Purpose:    "hold",
+		State:      "live",
+		AcquiredAt: at(4),
 	}
 }
 
 func endedLease() *pb.Lease {
 	return &pb.Lease{
-		Id: "01JF8Z6M000000000000000000", Scope: prod, Holder: &pb.Holder{Kind: "deployment", Id: "web-41"}, Node: "node-a", Epoch: 7, State: "ended",
-		AcquiredAt: at(1), EndedAt: at(3), EndReason: "caller-gone", EndedBy: "node-a", EndDetail: "ended with 2 unknown effects", UnknownEffects: 2,
+		Id:             "01JF8Z6M000000000000000000",
+		Scope:          prod,
+		Holder:         &pb.Holder{Kind: "deployment", Id: "web-41"},
+		Node:           "node-a",
+		Epoch:          7,
+		State:          "ended",
+		AcquiredAt:     at(1),
+		EndedAt:        at(3),
+		EndReason:      "caller-gone",
+		EndedBy:        "node-a",
+		EndDetail:      "ended with 2 unknown effects",
+		UnknownEffects: 2,
 	}
 }
 
 func (scripted) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
 	return &pb.GetStatusResponse{
-		AuthorityId: "01JF8Z6M0000000000AUTHORITY", Generation: 3, Store: "postgres", Software: "test", NodesConnected: 2, SessionsAlive: 2,
-		LeasesLive: 1, ScopesBlocked: 1, TimePause: true, TimePauseRemaining: durationpb.New(7500 * time.Millisecond),
+		AuthorityId:        "01JF8Z6M0000000000AUTHORITY",
+		Generation:         3,
+		Store:              "postgres",
+		Software:           "test",
+		NodesConnected:     2,
+		SessionsAlive:      2,
+		LeasesLive:         1,
+		ScopesBlocked:      1,
+		TimePause:          true,
+		TimePauseRemaining: durationpb.New(7500 * time.Millisecond),
 	}, nil
 }
 
@@ -173,9 +207,12 @@ func (scripted) RevokeJoinToken(_ context.Context, r *pb.RevokeJoinTokenRequest)
 }
 
 func (scripted) ListEffects(context.Context, *pb.ListEffectsRequest) (*pb.ListEffectsResponse, error) {
-	return &pb.ListEffectsResponse{UnreachableNodes: []string{"node-a"}, Effects: []*pb.Effect{
-		{Id: "01JF8Z6M0000000000000EFFECT", Scope: prod, Epoch: 7, Node: "node-b", Provider: "tracker", Operation: "PUT /plan", State: "failed", Reason: "stale-epoch", StartedAt: at(3)},
-	}}, nil
+	return &pb.ListEffectsResponse{
+		UnreachableNodes: []string{"node-a"},
+		Effects: []*pb.Effect{
+			{Id: "01JF8Z6M0000000000000EFFECT", Scope: prod, Epoch: 7, Node: "node-b", Provider: "tracker", Operation: "PUT /plan", State: "failed", Reason: "stale-epoch", StartedAt: at(3)},
+		},
+	}, nil
 }
 
 func (scripted) ExplainScope(_ context.Context, r *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
@@ -186,7 +223,11 @@ func (scripted) ExplainScope(_ context.Context, r *pb.ExplainScopeRequest) (*pb.
 		return nil, status.Errorf(codes.NotFound, "scope %s: not found", r.GetScope())
 	}
 	return &pb.ExplainScopeResponse{
-		Scope: prod, State: "owned", Epoch: 18446744073709551615, Holder: summary(), Recent: []*pb.Lease{endedLease()},
+		Scope:  prod,
+		State:  "owned",
+		Epoch:  18446744073709551615,
+		Holder: summary(),
+		Recent: []*pb.Lease{endedLease()},
 		Policy: &pb.Policy{Requirement: "strict", OnUncleanEnd: "block", Source: "rules[0]"},
 		Advice: []string{"wait for it: forgeyard run --wait 10m", "or end it: forgeyard concurrency force-release"},
 		Audit:  []*pb.AuditEntry{{At: at(3), Actor: "node node-a", Action: "ended", Epoch: 7, Reason: "caller-gone"}},
@@ -198,9 +239,14 @@ func (scripted) Preview(_ context.Context, r *pb.PreviewRequest) (*pb.PreviewRes
 		"requirement": "policy.rules[0]", "mode": "the request", "supersedable": r.GetOperation() + " is never superseded",
 		"max_priority": "default of environment", "wait_timeout": "policy.rules[1]",
 	}
-	return &pb.PreviewResponse{Mode: "queue", MaxWait: durationpb.New(time.Minute), PolicyVersion: 3, Decisions: []*pb.Decision{
-		{Scope: r.GetScopes()[0], Requirement: "capacity", Units: 1, Of: 4, Mode: "queue", MaxPriority: 63, MaxWait: durationpb.New(time.Minute), Why: why},
-	}}, nil
+	return &pb.PreviewResponse{
+		Mode:          "queue",
+		MaxWait:       durationpb.New(time.Minute),
+		PolicyVersion: 3,
+		Decisions: []*pb.Decision{
+			{Scope: r.GetScopes()[0], Requirement: "capacity", Units: 1, Of: 4, Mode: "queue", MaxPriority: 63, MaxWait: durationpb.New(time.Minute), Why: why},
+		},
+	}, nil
 }
 
 func (scripted) ForceRelease(_ context.Context, r *pb.ForceReleaseRequest) (*pb.ForceReleaseResponse, error) {

@@ -61,9 +61,12 @@ func (s *siteAuthority) RevokeNode(context.Context, *pb.RevokeNodeRequest) (*pb.
 
 // newWest returns the site west, which owns the environments of acme.
 func newWest() *siteAuthority {
-	return &siteAuthority{name: "west", domains: []*pb.Domain{
-		{Pattern: "acme/environment:*", Site: "west"}, {Pattern: "acme/device:*", Site: "west", Condition: "unconfirmed"}, {Pattern: "*", Site: "east"},
-	}}
+	return &siteAuthority{
+		name: "west",
+		domains: []*pb.Domain{
+			{Pattern: "acme/environment:*", Site: "west"}, {Pattern: "acme/device:*", Site: "west", Condition: "unconfirmed"}, {Pattern: "*", Site: "east"},
+		},
+	}
 }
 
 // fileOfDeadAuthority returns an operator's file whose authority refuses connections, or never responds.

@@ -130,8 +130,9 @@ func TestTheHeadersOfASidecarReachTheHook(t *testing.T) {
 	r := guarded(t, "")
 	r.git(t, r.dir, "config", "http.receivepack", "true")
 	srv := httptest.NewServer(&cgi.Handler{
-		Path: filepath.Join(r.git(t, ".", "--exec-path"), "git-http-backend"), Root: "/",
-		Env: []string{"GIT_PROJECT_ROOT=" + filepath.Dir(r.dir), "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=controller"},
+		Path: filepath.Join(r.git(t, ".", "--exec-path"), "git-http-backend"),
+		Root: "/",
+		Env:  []string{"GIT_PROJECT_ROOT=" + filepath.Dir(r.dir), "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=controller"},
 	})
 	t.Cleanup(srv.Close)
 	dir := r.clone(t, "first")

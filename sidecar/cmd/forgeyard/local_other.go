@@ -31,7 +31,9 @@ func localCommands(*cli.App) []*cobra.Command {
 
 func newLinuxOnlyCommand(name, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: name, Short: short + " (on Linux)", DisableFlagParsing: true,
+		Use:                name,
+		Short:              short + " (on Linux)",
+		DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux, because it works with a sidecar on the same machine; the operator commands, such as `forgeyard leases`, work here", c.CommandPath())}
 		},

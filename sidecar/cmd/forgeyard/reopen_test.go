@@ -84,11 +84,14 @@ func TestReopenSendsTheScopesThatItsArgumentsMean(t *testing.T) {
 type quarantinedRack struct{ closing }
 
 func (quarantinedRack) ListBlocked(context.Context, *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
-	return &pb.ListBlockedResponse{Total: 3, Scopes: []*pb.ClosedState{
-		{Scope: "acme/device:failed", Epoch: 8, Closure: &pb.Closure{ResetFailed: true}},
-		{Scope: "acme/device:denied", Epoch: 8, Closure: &pb.Closure{ResetFailed: true}, ReopenDenied: true},
-		{Scope: "acme/device:other", Epoch: 8, Closure: &pb.Closure{}},
-	}}, nil
+	return &pb.ListBlockedResponse{
+		Total: 3,
+		Scopes: []*pb.ClosedState{
+			{Scope: "acme/device:failed", Epoch: 8, Closure: &pb.Closure{ResetFailed: true}},
+			{Scope: "acme/device:denied", Epoch: 8, Closure: &pb.Closure{ResetFailed: true}, ReopenDenied: true},
+			{Scope: "acme/device:other", Epoch: 8, Closure: &pb.Closure{}},
+		},
+	}, nil
 }
 
 func TestReopen_APatternTakesTheDevicesWhoseResetHasFailed(t *testing.T) {

@@ -55,7 +55,9 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 			lease.AdviseAtBlock("acme/environment:prod"), "blocked"},
 		"blocked while somebody reconciles it": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Reject(parse(t, prod), lease.Answer{
-				Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "lease X ended: expired",
+				Code:   lease.Rejected,
+				Reason: lease.ScopeBlocked,
+				Detail: "lease X ended: expired",
 				Holder: &lease.Summary{Scope: parse(t, prod), Holder: lease.Holder{Kind: lease.HolderPerson, ID: "ann"}, Alive: true},
 			})
 		}, []string{"--wait", "1s"}, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended: expired. " + lease.AdviseAtBlock("acme/environment:prod"), "blocked"},

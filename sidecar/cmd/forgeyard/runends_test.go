@@ -31,9 +31,15 @@ type endingSidecar struct {
 func (s endingSidecar) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
 	ends := func(kill, deadline time.Duration) error {
 		return stream.Send(&pb.HoldEvent{
-			HoldKey: "00000000000000000000000000000001", Lease: "L", Epoch: 7, State: string(ownership.Owned),
-			UncertainIn: durationpb.New(deadline), KillIn: durationpb.New(kill), DeadlineIn: durationpb.New(deadline),
-			EndsIn: durationpb.New(deadline), EndsWhy: reserved,
+			HoldKey:     "00000000000000000000000000000001",
+			Lease:       "L",
+			Epoch:       7,
+			State:       string(ownership.Owned),
+			UncertainIn: durationpb.New(deadline),
+			KillIn:      durationpb.New(kill),
+			DeadlineIn:  durationpb.New(deadline),
+			EndsIn:      durationpb.New(deadline),
+			EndsWhy:     reserved,
 		})
 	}
 	if err := ends(time.Hour, 2*time.Hour); err != nil {
@@ -105,8 +111,14 @@ func (s replayed) Release(ctx context.Context, _ *pb.LocalReleaseRequest) (*pb.H
 // owned is a confirmed hold with so much time until TERM. KILL comes an hour later.
 func owned(term time.Duration) *pb.HoldEvent {
 	return &pb.HoldEvent{
-		HoldKey: "00000000000000000000000000000001", Scope: prod, Lease: "L", Epoch: 7, State: string(ownership.Owned),
-		UncertainIn: durationpb.New(term), KillIn: durationpb.New(term), DeadlineIn: durationpb.New(term + time.Hour),
+		HoldKey:     "00000000000000000000000000000001",
+		Scope:       prod,
+		Lease:       "L",
+		Epoch:       7,
+		State:       string(ownership.Owned),
+		UncertainIn: durationpb.New(term),
+		KillIn:      durationpb.New(term),
+		DeadlineIn:  durationpb.New(term + time.Hour),
 	}
 }
 

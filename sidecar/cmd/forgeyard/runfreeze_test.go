@@ -96,8 +96,13 @@ type stillSidecar struct {
 func (s stillSidecar) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
 	confirm := func(uncertain, kill, deadline time.Duration) error {
 		return stream.Send(&pb.HoldEvent{
-			HoldKey: "00000000000000000000000000000001", Lease: "L", Epoch: 7, State: string(ownership.Owned),
-			UncertainIn: durationpb.New(uncertain), KillIn: durationpb.New(kill), DeadlineIn: durationpb.New(deadline),
+			HoldKey:     "00000000000000000000000000000001",
+			Lease:       "L",
+			Epoch:       7,
+			State:       string(ownership.Owned),
+			UncertainIn: durationpb.New(uncertain),
+			KillIn:      durationpb.New(kill),
+			DeadlineIn:  durationpb.New(deadline),
 		})
 	}
 	if err := confirm(time.Hour, 2*time.Hour, 3*time.Hour); err != nil {

@@ -28,18 +28,24 @@ func silentOnNames(t *testing.T, s *sidecartest.Sidecar) (socket string, asked <
 	protocols.SetUnencryptedHTTP2(true)
 	through := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "sidecar"})
 	through.FlushInterval = -1
-	through.Transport = &http.Transport{Protocols: protocols, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", s.Socket)
-	}}
+	through.Transport = &http.Transport{
+		Protocols: protocols,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", s.Socket)
+		},
+	}
 	names := make(chan struct{}, 1)
-	srv := &http.Server{Protocols: protocols, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "HoldService/Work") {
-			names <- struct{}{}
-			<-r.Context().Done()
-			return
-		}
-		through.ServeHTTP(w, r)
-	})}
+	srv := &http.Server{
+		Protocols: protocols,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "HoldService/Work") {
+				names <- struct{}{}
+				<-r.Context().Done()
+				return
+			}
+			through.ServeHTTP(w, r)
+		}),
+	}
 	go func() { _ = srv.Serve(l) }()
 	t.Cleanup(func() { srv.Close() })
 	return socket, names

@@ -11,8 +11,11 @@ import (
 
 func keyRecord(key, state string) *pb.IdempotencyRecord {
 	return &pb.IdempotencyRecord{
-		Name: &pb.IdempotencyKey{Tenant: "acme", Operation: "deploy", Subject: prod, Key: key}, State: state,
-		Attempt: "01JF8Z6M0000000000000000A1", Node: "node-a", BegunAt: at(1),
+		Name:                &pb.IdempotencyKey{Tenant: "acme", Operation: "deploy", Subject: prod, Key: key},
+		State:               state,
+		Attempt:             "01JF8Z6M0000000000000000A1",
+		Node:                "node-a",
+		BegunAt:             at(1),
 		SemanticOperationId: "sha256:7df33de4edf4991264b3fed76896579697b43017d77dbd2437df3e5567cfcb36",
 	}
 }

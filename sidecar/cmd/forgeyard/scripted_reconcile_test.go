@@ -25,7 +25,10 @@ func leftBehind() *pb.Evidence {
 	closed := closedScope()
 	closed.Checklist = &pb.Checklist{NeedOutcome: []string{e.GetId()}}
 	return &pb.Evidence{
-		Scope: closed, Holder: mine, Unsettled: []*pb.Lease{unsettled}, SilentNodes: []string{"node-b", "node-c"},
+		Scope:       closed,
+		Holder:      mine,
+		Unsettled:   []*pb.Lease{unsettled},
+		SilentNodes: []string{"node-b", "node-c"},
 		Effects: []*pb.ReportedEffect{{Effect: e, ReportedAt: at(3)}, {
 			Effect: done, ReportedAt: at(3), ResolvedBy: "person:ann",
 			Resolution: &pb.Resolution{Effect: done.GetId(), Outcome: "failed", Seen: "plan 41 is still there"},
@@ -36,7 +39,13 @@ func leftBehind() *pb.Evidence {
 func (scripted) ListBlocked(context.Context, *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
 	closed := closedScope()
 	closed.Closure = &pb.Closure{
-		Cause: "silent-node", Since: at(3), Last: leftBehind().GetUnsettled()[0], UnreportedNodes: []string{"node-a"}, Waiting: 2, TurnedAway: 4, Clean: true,
+		Cause:           "silent-node",
+		Since:           at(3),
+		Last:            leftBehind().GetUnsettled()[0],
+		UnreportedNodes: []string{"node-a"},
+		Waiting:         2,
+		TurnedAway:      4,
+		Clean:           true,
 	}
 	return &pb.ListBlockedResponse{Scopes: []*pb.ClosedState{closed}, Total: 1}, nil
 }

@@ -12,13 +12,16 @@ import (
 )
 
 func (scripted) ListReservations(context.Context, *pb.ListReservationsRequest) (*pb.ListReservationsResponse, error) {
-	return &pb.ListReservationsResponse{Total: 5, Reservations: []*pb.Reservation{
-		{Id: "01JF8Z6M0000000000000000R4", Kind: "units", On: "acme/device:board-1", Owner: "nightly run", Units: 1, Hard: true, StartsAt: at(30), ExpiresAt: at(50), State: "pending", Why: "release tests"},
-		{Id: "01JF8Z6M0000000000000000R3", Kind: "freeze", On: "acme/environment:prod-*", Owner: "person:op2", StartsAt: at(1), ExpiresAt: at(59), State: "active", Why: "no deployments until Monday"},
-		{Id: "01JF8Z6M0000000000000000R2", Kind: "drain", On: "acme/device:board-2", Owner: "person:ann", StartsAt: at(2), State: "active", Cause: "unhealthy", Why: "no console since noon"},
-		{Id: "01JF8Z6M0000000000000000R1", Kind: "units", On: "acme/device:board-3", Owner: "run 7", Units: 1, StartsAt: at(1), ExpiresAt: at(9), State: "consumed", Lease: "01JF8Z6M000000000000000001", EndedAt: at(3)},
-		{Id: "01JF8Z6M0000000000000000R0", Kind: "units", On: "acme/device:board-3", Owner: "run 6", Units: 1, StartsAt: at(0), ExpiresAt: at(9), State: "released", EndedAt: at(1), EndedBy: "person:ann", EndDetail: "not needed"},
-	}}, nil
+	return &pb.ListReservationsResponse{
+		Total: 5,
+		Reservations: []*pb.Reservation{
+			{Id: "01JF8Z6M0000000000000000R4", Kind: "units", On: "acme/device:board-1", Owner: "nightly run", Units: 1, Hard: true, StartsAt: at(30), ExpiresAt: at(50), State: "pending", Why: "release tests"},
+			{Id: "01JF8Z6M0000000000000000R3", Kind: "freeze", On: "acme/environment:prod-*", Owner: "person:op2", StartsAt: at(1), ExpiresAt: at(59), State: "active", Why: "no deployments until Monday"},
+			{Id: "01JF8Z6M0000000000000000R2", Kind: "drain", On: "acme/device:board-2", Owner: "person:ann", StartsAt: at(2), State: "active", Cause: "unhealthy", Why: "no console since noon"},
+			{Id: "01JF8Z6M0000000000000000R1", Kind: "units", On: "acme/device:board-3", Owner: "run 7", Units: 1, StartsAt: at(1), ExpiresAt: at(9), State: "consumed", Lease: "01JF8Z6M000000000000000001", EndedAt: at(3)},
+			{Id: "01JF8Z6M0000000000000000R0", Kind: "units", On: "acme/device:board-3", Owner: "run 6", Units: 1, StartsAt: at(0), ExpiresAt: at(9), State: "released", EndedAt: at(1), EndedBy: "person:ann", EndDetail: "not needed"},
+		},
+	}, nil
 }
 
 func (scripted) CreateReservation(_ context.Context, r *pb.CreateReservationRequest) (*pb.CreateReservationResponse, error) {
@@ -26,8 +29,16 @@ func (scripted) CreateReservation(_ context.Context, r *pb.CreateReservationRequ
 		return nil, status.Error(codes.Aborted, "acme/device:taken: reservation-conflict: no room at 2026-01-02 15:30:05 UTC beside reservation R of run 7")
 	}
 	made := &pb.Reservation{
-		Id: "01JF8Z6M0000000000000000R9", Kind: r.GetKind(), On: r.GetOn(), Owner: r.GetOwner(), Units: r.GetUnits(), Why: r.GetWhy(), Cause: r.GetCause(),
-		StartsAt: r.GetStartsAt(), ExpiresAt: r.GetExpiresAt(), State: "pending",
+		Id:        "01JF8Z6M0000000000000000R9",
+		Kind:      r.GetKind(),
+		On:        r.GetOn(),
+		Owner:     r.GetOwner(),
+		Units:     r.GetUnits(),
+		Why:       r.GetWhy(),
+		Cause:     r.GetCause(),
+		StartsAt:  r.GetStartsAt(),
+		ExpiresAt: r.GetExpiresAt(),
+		State:     "pending",
 	}
 	return &pb.CreateReservationResponse{Reservation: made}, nil
 }

@@ -277,10 +277,16 @@ func (blockedWithHistory) ExplainScope(context.Context, *pb.ExplainScopeRequest)
 	advice := []string{"Check the provider, then: " + command, "A probe would prevent such a block."}
 	brief := &pb.Brief{Advice: []string{advice[1], "Check the provider, then:"}, Command: command}
 	return &pb.ExplainScopeResponse{
-		Scope: prod, State: "blocked-for-reconciliation", Epoch: longEpoch, Reason: longReason,
-		Advice: append([]string{prod + " is blocked: " + longReason + "."}, advice...), Brief: brief,
-		Queued: 10, Queue: slices.Repeat([]*pb.Waiting{{Holder: holder(), Parked: longReason}}, 10),
-		Recent: slices.Repeat([]*pb.Lease{endedLease()}, 10), Audit: slices.Repeat([]*pb.AuditEntry{{Reason: longReason}}, 10),
+		Scope:  prod,
+		State:  "blocked-for-reconciliation",
+		Epoch:  longEpoch,
+		Reason: longReason,
+		Advice: append([]string{prod + " is blocked: " + longReason + "."}, advice...),
+		Brief:  brief,
+		Queued: 10,
+		Queue:  slices.Repeat([]*pb.Waiting{{Holder: holder(), Parked: longReason}}, 10),
+		Recent: slices.Repeat([]*pb.Lease{endedLease()}, 10),
+		Audit:  slices.Repeat([]*pb.AuditEntry{{Reason: longReason}}, 10),
 	}, nil
 }
 

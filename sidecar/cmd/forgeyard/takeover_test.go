@@ -19,8 +19,10 @@ func (importsABlock) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetSt
 
 func (importsABlock) TakeOver(context.Context, *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
 	return &pb.TakeOverResponse{
-		From: []string{"east"}, Domains: []*pb.Domain{{Pattern: "acme/*", Site: "west", ScopesClosed: true}},
-		ClosedScopes: []*pb.ClosedState{{Scope: "acme/environment:prod", Reason: "blocked in acme/*"}}, ClosedScopeCount: 3,
+		From:             []string{"east"},
+		Domains:          []*pb.Domain{{Pattern: "acme/*", Site: "west", ScopesClosed: true}},
+		ClosedScopes:     []*pb.ClosedState{{Scope: "acme/environment:prod", Reason: "blocked in acme/*"}},
+		ClosedScopeCount: 3,
 	}, nil
 }
 

@@ -101,14 +101,17 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		return nil, err
 	}
 	var g *gateway
-	gatewayStep := step{isRequired: p.HasConnectProvider, run: func() (err error) {
-		g, err = setUpGateway(run, p)
-		if err != nil {
-			removeJobInterface(p.Interface)
-			return fmt.Errorf("the job can reach no host by its real name or address: %w", err)
-		}
-		return nil
-	}}
+	gatewayStep := step{
+		isRequired: p.HasConnectProvider,
+		run: func() (err error) {
+			g, err = setUpGateway(run, p)
+			if err != nil {
+				removeJobInterface(p.Interface)
+				return fmt.Errorf("the job can reach no host by its real name or address: %w", err)
+			}
+			return nil
+		},
+	}
 	if err := runSteps(run, gatewayStep); err != nil {
 		return nil, err
 	}

@@ -27,12 +27,15 @@ type mounter struct {
 // newMounter is for the thread that calls Enter. That gets a mount namespace only if it needs one.
 func newMounter() mounter {
 	enterNamespace := sync.OnceValue(enterMountNamespace)
-	return mounter{enterNamespace: enterNamespace, coverFile: func(path, source string) error {
-		if err := enterNamespace(); err != nil {
-			return fmt.Errorf("no mount namespace: %w", err)
-		}
-		return unix.Mount(source, path, "", unix.MS_BIND, "")
-	}}
+	return mounter{
+		enterNamespace: enterNamespace,
+		coverFile: func(path, source string) error {
+			if err := enterNamespace(); err != nil {
+				return fmt.Errorf("no mount namespace: %w", err)
+			}
+			return unix.Mount(source, path, "", unix.MS_BIND, "")
+		},
+	}
 }
 
 // enterMountNamespace keeps this thread's mounts from the machine. Those of the machine still arrive.

@@ -41,8 +41,11 @@ type nameBook struct {
 func newNameBook(resolver resolverConfig) *nameBook {
 	hostname, _ := os.Hostname() // without one, only localhost is this machine
 	return &nameBook{
-		resolver: resolver, hostname: strings.ToLower(hostname), hostsPath: "/etc/hosts",
-		recent: map[netip.Addr][]jobnet.Name{}, placeholders: map[netip.Addr]string{},
+		resolver:     resolver,
+		hostname:     strings.ToLower(hostname),
+		hostsPath:    "/etc/hosts",
+		recent:       map[netip.Addr][]jobnet.Name{},
+		placeholders: map[netip.Addr]string{},
 	}
 }
 

@@ -132,9 +132,17 @@ func (n *Network) assemble() {
 	n.explainer = newExplainer(n.cfg.Say, n.names)
 	n.handshaker = &handshaker{}
 	n.resolver = &resolver{
-		resolverConfig: resolvConf, ctx: n.ctx, clock: n.cfg.Clock, running: &n.running, queries: make(chan struct{}, maxQueries),
-		names: n.names, explainer: n.explainer, handshaker: n.handshaker,
-		askSidecar: n.sidecar.askForAddresses, isListed: n.sidecar.hasProviderForHost, hasRemovedProxy: n.cfg.HasRemovedProxy,
+		resolverConfig:  resolvConf,
+		ctx:             n.ctx,
+		clock:           n.cfg.Clock,
+		running:         &n.running,
+		queries:         make(chan struct{}, maxQueries),
+		names:           n.names,
+		explainer:       n.explainer,
+		handshaker:      n.handshaker,
+		askSidecar:      n.sidecar.askForAddresses,
+		isListed:        n.sidecar.hasProviderForHost,
+		hasRemovedProxy: n.cfg.HasRemovedProxy,
 	}
 	n.watcher = &watcher{serve: n.serveAttempt, refuse: n.handshaker.refuse, explainer: n.explainer, jobEnded: n.ctx, open: map[flow]uint32{}}
 	var untilClose context.Context

@@ -72,7 +72,10 @@ func newFixture(t *testing.T, sidecars ...func(context.Context) ([]netip.AddrPor
 	var err error
 	f.sidecar, at = listen(t)
 	f.Network, err = newNetwork(Config{
-		Addresses: []netip.AddrPort{at}, Sidecars: sidecars, Clock: f.clock, Say: func(format string, args ...any) { f.log <- fmt.Sprintf(format, args...) },
+		Addresses: []netip.AddrPort{at},
+		Sidecars:  sidecars,
+		Clock:     f.clock,
+		Say:       func(format string, args ...any) { f.log <- fmt.Sprintf(format, args...) },
 	})
 	require.NoError(t, err)
 	unix.Close(f.plan.FD)

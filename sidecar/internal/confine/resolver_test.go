@@ -25,9 +25,13 @@ var nameServer = netip.MustParseAddrPort("192.0.2.53:53")
 func newTestResolver(t *testing.T, known map[string]jobnet.LookupResponse) (*resolver, *[]string) {
 	e, log := newTestExplainer(t)
 	return &resolver{
-		resolverConfig: e.names.resolver, ctx: t.Context(), clock: clocktest.New(time.Unix(0, 0)), names: e.names, explainer: e,
-		askSidecar: func(_ context.Context, host string) jobnet.LookupResponse { return known[host] },
-		isListed:   func(string) bool { return false },
+		resolverConfig: e.names.resolver,
+		ctx:            t.Context(),
+		clock:          clocktest.New(time.Unix(0, 0)),
+		names:          e.names,
+		explainer:      e,
+		askSidecar:     func(_ context.Context, host string) jobnet.LookupResponse { return known[host] },
+		isListed:       func(string) bool { return false },
 	}, log
 }
 

@@ -73,8 +73,11 @@ func (c *Client) Inspect(ctx context.Context, p Process) (State, error) {
 		return State{}, err
 	}
 	return State{
-		IsGone: !isFound, IsRunning: container.State.Running, Start: container.State.StartedAt,
-		ContainerID: container.ID, ContainerName: strings.TrimPrefix(container.Name, "/"),
+		IsGone:        !isFound,
+		IsRunning:     container.State.Running,
+		Start:         container.State.StartedAt,
+		ContainerID:   container.ID,
+		ContainerName: strings.TrimPrefix(container.Name, "/"),
 	}, nil
 }
 
@@ -90,7 +93,10 @@ func (c *Client) inspectExec(ctx context.Context, id string) (State, error) {
 		return State{}, err
 	}
 	return State{
-		IsGone: !isFound, IsRunning: exec.Running, Start: strconv.Itoa(exec.Pid), CanRemove: exec.CanRemove,
+		IsGone:      !isFound,
+		IsRunning:   exec.Running,
+		Start:       strconv.Itoa(exec.Pid),
+		CanRemove:   exec.CanRemove,
 		ContainerID: exec.ContainerID,
 	}, nil
 }

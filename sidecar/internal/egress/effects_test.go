@@ -65,7 +65,13 @@ func hold(t *testing.T) (*gate.Gate, ownership.Key) {
 	g := gate.New(clock.System())
 	key := ownership.NewKey()
 	g.Publish(node.Entry{Term: ownership.Term{
-		Key: key, Scope: sc, Lease: "L1", Epoch: 42, State: ownership.Owned, UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
+		Key:         key,
+		Scope:       sc,
+		Lease:       "L1",
+		Epoch:       42,
+		State:       ownership.Owned,
+		UncertainAt: now.Add(time.Minute),
+		Deadline:    now.Add(2 * time.Minute),
 	}})
 	return g, key
 }
@@ -79,8 +85,10 @@ func admit(t *testing.T, g *gate.Gate, key ownership.Key) *egress.Permit {
 
 func newEffects(j *record) egress.Effects {
 	return egress.Effects{
-		Intents: egress.Intents{Node: "n1", Journal: j, Log: zap.NewNop(), TTL: 15 * time.Second}, Clock: clock.System(),
-		Keys: egress.NewKeys(j, clock.System()), Metrics: egress.NewMetrics(prometheus.NewRegistry()),
+		Intents: egress.Intents{Node: "n1", Journal: j, Log: zap.NewNop(), TTL: 15 * time.Second},
+		Clock:   clock.System(),
+		Keys:    egress.NewKeys(j, clock.System()),
+		Metrics: egress.NewMetrics(prometheus.NewRegistry()),
 	}
 }
 

@@ -134,7 +134,9 @@ func (i Intents) confirmWithAuthority(ctx context.Context, r record) *gate.Refus
 	i.Log.Warn("effect not confirmed", zap.Stringer("scope", e.Scope), zap.String("node", i.Node), zap.Stringer("epoch", e.Epoch),
 		zap.String("effect", e.ID), zap.Error(err))
 	return &gate.Refusal{
-		Code: gate.CodeUncertain, Term: t, Unanswered: IsUnanswered(err),
-		Detail: "the authority did not confirm the effect, which the policy of the scope requires; nothing was sent",
+		Code:       gate.CodeUncertain,
+		Term:       t,
+		Unanswered: IsUnanswered(err),
+		Detail:     "the authority did not confirm the effect, which the policy of the scope requires; nothing was sent",
 	}
 }

@@ -137,6 +137,8 @@ func checkRetry(r effect.Ruling, earlier, now effect.Effect, t ownership.Term) *
 }
 
 func unknownOutcomeRefusal(earlier effect.Effect, why string) *gate.Refusal {
-	return &gate.Refusal{Code: gate.CodeEffectUnknown,
-		Detail: "effect " + earlier.ID + " has an unknown outcome (" + earlier.Reason + "): check the service before you retry; " + why}
+	return &gate.Refusal{
+		Code:   gate.CodeEffectUnknown,
+		Detail: "effect " + earlier.ID + " has an unknown outcome (" + earlier.Reason + "): check the service before you retry; " + why,
+	}
 }

@@ -21,13 +21,16 @@ type Metrics struct {
 func NewMetrics(reg prometheus.Registerer) Metrics {
 	m := Metrics{
 		Refused: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_refused_calls_total", Help: "Calls and declared effects that did not begin, by refusal code.",
+			Name: "forgeyard_sidecar_refused_calls_total",
+			Help: "Calls and declared effects that did not begin, by refusal code.",
 		}, []string{"code"})),
 		Ended: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_effects_total", Help: "Mutations and declared effects that were started, by outcome.",
+			Name: "forgeyard_sidecar_effects_total",
+			Help: "Mutations and declared effects that were started, by outcome.",
 		}, []string{"outcome"})),
 		Running: registerOrReuse(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "forgeyard_sidecar_running_effects", Help: "Mutations and declared effects between their intent and their outcome.",
+			Name: "forgeyard_sidecar_running_effects",
+			Help: "Mutations and declared effects between their intent and their outcome.",
 		})),
 	}
 	m.InitSeriesAtZero()

@@ -29,8 +29,12 @@ func (x Effects) startFenceSpan(t ownership.Term) (context.Context, tracing.Span
 func endFenceSpan(span tracing.Span, e effect.Effect, result string, refused *gate.Refusal) {
 	span.End(func() tracing.Facts {
 		f := tracing.Facts{
-			Result: result, Failed: result != string(effect.Succeeded) && result != replayed,
-			Lease: e.Lease, Epoch: uint64(e.Epoch), Provider: e.Provider, Effect: e.ID,
+			Result:   result,
+			Failed:   result != string(effect.Succeeded) && result != replayed,
+			Lease:    e.Lease,
+			Epoch:    uint64(e.Epoch),
+			Provider: e.Provider,
+			Effect:   e.ID,
 		}
 		if !e.Scope.IsZero() {
 			f.Scope = e.Scope.String()

@@ -85,8 +85,11 @@ func (c *caller) findCandidate(socket egress.SocketOwner) (process, *gate.Refusa
 	pids, _ := observe.ListPIDs() // without them no process is found
 	p, found := findOldestHolder(socket, pids)
 	if !found {
-		return p, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "the sidecar cannot see the calling process, so it cannot tell " +
-			"a leader from a former one: run both with one user and group, and in a pod set shareProcessNamespace: true"}
+		return p, &gate.Refusal{
+			Code: gate.CodeRouteDenied,
+			Detail: "the sidecar cannot see the calling process, so it cannot tell " +
+				"a leader from a former one: run both with one user and group, and in a pod set shareProcessNamespace: true",
+		}
 	}
 	c.candidate = p
 	return p, nil

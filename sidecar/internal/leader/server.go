@@ -150,8 +150,13 @@ func (s *Server) serveListener(ctx context.Context, l net.Listener, handler http
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	srv := &http.Server{
-		Handler: handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, ConnContext: s.withCaller, Protocols: protocols,
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams}, ErrorLog: zap.NewStdLog(s.cfg.Log.Named("leader")),
+		Handler:           handler,
+		ReadHeaderTimeout: headerTimeout,
+		IdleTimeout:       idleTimeout,
+		ConnContext:       s.withCaller,
+		Protocols:         protocols,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+		ErrorLog:          zap.NewStdLog(s.cfg.Log.Named("leader")),
 	}
 	failed := make(chan error, 1)
 	go func() { failed <- srv.Serve(l) }()

@@ -132,8 +132,12 @@ func toResponse(resp *http.Response) response {
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(resp.Body) // the test compares it
 	return response{
-		Status: resp.StatusCode, Proto: resp.Proto, Body: string(body), Location: resp.Header.Get("Location"), Cause: resp.Header.Get(proxy.HeaderCause),
-		Closes: resp.Close,
+		Status:   resp.StatusCode,
+		Proto:    resp.Proto,
+		Body:     string(body),
+		Location: resp.Header.Get("Location"),
+		Cause:    resp.Header.Get(proxy.HeaderCause),
+		Closes:   resp.Close,
 	}
 }
 
@@ -240,8 +244,12 @@ func newFixture(t *testing.T, opts sidecartest.Options) *fixture {
 	require.NoError(t, err)
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.N(254), rand.N(256), 1+rand.N(254)) // no other test takes its ports during a restart
 	f.settings = leader.Settings{
-		Lease: "system/shop", Scope: shop, Listen: host + ":6444", ProxyListen: host + ":6445", Dir: t.TempDir(),
-		Standby: []leader.StandbyRoute{{Methods: []string{"POST"}, Path: "/api/v1/namespaces/*/events"}},
+		Lease:       "system/shop",
+		Scope:       shop,
+		Listen:      host + ":6444",
+		ProxyListen: host + ":6445",
+		Dir:         t.TempDir(),
+		Standby:     []leader.StandbyRoute{{Methods: []string{"POST"}, Path: "/api/v1/namespaces/*/events"}},
 	}
 	f.provider = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
@@ -313,8 +321,15 @@ func (f *fixture) serve() {
 	log := zap.New(zapcore.NewTee(observed, zaptest.NewLogger(t).Core()))
 	ttl := sidecartest.Lasting().TTL
 	p, err := proxy.New(proxy.Config{
-		Providers: f.newProviders(), Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: s.Clock, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl,
-		Stale: f.stale,
+		Providers:  f.newProviders(),
+		Gate:       s.Gate,
+		Journal:    s.Journal,
+		Confirmer:  s.Keeper,
+		Clock:      s.Clock,
+		Log:        log,
+		Registerer: prometheus.NewRegistry(),
+		TTL:        ttl,
+		Stale:      f.stale,
 	})
 	require.NoError(t, err)
 	ca, err := intercept.Open(filepath.Join(f.private, "interception.pem"), []string{"cloud.test"}, s.Clock)
@@ -324,16 +339,33 @@ func (f *fixture) serve() {
 			{Name: "cloud", URL: "connect://cloud.test:443", Take: p.InterceptHandler("cloud", ca.TLS("cloud.test"))},
 			{Name: "raw", URL: "connect://" + f.provider.Listener.Addr().String(), Networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 		},
-		Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: s.Clock, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl, Dir: t.TempDir(),
-		Stale: f.stale,
+		Gate:       s.Gate,
+		Journal:    s.Journal,
+		Confirmer:  s.Keeper,
+		Clock:      s.Clock,
+		Log:        log,
+		Registerer: prometheus.NewRegistry(),
+		TTL:        ttl,
+		Dir:        t.TempDir(),
+		Stale:      f.stale,
 	})
 	require.NoError(t, err)
 	f.entrance = drain.NewEntrance(f.clock)
 	server, err := leader.Open(leader.Config{
-		Entrance: f.entrance,
-		Settings: f.settings, Provider: "cluster", CAFile: filepath.Join(f.private, "ca.pem"), Keeper: s.Keeper, Gate: s.Gate,
+		Entrance:      f.entrance,
+		Settings:      f.settings,
+		Provider:      "cluster",
+		CAFile:        filepath.Join(f.private, "ca.pem"),
+		Keeper:        s.Keeper,
+		Gate:          s.Gate,
 		StateFile:     f.stateFile(),
-		ClusterCAFile: f.clusterCAFile, Proxy: p, Forwarder: forwarder, Interception: ca, Listen: net.Listen, Clock: f.clock, Log: log,
+		ClusterCAFile: f.clusterCAFile,
+		Proxy:         p,
+		Forwarder:     forwarder,
+		Interception:  ca,
+		Listen:        net.Listen,
+		Clock:         f.clock,
+		Log:           log,
 	})
 	require.NoError(t, err)
 	own, err := os.ReadFile(filepath.Join(f.settings.Dir, "ca.crt"))

@@ -43,8 +43,12 @@ func newStoredLeader(p process, identity string, m mark, acquireTime string, e e
 
 func (s storedLeader) toLeadership() *leadership {
 	return &leadership{
-		process: process{pid: s.PID, startTime: s.StartTime, uid: s.UID}, identity: s.Identity,
-		mark: s.Mark, acquireTime: s.AcquireTime, epoch: s.Epoch, expires: s.Expires,
+		process:     process{pid: s.PID, startTime: s.StartTime, uid: s.UID},
+		identity:    s.Identity,
+		mark:        s.Mark,
+		acquireTime: s.AcquireTime,
+		epoch:       s.Epoch,
+		expires:     s.Expires,
 	}
 }
 

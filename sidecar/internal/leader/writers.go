@@ -99,16 +99,22 @@ func (l *leadership) coversProcess(p process) bool {
 // explainUncovered says why a descendant of the leader may not write.
 func (l *leadership) explainUncovered(p process) *gate.Refusal {
 	if l.mark == 0 {
-		return &gate.Refusal{Code: gate.CodeNoHold, Detail: fmt.Sprintf("the sidecar could not mark the leader %q, "+
-			"so the processes that it starts cannot write; nothing was sent. The sidecar's log has the cause", l.identity)}
+		return &gate.Refusal{
+			Code: gate.CodeNoHold,
+			Detail: fmt.Sprintf("the sidecar could not mark the leader %q, "+
+				"so the processes that it starts cannot write; nothing was sent. The sidecar's log has the cause", l.identity),
+		}
 	}
 	if l.previous != nil && l.previous.mark == p.readMark() {
 		refused := l.previous.refusal
 		refused.Detail = fmt.Sprintf("process %d belongs to an earlier hold of its controller, which must start it again: %s", p.pid, refused.Detail)
 		return &refused
 	}
-	return &gate.Refusal{Code: gate.CodeNoHold, Detail: fmt.Sprintf("process %d, or a parent of it, was started before "+
-		"its controller %q was last elected; nothing was sent. The controller must start it again", p.pid, l.identity)}
+	return &gate.Refusal{
+		Code: gate.CodeNoHold,
+		Detail: fmt.Sprintf("process %d, or a parent of it, was started before "+
+			"its controller %q was last elected; nothing was sent. The controller must start it again", p.pid, l.identity),
+	}
 }
 
 // checkNotInherited is for a connection that is older than the hold. An old child may have inherited it, and
@@ -120,8 +126,11 @@ func (l *leadership) checkNotInherited(socket egress.SocketOwner) *gate.Refusal 
 	}
 	for _, p := range listHolders(socket, pids) {
 		if !l.coversProcess(p) {
-			return &gate.Refusal{Code: gate.CodeNoHold, Detail: fmt.Sprintf("this connection is also open in process %d, which was "+
-				"started before %q was last elected; nothing was sent. Retry on a new connection", p.pid, l.identity)}
+			return &gate.Refusal{
+				Code: gate.CodeNoHold,
+				Detail: fmt.Sprintf("this connection is also open in process %d, which was "+
+					"started before %q was last elected; nothing was sent. Retry on a new connection", p.pid, l.identity),
+			}
 		}
 	}
 	return nil

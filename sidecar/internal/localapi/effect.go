@@ -49,9 +49,18 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 	}
 	command := findPausedCommand(held, by)
 	e, err := v.s.cfg.Declared.Begin(ctx, declared.Declaration{
-		CommandID: r.GetCommandId(), Lease: held.Term.Lease, Kill: kill, PartOf: command,
-		Hold: key, UID: held.UID, Provider: r.GetProvider(), Operation: r.GetOperation(), Key: r.GetKey(),
-		Safety: effect.Safety(r.GetRetrySafety()), Content: r.GetContent(), Trace: tracing.Parent(ctx),
+		CommandID: r.GetCommandId(),
+		Lease:     held.Term.Lease,
+		Kill:      kill,
+		PartOf:    command,
+		Hold:      key,
+		UID:       held.UID,
+		Provider:  r.GetProvider(),
+		Operation: r.GetOperation(),
+		Key:       r.GetKey(),
+		Safety:    effect.Safety(r.GetRetrySafety()),
+		Content:   r.GetContent(),
+		Trace:     tracing.Parent(ctx),
 	})
 	if err != nil {
 		return nil, toStatus(err)
@@ -123,7 +132,11 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 		return nil, toStatus(err)
 	}
 	e, err := v.s.cfg.Declared.Finish(declared.OutcomeReport{
-		Effect: r.GetEffect(), UID: peer.UID, Lease: held.Term.Lease, Outcome: effect.State(r.GetOutcome()), Reason: r.GetReason(),
+		Effect:  r.GetEffect(),
+		UID:     peer.UID,
+		Lease:   held.Term.Lease,
+		Outcome: effect.State(r.GetOutcome()),
+		Reason:  r.GetReason(),
 	})
 	if err == nil {
 		err = v.s.untrackEffect(key, e.ID)

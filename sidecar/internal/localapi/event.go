@@ -52,11 +52,24 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	now := v.s.cfg.Clock.Boot()
 	_, unknown := v.s.cfg.Effects.Counts(t.Lease)
 	e := &pb.HoldEvent{
-		Scope: t.Scope.String(), Lease: t.Lease, Epoch: uint64(t.Epoch), State: string(t.State), Reason: string(t.Reason),
-		Detail: t.Detail, Holder: wire.ToSummary(t.Successor), Owner: wire.ToHolder(t.Holder), UnknownEffects: int32(unknown),
-		Final: t.State == ownership.Lost || t.State == ownership.Unowned, Settling: t.Settling, Cleaning: t.Cleaning,
-		Cause: t.Cause, Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
-		BlockNotice: t.BlockNotice,
+		Scope:              t.Scope.String(),
+		Lease:              t.Lease,
+		Epoch:              uint64(t.Epoch),
+		State:              string(t.State),
+		Reason:             string(t.Reason),
+		Detail:             t.Detail,
+		Holder:             wire.ToSummary(t.Successor),
+		Owner:              wire.ToHolder(t.Holder),
+		UnknownEffects:     int32(unknown),
+		Final:              t.State == ownership.Lost || t.State == ownership.Unowned,
+		Settling:           t.Settling,
+		Cleaning:           t.Cleaning,
+		Cause:              t.Cause,
+		Site:               t.Site,
+		Purpose:            string(t.Purpose),
+		SupersededBy:       t.SupersededBy,
+		SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
+		BlockNotice:        t.BlockNotice,
 	}
 	if t.StoreFailure != "" {
 		e.StoreFailure = new(t.StoreFailure)
@@ -114,8 +127,13 @@ func setQueuePosition(e *pb.HoldEvent, p ownership.Place) {
 	}
 	for _, a := range p.Ahead {
 		e.Ahead = append(e.Ahead, &pb.Ahead{
-			Request: a.Request, Holder: wire.ToHolder(a.Holder), Scope: a.Scope.String(), Since: wire.ToTime(a.Since),
-			Priority: int32(a.Priority), Why: a.Why, Origin: wire.ToOrigin(a.Origin),
+			Request:  a.Request,
+			Holder:   wire.ToHolder(a.Holder),
+			Scope:    a.Scope.String(),
+			Since:    wire.ToTime(a.Since),
+			Priority: int32(a.Priority),
+			Why:      a.Why,
+			Origin:   wire.ToOrigin(a.Origin),
 		})
 	}
 }
@@ -128,9 +146,18 @@ func remainingDuration(at, now boottime.Instant) *durationpb.Duration {
 func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 	s := v.s.cfg.Keeper.Status()
 	out := &pb.StatusResponse{
-		Node: v.s.cfg.Node, Session: s.Session, Authority: v.s.cfg.Uplink(), Connected: v.s.cfg.Uplink() != "",
-		State: s.State, Detail: s.Detail, Software: v.s.cfg.Software, Proxy: v.s.cfg.Proxy(),
-		Abilities: ability.List(), Providers: v.s.cfg.Providers(), Site: v.s.cfg.Site(), Warning: v.s.cfg.Warning(),
+		Node:      v.s.cfg.Node,
+		Session:   s.Session,
+		Authority: v.s.cfg.Uplink(),
+		Connected: v.s.cfg.Uplink() != "",
+		State:     s.State,
+		Detail:    s.Detail,
+		Software:  v.s.cfg.Software,
+		Proxy:     v.s.cfg.Proxy(),
+		Abilities: ability.List(),
+		Providers: v.s.cfg.Providers(),
+		Site:      v.s.cfg.Site(),
+		Warning:   v.s.cfg.Warning(),
 	}
 	if s.ConfirmedAgo >= 0 {
 		out.ConfirmedAgo = durationpb.New(s.ConfirmedAgo.Round(time.Millisecond))

@@ -172,7 +172,10 @@ func (v *service) completeKey(ctx context.Context, r *pb.CompleteKeyRequest) (id
 		}
 	}
 	return v.s.cfg.Keys.Complete(ctx, once.Finding{
-		Name: name, Digest: digest, Attempt: r.GetAttempt(), Rerun: r.GetRerun(),
+		Name:    name,
+		Digest:  digest,
+		Attempt: r.GetAttempt(),
+		Rerun:   r.GetRerun(),
 		Outcome: idempotency.Outcome{State: idempotency.State(r.GetState()), Ref: r.GetRef(), ExitCode: int(r.GetExitCode())},
 	})
 }

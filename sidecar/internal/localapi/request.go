@@ -76,7 +76,10 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 func parseScopes(r *pb.HoldRequest) ([]node.Ask, error) {
 	var out []node.Ask
 	all := append([]*pb.HoldAsk{{
-		Scope: r.GetScope(), Units: r.GetUnits(), ExpectedVersion: r.ExpectedVersion, Reservation: r.GetReservation(),
+		Scope:           r.GetScope(),
+		Units:           r.GetUnits(),
+		ExpectedVersion: r.ExpectedVersion,
+		Reservation:     r.GetReservation(),
 	}}, r.GetMore()...)
 	if len(all) > lease.MaxScopes {
 		return nil, &inputError{"more", fmt.Sprint(len(all) - 1), fmt.Sprintf("a request names at most %d scopes", lease.MaxScopes)}
@@ -103,11 +106,21 @@ func parseScopes(r *pb.HoldRequest) ([]node.Ask, error) {
 
 func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 	out := node.Manner{
-		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
-		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
-		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(), Confined: r.GetConfined(), FormerRequest: r.GetFormerRequest(),
-		Override: r.GetOverrideFreeze(), Origin: lease.Origin{Link: r.GetLink(), By: r.GetBy()},
-		Options: wire.FromRequestOptions(r.GetOptions()),
+		Patient:       r.GetPatient(),
+		Mode:          lease.Mode(r.GetMode()),
+		Priority:      int(r.GetPriority()),
+		Ordinal:       r.GetOrdinal(),
+		Lineage:       r.GetLineage(),
+		Operation:     lease.Operation(r.GetOperation()),
+		Heir:          r.GetHeir(),
+		Waited:        r.GetWaited().AsDuration(),
+		KeepFor:       r.GetKeepFor().AsDuration(),
+		IfKept:        r.GetIfKept(),
+		Confined:      r.GetConfined(),
+		FormerRequest: r.GetFormerRequest(),
+		Override:      r.GetOverrideFreeze(),
+		Origin:        lease.Origin{Link: r.GetLink(), By: r.GetBy()},
+		Options:       wire.FromRequestOptions(r.GetOptions()),
 	}
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {
 		return out, &inputError{invalid.Field, "(not shown)", invalid.Problem}

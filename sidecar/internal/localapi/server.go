@@ -250,10 +250,14 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	protocols.SetUnencryptedHTTP2(true)
 	limits := door.Limits{Bytes: maxBody, Within: door.BodyTimeout + s.cfg.MaxPause}
 	srv := &http.Server{
-		Handler:     s.withLocalRPC(svc, callers, s.cfg.Tracer.Handler(door.New(withUncancellableRelease(calls), json, limits))),
-		ConnContext: callers.newConnContext, ConnState: callers.onConnState, ReadHeaderTimeout: 10*time.Second + s.cfg.MaxPause, MaxHeaderBytes: 64 << 10, Protocols: protocols,
-		HTTP2:    &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
-		ErrorLog: zap.NewStdLog(s.cfg.Log.Named("localapi")),
+		Handler:           s.withLocalRPC(svc, callers, s.cfg.Tracer.Handler(door.New(withUncancellableRelease(calls), json, limits))),
+		ConnContext:       callers.newConnContext,
+		ConnState:         callers.onConnState,
+		ReadHeaderTimeout: 10*time.Second + s.cfg.MaxPause,
+		MaxHeaderBytes:    64 << 10,
+		Protocols:         protocols,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+		ErrorLog:          zap.NewStdLog(s.cfg.Log.Named("localapi")),
 	}
 	failed := make(chan error, 1)
 	go func() { failed <- srv.Serve(listener{l}) }()

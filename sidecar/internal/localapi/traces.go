@@ -78,8 +78,13 @@ func (a *acquireSpans) end() {
 
 func termSpanFacts(t ownership.Term) tracing.Facts {
 	f := tracing.Facts{
-		Result: string(t.State), Reason: string(t.Reason), Failed: t.State == ownership.Lost || t.Reason == ownership.AuthorityUnreachable,
-		Scope: t.Scope.String(), Holder: t.Holder.String(), Lease: t.Lease, Epoch: uint64(t.Epoch),
+		Result: string(t.State),
+		Reason: string(t.Reason),
+		Failed: t.State == ownership.Lost || t.Reason == ownership.AuthorityUnreachable,
+		Scope:  t.Scope.String(),
+		Holder: t.Holder.String(),
+		Lease:  t.Lease,
+		Epoch:  uint64(t.Epoch),
 	}
 	if t.State == "" {
 		return f.Unanswered()

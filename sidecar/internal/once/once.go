@@ -204,9 +204,18 @@ func (a *Attempts) storeNewAttempt(req Request) (*attempt, error) {
 	if req.Attempt == "" {
 		req.Attempt = clock.ULID(a.cfg.Clock)
 	}
-	at := &attempt{done: make(chan struct{}), Attempt: cache.Attempt{
-		ID: req.Attempt, Name: req.Name, Digest: req.Digest, BootID: a.cfg.BootID, Lock: a.cfg.Lock, Binding: req.Binding, HoldKey: req.HoldKey,
-	}}
+	at := &attempt{
+		done: make(chan struct{}),
+		Attempt: cache.Attempt{
+			ID:      req.Attempt,
+			Name:    req.Name,
+			Digest:  req.Digest,
+			BootID:  a.cfg.BootID,
+			Lock:    a.cfg.Lock,
+			Binding: req.Binding,
+			HoldKey: req.HoldKey,
+		},
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.open[at.ID] != nil { // the authority would take the two for one

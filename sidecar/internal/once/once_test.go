@@ -69,7 +69,14 @@ func (b *bench) run(bootID string) {
 	b.resent = resent
 	authority := resendSignal{b.authority, sync.OnceFunc(func() { close(resent) })}
 	b.Attempts, err = once.New(once.Config{
-		Node: "node-a", BootID: bootID, Lock: b.lock, Authority: authority, Cache: b.cache, Clock: clock.System(), Log: zaptest.NewLogger(b.t), Timeout: b.patience,
+		Node:      "node-a",
+		BootID:    bootID,
+		Lock:      b.lock,
+		Authority: authority,
+		Cache:     b.cache,
+		Clock:     clock.System(),
+		Log:       zaptest.NewLogger(b.t),
+		Timeout:   b.patience,
 	})
 	require.NoError(b.t, err)
 	ctx, cancel := context.WithCancel(context.Background())

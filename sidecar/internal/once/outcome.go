@@ -44,7 +44,9 @@ func (a *Attempts) Complete(ctx context.Context, f Finding) (idempotency.Answer,
 	durable := a.recordOutcome(at, f.Outcome, f.Rerun)
 	if at.Outcome != f.Outcome || at.Rerun != f.Rerun {
 		return idempotency.Answer{
-			Code: idempotency.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("attempt %s ended before: %s: %q", at.ID, at.Outcome.State, at.Outcome.Ref),
+			Code:   idempotency.Rejected,
+			Reason: lease.InvalidRequest,
+			Detail: fmt.Sprintf("attempt %s ended before: %s: %q", at.ID, at.Outcome.State, at.Outcome.Ref),
 		}, nil
 	}
 	timer := a.cfg.Clock.NewTimer(a.cfg.Timeout)

@@ -130,12 +130,22 @@ func (o Options) Enrol(ctx context.Context) (Identity, error) {
 		return Identity{}, err
 	}
 	enrolment := uplink.Enrolment{
-		Node: o.Node, CAFile: ca, RootsFile: credential.RootsPath(data), OperatorAddresses: o.OperatorAddresses(), TokenFile: token,
-		NoProxy: true, // the unit does not have the variables of this shell
-		Clock:   clock.System(), Log: zap.NewNop(),
+		Node:              o.Node,
+		CAFile:            ca,
+		RootsFile:         credential.RootsPath(data),
+		OperatorAddresses: o.OperatorAddresses(),
+		TokenFile:         token,
+		NoProxy:           true, // the unit does not have the variables of this shell
+		Clock:             clock.System(),
+		Log:               zap.NewNop(),
 	}
 	issued, err := credential.Open(ctx, credential.Config{
-		Node: o.Node, Dir: data, CAFile: ca, Clock: enrolment.Clock, Log: enrolment.Log, Metrics: prometheus.NewRegistry(),
+		Node:    o.Node,
+		Dir:     data,
+		CAFile:  ca,
+		Clock:   enrolment.Clock,
+		Log:     enrolment.Log,
+		Metrics: prometheus.NewRegistry(),
 	}, enrolment)
 	if err != nil {
 		return Identity{}, err

@@ -78,8 +78,13 @@ func TestFetchCA_RejectsAServerThatTheCADoesNotVerify(t *testing.T) {
 func TestWrite_ReplacesOnlyAnUneditedConfiguration(t *testing.T) {
 	t.Parallel()
 	first := setup.Options{
-		Dir: t.TempDir(), Node: "007", Hosts: []string{"a.example", "::1"}, NodePort: "8400", OperatorPort: "8401",
-		Providers: []setup.Provider{{Name: "all", URL: "connect://*"}}, Replace: setup.ReplaceIdentical,
+		Dir:          t.TempDir(),
+		Node:         "007",
+		Hosts:        []string{"a.example", "::1"},
+		NodePort:     "8400",
+		OperatorPort: "8401",
+		Providers:    []setup.Provider{{Name: "all", URL: "connect://*"}},
+		Replace:      setup.ReplaceIdentical,
 	}
 	require.NoError(t, setup.Write(first))
 	require.NoError(t, setup.Write(first))

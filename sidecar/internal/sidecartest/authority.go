@@ -59,10 +59,17 @@ func newAuthority(t T, opts Options, nodeClock clock.Clock, now time.Time) *Auth
 	startPause := timing.MaxTTL + timing.LockDelay
 	manual := clocktest.New(now.Add(-startPause))
 	a := &Authority{
-		Link: NewLink(&Replica{}, nodeClock, func() {}), t: t, ttl: opts.Budget.TTL, time: manual,
-		releases: make(chan node.ReleaseCommand, 64), resets: make(chan node.CleanedCommand, 64), rejections: map[scope.Scope]lease.Answer{},
+		Link:       NewLink(&Replica{}, nodeClock, func() {}),
+		t:          t,
+		ttl:        opts.Budget.TTL,
+		time:       manual,
+		releases:   make(chan node.ReleaseCommand, 64),
+		resets:     make(chan node.CleanedCommand, 64),
+		rejections: map[scope.Scope]lease.Answer{},
 		cfg: inmemory.Config{
-			Database: inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}), Clock: replicaClock{manual, nodeClock}, Timing: timing,
+			Database: inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}),
+			Clock:    replicaClock{manual, nodeClock},
+			Timing:   timing,
 			Policy: policy.Config{Rules: []policy.Rule{
 				{Match: "*", MaxTTL: timing.MaxTTL, WaitTimeout: 24 * time.Hour, Supersedable: new(true)},
 				{Match: "*", OnUncleanEnd: opts.OnUncleanEnd, PassFor: &opts.PassFor, MaxHold: opts.PassFor, Confine: opts.Confine, SupersedeCleanup: &opts.SupersedeCleanup},

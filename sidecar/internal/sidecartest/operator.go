@@ -48,7 +48,10 @@ func (o Operator) ForceRelease(s scope.Scope, reason string) {
 	require.NotEmpty(o.T, leases, "%s is not held", s)
 	for _, l := range leases {
 		o.requireAccepted(o.Replica.People.ForceRelease(context.Background(), inmemory.Admin(o.Name), inmemory.ForceRelease{
-			CommandID: o.Replica.NewID(), Scope: s.String(), Epoch: l.Epoch, Reason: reason,
+			CommandID: o.Replica.NewID(),
+			Scope:     s.String(),
+			Epoch:     l.Epoch,
+			Reason:    reason,
 		}))
 	}
 }

@@ -82,9 +82,15 @@ func TestAWaitAnswerIsRespected(t *testing.T) {
 			r := serveReplica(t, pki)
 			f := run(t, pki, newRegistrar(), r.addr)
 			s := r.next(t)
-			s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-				Code: string(lease.Wait), Reason: string(lease.NodeConflict), Detail: "another process", RetryAfter: durationpb.New(c.asked),
-			}}})
+			s.answer(&pb.DownFrame{
+				Seq: s.frame().GetSeq(),
+				Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
+					Code:       string(lease.Wait),
+					Reason:     string(lease.NodeConflict),
+					Detail:     "another process",
+					RetryAfter: durationpb.New(c.asked),
+				}},
+			})
 			why := receive(t, f.registrar.waiting)
 			require.Equal(t, lease.Wait, why.Code)
 			require.Equal(t, lease.NodeConflict, why.Reason)
@@ -106,9 +112,14 @@ func TestANodeThatIsRefusedForGoodAsksLessAndLessOften(t *testing.T) {
 	var longest time.Duration
 	for range 12 {
 		s := r.next(t)
-		s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-			Code: string(lease.Rejected), Reason: string(lease.SessionEnded), Detail: "the node was revoked",
-		}}})
+		s.answer(&pb.DownFrame{
+			Seq: s.frame().GetSeq(),
+			Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
+				Code:   string(lease.Rejected),
+				Reason: string(lease.SessionEnded),
+				Detail: "the node was revoked",
+			}},
+		})
 		require.Equal(t, lease.Rejected, receive(t, f.registrar.waiting).Code)
 		longest = max(longest, f.pass())
 	}
@@ -160,9 +171,14 @@ func TestARegistrationNamesWhatItResumes(t *testing.T) {
 	require.Equal(t, "nonce-0", asked.GetResumeNonce())
 	require.Equal(t, "nonce-1", asked.GetNonce())
 	require.Equal(t, "boot-1", asked.GetBootId())
-	s.answer(&pb.DownFrame{Seq: first.GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Resumed), Abilities: ability.List(), Session: "s0",
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: first.GetSeq(),
+		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
+			Code:      string(lease.Resumed),
+			Abilities: ability.List(),
+			Session:   "s0",
+		}},
+	})
 	require.True(t, receive(t, f.registrar.registered).Resumed)
 }
 

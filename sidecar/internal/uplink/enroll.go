@@ -148,7 +148,11 @@ func (e Enrolment) callEnroll(ctx context.Context, server grpcdial.Config, csr [
 	ctx, cancel := lookup.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	answer, err := pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
-		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob, Site: e.Site,
+		Token:  token,
+		Node:   e.Node,
+		CsrDer: csr,
+		OneJob: e.OneJob,
+		Site:   e.Site,
 	})
 	if untrusted := transport.untrusted.Load(); err != nil && untrusted != nil {
 		return nil, fmt.Errorf("%w; check authority.people_address and authority.ca_file", untrusted)

@@ -55,7 +55,12 @@ type enrolment struct {
 func (e enrolment) open(t *testing.T) (*credential.Credential, error) {
 	t.Helper()
 	return credential.Open(t.Context(), credential.Config{
-		Node: e.Node, Dir: e.dir, CAFile: e.CAFile, Clock: clock.System(), Log: zap.NewNop(), Metrics: prometheus.NewRegistry(),
+		Node:    e.Node,
+		Dir:     e.dir,
+		CAFile:  e.CAFile,
+		Clock:   clock.System(),
+		Log:     zap.NewNop(),
+		Metrics: prometheus.NewRegistry(),
 	}, e.Enrolment)
 }
 
@@ -77,10 +82,19 @@ func serveEnrolmentAt(t *testing.T, pki tunneltest.PKI, address, token string) (
 	ca, join := filepath.Join(trusted, "ca.pem"), filepath.Join(trusted, "join-token")
 	require.NoError(t, os.WriteFile(ca, identity.EncodeCertificates([][]byte{pki.CA.DER()}), 0o644))
 	require.NoError(t, os.WriteFile(join, []byte(token+"\n"), 0o600))
-	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{
-		Node: nodeName, CAFile: ca, OperatorAddresses: []string{l.Addr().String()}, TokenFile: join,
-		RootsFile: credential.RootsPath(dir), Patience: time.Hour, Clock: clock.System(), Log: zap.NewNop(),
-	}}
+	return e, enrolment{
+		dir: dir,
+		Enrolment: uplink.Enrolment{
+			Node:              nodeName,
+			CAFile:            ca,
+			OperatorAddresses: []string{l.Addr().String()},
+			TokenFile:         join,
+			RootsFile:         credential.RootsPath(dir),
+			Patience:          time.Hour,
+			Clock:             clock.System(),
+			Log:               zap.NewNop(),
+		},
+	}
 }
 
 func TestANodeEnrolsOnceAndItsKeyIsItsOwn(t *testing.T) {

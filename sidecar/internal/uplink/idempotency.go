@@ -57,7 +57,11 @@ func (u *Uplink) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idem
 func (u *Uplink) CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error) {
 	return u.sendKeyRequestWithRetry(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{
-			Attempt: r.Attempt, State: string(r.Outcome.State), Ref: r.Outcome.Ref, Rerun: r.Rerun, ExitCode: int32(r.Outcome.ExitCode),
+			Attempt:  r.Attempt,
+			State:    string(r.Outcome.State),
+			Ref:      r.Outcome.Ref,
+			Rerun:    r.Rerun,
+			ExitCode: int32(r.Outcome.ExitCode),
 		}}
 	})
 }

@@ -59,7 +59,10 @@ func TestI7_AKeyIsAskedForAgainAsTheSameAttempt(t *testing.T) {
 
 	answer = call(func() (idempotency.Answer, error) {
 		return f.CompleteKey(t.Context(), idempotency.CompleteRequest{
-			Caller: deploys, Attempt: "A1", Outcome: idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "no such program"}, Rerun: true,
+			Caller:  deploys,
+			Attempt: "A1",
+			Outcome: idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "no such program"},
+			Rerun:   true,
 		})
 	})
 	frame := second.frame()
@@ -99,8 +102,15 @@ func TestFC51_ARaisedGenerationIsNoticed(t *testing.T) {
 	waits = raised(7)
 	close(first.over)
 	second := r.next(t)
-	second.answer(&pb.DownFrame{Seq: second.frame().GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Registered), Abilities: ability.List(), Session: "s2", Protocol: 1, Version: &pb.SetVersion{Generation: 9},
-	}}})
+	second.answer(&pb.DownFrame{
+		Seq: second.frame().GetSeq(),
+		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
+			Code:      string(lease.Registered),
+			Abilities: ability.List(),
+			Session:   "s2",
+			Protocol:  1,
+			Version:   &pb.SetVersion{Generation: 9},
+		}},
+	})
 	require.Equal(t, epoch.Generation(9), receive(t, waits).got)
 }

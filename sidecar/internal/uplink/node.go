@@ -73,8 +73,14 @@ func (s *nodeServer) Inspect(_ context.Context, r *pb.InspectRequest) (*pb.Inspe
 	out := &pb.InspectResponse{Node: s.cfg.Node, State: got.State, Complete: got.Complete}
 	for _, h := range got.Holds {
 		out.Holds = append(out.Holds, &pb.Hold{
-			Lease: h.Term.Lease, Scope: h.Term.Scope.String(), Epoch: uint64(h.Term.Epoch), State: h.Term.Shown(),
-			Reason: string(h.Term.Reason), InFlight: int32(h.InFlight), UnknownEffects: int32(h.Unknown), Holder: wire.ToHolder(h.Term.Holder),
+			Lease:          h.Term.Lease,
+			Scope:          h.Term.Scope.String(),
+			Epoch:          uint64(h.Term.Epoch),
+			State:          h.Term.Shown(),
+			Reason:         string(h.Term.Reason),
+			InFlight:       int32(h.InFlight),
+			UnknownEffects: int32(h.Unknown),
+			Holder:         wire.ToHolder(h.Term.Holder),
 		})
 	}
 	for _, e := range got.Effects {

@@ -36,7 +36,10 @@ func (u *Uplink) sendQuery(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, e
 
 func (u *Uplink) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Confirm{Confirm: &pb.Confirm{
-		Session: c.Session, Nonce: c.Nonce, Lease: codec.ToRef(c.Lease), Effect: wire.ToEffect(c.Effect, u.cfg.Node),
+		Session: c.Session,
+		Nonce:   c.Nonce,
+		Lease:   codec.ToRef(c.Lease),
+		Effect:  wire.ToEffect(c.Effect, u.cfg.Node),
 	}}})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("ask for a confirmation: %w", err)

@@ -73,9 +73,16 @@ func TestTheAuthorityCanAskForARenewal(t *testing.T) {
 	r := serveReplica(t, pki)
 	f := run(t, pki, newRegistrar(), r.addr)
 	s := r.next(t)
-	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Registered), Abilities: ability.List(), Session: "s1", Protocol: 1, RenewCertificate: true,
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: s.frame().GetSeq(),
+		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
+			Code:             string(lease.Registered),
+			Abilities:        ability.List(),
+			Session:          "s1",
+			Protocol:         1,
+			RenewCertificate: true,
+		}},
+	})
 	receive(t, f.credential.soon)
 	f.connected(s)
 }

@@ -53,9 +53,13 @@ func TestASetNamesWhatTheNodeOwes(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
 	done := call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
-	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
-		Code: string(lease.Done), Owed: []*pb.Lease{{Id: "lease-1", Scope: target, Epoch: 7, Unsettled: true, UnknownEffects: 2}},
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: s.frame().GetSeq(),
+		Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
+			Code: string(lease.Done),
+			Owed: []*pb.Lease{{Id: "lease-1", Scope: target, Epoch: 7, Unsettled: true, UnknownEffects: 2}},
+		}},
+	})
 	got := receive(t, done)
 	require.NoError(t, got.err)
 	require.Len(t, got.got.Owed, 1)
@@ -70,7 +74,10 @@ func TestI4_OnlyAClearYesConfirms(t *testing.T) {
 	request := func() <-chan outcome[lease.Answer] {
 		return call(func() (lease.Answer, error) {
 			return f.Confirm(t.Context(), node.Confirmation{
-				Session: "s1", Nonce: "nonce-1", Effect: someEffect(t), Lease: node.LeaseRef{Scope: someEffect(t).Scope, Lease: "lease-1", Epoch: 7},
+				Session: "s1",
+				Nonce:   "nonce-1",
+				Effect:  someEffect(t),
+				Lease:   node.LeaseRef{Scope: someEffect(t).Scope, Lease: "lease-1", Epoch: 7},
 			})
 		})
 	}
@@ -96,11 +103,16 @@ func TestEvidenceAndBlockedScopesAreReadWhole(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
 	done := call(func() (node.Evidence, error) { return f.Evidence(t.Context(), target) })
-	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Evidence{Evidence: &pb.Evidence{
-		Scope: &pb.ClosedState{Scope: target, State: string(lease.Blocked), Epoch: 8}, Holder: &pb.Lease{Id: "l", Scope: target},
-		Unsettled: []*pb.Lease{{Id: "lease-1", Scope: target}}, Complete: true,
-		Effects: []*pb.ReportedEffect{{Effect: &pb.Effect{Id: "e1", Scope: target, State: "unknown"}, Resolution: &pb.Resolution{Outcome: "failed", Seen: "nothing"}}},
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: s.frame().GetSeq(),
+		Body: &pb.DownFrame_Evidence{Evidence: &pb.Evidence{
+			Scope:     &pb.ClosedState{Scope: target, State: string(lease.Blocked), Epoch: 8},
+			Holder:    &pb.Lease{Id: "l", Scope: target},
+			Unsettled: []*pb.Lease{{Id: "lease-1", Scope: target}},
+			Complete:  true,
+			Effects:   []*pb.ReportedEffect{{Effect: &pb.Effect{Id: "e1", Scope: target, State: "unknown"}, Resolution: &pb.Resolution{Outcome: "failed", Seen: "nothing"}}},
+		}},
+	})
 	got := receive(t, done)
 	require.NoError(t, got.err)
 	require.Equal(t, lease.Blocked, got.got.Record.State)

@@ -44,10 +44,18 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 		return err
 	}
 	msg := &pb.Register{
-		Site: u.cfg.Site, Nonce: r.Nonce, BootId: r.BootID,
-		LockDevice: r.LockFile.Device, LockInode: r.LockFile.Inode, Ttl: durationpb.New(r.TTL),
-		ResumeSession: r.Resume, ResumeNonce: r.ResumeNonce, Software: u.cfg.Software,
-		CommandId: clock.ULID(u.cfg.Clock), Abilities: ability.List(), OneJob: u.cfg.OneJob,
+		Site:          u.cfg.Site,
+		Nonce:         r.Nonce,
+		BootId:        r.BootID,
+		LockDevice:    r.LockFile.Device,
+		LockInode:     r.LockFile.Inode,
+		Ttl:           durationpb.New(r.TTL),
+		ResumeSession: r.Resume,
+		ResumeNonce:   r.ResumeNonce,
+		Software:      u.cfg.Software,
+		CommandId:     clock.ULID(u.cfg.Clock),
+		Abilities:     ability.List(),
+		OneJob:        u.cfg.OneJob,
 	}
 	if r.Grace > 0 {
 		msg.Grace = durationpb.New(r.Grace)
@@ -75,8 +83,11 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 	u.markJoining()
 	u.recordGeneration(a.GetVersion())
 	return u.cfg.Registrar.Registered(ctx, node.Registered{
-		Session: a.GetSession(), Resumed: lease.Code(a.GetCode()) == lease.Resumed, AuthorityID: a.GetAuthorityId(),
-		LockDelay: a.GetLockDelay().AsDuration(), SentAt: sentAt,
+		Session:     a.GetSession(),
+		Resumed:     lease.Code(a.GetCode()) == lease.Resumed,
+		AuthorityID: a.GetAuthorityId(),
+		LockDelay:   a.GetLockDelay().AsDuration(),
+		SentAt:      sentAt,
 	})
 }
 
@@ -99,7 +110,10 @@ func (u *Uplink) sendRegistration(ctx context.Context, c *conn, msg *pb.Register
 		return nil, u.reportWrongSite(c, a.GetSite(), lease.WrongSiteDetail(u.cfg.Site, a.GetSite()))
 	case code != lease.Registered && code != lease.Resumed:
 		return nil, &registrationRefusedError{lease.Answer{
-			Code: code, Reason: lease.Reason(a.GetReason()), Detail: a.GetDetail(), RetryAfter: a.GetRetryAfter().AsDuration(),
+			Code:       code,
+			Reason:     lease.Reason(a.GetReason()),
+			Detail:     a.GetDetail(),
+			RetryAfter: a.GetRetryAfter().AsDuration(),
 		}}
 	}
 	if err := checkAuthorityRelease(c.addr, a.GetAbilities()); err != nil {
@@ -114,8 +128,12 @@ func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, e
 		return node.BeatAnswer{}, err
 	}
 	down, err := u.sendTimedHeartbeat(ctx, c, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
-		Session: b.Session, Nonce: b.Nonce, Applied: wire.ToVersion(b.Applied), Effects: wire.ToEffects(b.Effects, u.cfg.Node),
-		Health: wire.ToHealthReport(b.Health), AcceptsProvisional: b.AcceptsProvisional,
+		Session:            b.Session,
+		Nonce:              b.Nonce,
+		Applied:            wire.ToVersion(b.Applied),
+		Effects:            wire.ToEffects(b.Effects, u.cfg.Node),
+		Health:             wire.ToHealthReport(b.Health),
+		AcceptsProvisional: b.AcceptsProvisional,
 	}}})
 	if err != nil {
 		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", err)
@@ -128,10 +146,17 @@ func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, e
 		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", errUnexpectedResponse)
 	}
 	u.recordGeneration(h.GetVersion())
-	return node.BeatAnswer{Taken: h.GetEffectsTaken(), StoreTime: wire.FromTime(h.GetStoreTime()), Answer: lease.Answer{
-		Code: lease.Code(h.GetCode()), Reason: lease.Reason(h.GetReason()), Detail: h.GetDetail(),
-		Version: wire.FromVersion(h.GetVersion()), Remaining: h.GetRemaining().AsDuration(),
-	}}, nil
+	return node.BeatAnswer{
+		Taken:     h.GetEffectsTaken(),
+		StoreTime: wire.FromTime(h.GetStoreTime()),
+		Answer: lease.Answer{
+			Code:      lease.Code(h.GetCode()),
+			Reason:    lease.Reason(h.GetReason()),
+			Detail:    h.GetDetail(),
+			Version:   wire.FromVersion(h.GetVersion()),
+			Remaining: h.GetRemaining().AsDuration(),
+		},
+	}, nil
 }
 
 // Do implements keeper.Link: it sends the command on every new stream, and

@@ -23,9 +23,16 @@ func release(id string) node.Command {
 	if err != nil {
 		panic(err) // the constant is no scope
 	}
-	return node.Command{ID: id, Session: "s1", Nonce: "nonce-1", Release: &node.ReleaseCommand{
-		LeaseRef: node.LeaseRef{Scope: on, Lease: "lease-1", Epoch: 7}, Why: lease.Released, Quiescence: lease.Quiescence{Unknown: 2},
-	}}
+	return node.Command{
+		ID:      id,
+		Session: "s1",
+		Nonce:   "nonce-1",
+		Release: &node.ReleaseCommand{
+			LeaseRef:   node.LeaseRef{Scope: on, Lease: "lease-1", Epoch: 7},
+			Why:        lease.Released,
+			Quiescence: lease.Quiescence{Unknown: 2},
+		},
+	}
 }
 
 // outcome is what a call returned.
@@ -224,10 +231,15 @@ func TestASetCarriesItsLeasesAndWhatEnded(t *testing.T) {
 	live := &pb.Lease{Id: "lease-1", Scope: target, Epoch: 7, State: string(lease.Live)}
 	limited := &pb.Lease{Id: "lease-2", Scope: "acme/merge-target:next", Epoch: 3, MaxRemaining: durationpb.New(0)}
 	gone := &pb.Lease{Id: "lease-0", Scope: target, Epoch: 6, EndReason: string(lease.Superseded)}
-	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
-		Code: string(lease.Done), Remaining: durationpb.New(9 * time.Second), Leases: []*pb.Lease{live, limited},
-		Ended: []*pb.Ended{{Lease: gone, Successor: &pb.Summary{Scope: target, Lease: "lease-1", Node: "node-b", Epoch: 7}}},
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: s.frame().GetSeq(),
+		Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
+			Code:      string(lease.Done),
+			Remaining: durationpb.New(9 * time.Second),
+			Leases:    []*pb.Lease{live, limited},
+			Ended:     []*pb.Ended{{Lease: gone, Successor: &pb.Summary{Scope: target, Lease: "lease-1", Node: "node-b", Epoch: 7}}},
+		}},
+	})
 	got := receive(t, done)
 	require.NoError(t, got.err)
 	require.Equal(t, 9*time.Second, got.got.Remaining)
@@ -239,9 +251,13 @@ func TestASetCarriesItsLeasesAndWhatEnded(t *testing.T) {
 	require.Equal(t, "node-b", got.got.Ended[0].Successor.Node)
 
 	done = call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
-	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
-		Code: string(lease.Rejected), Reason: string(lease.SessionExpired),
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: s.frame().GetSeq(),
+		Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
+			Code:   string(lease.Rejected),
+			Reason: string(lease.SessionExpired),
+		}},
+	})
 	got = receive(t, done)
 	require.NoError(t, got.err)
 	require.Equal(t, lease.SessionExpired, got.got.Refused)

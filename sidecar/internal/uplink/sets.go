@@ -20,7 +20,10 @@ func (u *Uplink) FetchSet(ctx context.Context, session, nonce string, known, req
 		return node.Set{}, err
 	}
 	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: &pb.FetchSet{
-		Session: session, Nonce: nonce, Known: known, Requests: requests,
+		Session:  session,
+		Nonce:    nonce,
+		Known:    known,
+		Requests: requests,
 	}}})
 	if err != nil {
 		return node.Set{}, fmt.Errorf("fetch set: %w", err)
@@ -93,8 +96,11 @@ func (u *Uplink) Waiting(ctx context.Context, request string) (node.Standing, er
 
 func fromWaiting(m *pb.Waiting) (node.Standing, error) {
 	out := node.Standing{
-		State: waitqueue.State(m.GetState()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite(),
-		Place: ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
+		State:  waitqueue.State(m.GetState()),
+		Reason: lease.Reason(m.GetReason()),
+		Detail: m.GetDetail(),
+		Site:   m.GetSite(),
+		Place:  ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
 	}
 	out.BlockID = m.GetBlockId()
 	out.Usual = m.GetUsualDuration().AsDuration()
@@ -115,8 +121,13 @@ func fromWaiting(m *pb.Waiting) (node.Standing, error) {
 			return out, fmt.Errorf("request %s: %w", m.GetRequest(), err)
 		}
 		out.Ahead = append(out.Ahead, ownership.Ahead{
-			Request: a.GetRequest(), Holder: wire.FromHolder(a.GetHolder()), Scope: s, Since: wire.FromTime(a.GetSince()),
-			Priority: int(a.GetPriority()), Why: a.GetWhy(), Origin: wire.FromOrigin(a.GetOrigin()),
+			Request:  a.GetRequest(),
+			Holder:   wire.FromHolder(a.GetHolder()),
+			Scope:    s,
+			Since:    wire.FromTime(a.GetSince()),
+			Priority: int(a.GetPriority()),
+			Why:      a.GetWhy(),
+			Origin:   wire.FromOrigin(a.GetOrigin()),
 		})
 	}
 	return out, nil

@@ -155,9 +155,16 @@ func (r *replica) register(t testing.TB, session string, abilities ...string) *s
 	s := r.next(t)
 	f := s.frame()
 	require.NotNil(t, f.GetRegister(), "the first frame registers")
-	s.answer(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
-		Code: string(lease.Registered), Session: session, Protocol: 1, AuthorityId: "authority-1", Abilities: append(ability.List(), abilities...),
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: f.GetSeq(),
+		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
+			Code:        string(lease.Registered),
+			Session:     session,
+			Protocol:    1,
+			AuthorityId: "authority-1",
+			Abilities:   append(ability.List(), abilities...),
+		}},
+	})
 	return s
 }
 
@@ -174,9 +181,13 @@ func (s *stream) answer(frames ...*pb.DownFrame) {
 
 // renewed answers a heartbeat.
 func renewed(seq uint64, remaining time.Duration) *pb.DownFrame {
-	return &pb.DownFrame{Seq: seq, Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
-		Code: string(lease.Renewed), Remaining: durationpb.New(remaining),
-	}}}
+	return &pb.DownFrame{
+		Seq: seq,
+		Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
+			Code:      string(lease.Renewed),
+			Remaining: durationpb.New(remaining),
+		}},
+	}
 }
 
 // registrar records what the uplink tells the keeper.
@@ -192,8 +203,11 @@ type registrar struct {
 
 func newRegistrar() *registrar {
 	return &registrar{
-		registered: make(chan node.Registered, 16), waiting: make(chan lease.Answer, 16), failures: make(chan string, 1),
-		disconnected: make(chan struct{}, 16), nudged: make(chan lease.SetVersion, 16),
+		registered:   make(chan node.Registered, 16),
+		waiting:      make(chan lease.Answer, 16),
+		failures:     make(chan string, 1),
+		disconnected: make(chan struct{}, 16),
+		nudged:       make(chan lease.SetVersion, 16),
 	}
 }
 
@@ -291,14 +305,26 @@ func runWith(t *testing.T, pki tunneltest.PKI, r *registrar, configure func(*upl
 
 func runNew(t *testing.T, pki tunneltest.PKI, r *registrar, build func(uplink.Config) *uplink.Uplink, configure func(*uplink.Config)) *fixture {
 	t.Helper()
-	f := &fixture{t: t, registrar: r, clock: &listening{
-		Manual: clocktest.New(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)), asked: make(chan time.Duration, 1024),
-	}}
+	f := &fixture{
+		t:         t,
+		registrar: r,
+		clock: &listening{
+			Manual: clocktest.New(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)),
+			asked:  make(chan time.Duration, 1024),
+		},
+	}
 	f.credential = &fixed{pair: pki.Node(t, identity.Node{Name: nodeName, Tenants: []string{"acme"}}), roots: pki.CA.Pool(), soon: make(chan struct{}, 16)}
 	cfg := uplink.Config{
-		Credential: f.credential, Node: nodeName, Software: "test", Registrar: r, Inspector: r, Clock: f.clock, Log: zaptest.NewLogger(t), MaxPause: maxPause,
-		Tunnel: patientTunnel(),
-		Order:  new(lookup.Order),
+		Credential: f.credential,
+		Node:       nodeName,
+		Software:   "test",
+		Registrar:  r,
+		Inspector:  r,
+		Clock:      f.clock,
+		Log:        zaptest.NewLogger(t),
+		MaxPause:   maxPause,
+		Tunnel:     patientTunnel(),
+		Order:      new(lookup.Order),
 	}
 	cfg.Tunnel.Dialer = lookup.Dialer{Order: cfg.Order, Rotate: true, InTurn: true}
 	configure(&cfg)

@@ -240,9 +240,13 @@ func TestFC41_AnOverloadedReplicaIsGivenTheTimeThatItAsksFor(t *testing.T) {
 	pauses := map[time.Duration]bool{}
 	for range 4 {
 		s := r.next(t)
-		s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Fault{Fault: &pb.Fault{
-			Message: "engine: overloaded", RetryAfter: durationpb.New(asked),
-		}}})
+		s.answer(&pb.DownFrame{
+			Seq: s.frame().GetSeq(),
+			Body: &pb.DownFrame_Fault{Fault: &pb.Fault{
+				Message:    "engine: overloaded",
+				RetryAfter: durationpb.New(asked),
+			}},
+		})
 		pause := f.pass()
 		require.GreaterOrEqual(t, pause, asked)
 		require.Less(t, pause, 2*asked)

@@ -28,9 +28,15 @@ func (f *fixture) acquire(ctx context.Context, priority int) <-chan outcome[leas
 	on, err := scope.Parse(target)
 	require.NoError(f.t, err)
 	return call(func() (lease.Answer, error) {
-		return f.Do(ctx, node.Command{ID: "command-1", Session: "s1", Nonce: "nonce-1", Acquire: &node.AcquireCommand{
-			Asks: []node.LeaseAsk{{Ask: node.Ask{Scope: on}, Lease: "lease-1"}}, Manner: node.Manner{Priority: priority},
-		}})
+		return f.Do(ctx, node.Command{
+			ID:      "command-1",
+			Session: "s1",
+			Nonce:   "nonce-1",
+			Acquire: &node.AcquireCommand{
+				Asks:   []node.LeaseAsk{{Ask: node.Ask{Scope: on}, Lease: "lease-1"}},
+				Manner: node.Manner{Priority: priority},
+			},
+		})
 	})
 }
 
@@ -86,9 +92,14 @@ func TestWhatTheAuthorityCanDoIsSent(t *testing.T) {
 	done := f.acquire(t.Context(), 5)
 	sent := s.frame()
 	require.EqualValues(t, 5, sent.GetCommand().GetAcquire().GetPriority())
-	s.answer(&pb.DownFrame{Seq: sent.GetSeq(), Body: &pb.DownFrame_Fault{Fault: &pb.Fault{
-		Message: "this authority is too old: it does not know field 77 of Acquire; upgrade the authority", Malformed: true, Reason: "upgrade-needed",
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: sent.GetSeq(),
+		Body: &pb.DownFrame_Fault{Fault: &pb.Fault{
+			Message:   "this authority is too old: it does not know field 77 of Acquire; upgrade the authority",
+			Malformed: true,
+			Reason:    "upgrade-needed",
+		}},
+	})
 	requireUpgrade(t, receive(t, done).err, "this authority is too old: it does not know field 77 of Acquire; upgrade the authority")
 }
 

@@ -31,13 +31,18 @@ func TestARequestForSeveralScopesIsOneCommand(t *testing.T) {
 	require.NoError(t, err)
 	seen := epoch.Epoch(6)
 	done := call(func() (lease.Answer, error) {
-		return f.Do(t.Context(), node.Command{ID: "c1", Acquire: &node.AcquireCommand{
-			Request: "r1", Wait: time.Minute, Holder: lease.Holder{Kind: lease.HolderRun, ID: "7"},
-			Asks: []node.LeaseAsk{
-				{Ask: node.Ask{Scope: prod, Expected: &seen}, Lease: "l1"}, {Ask: node.Ask{Scope: fleet, Units: 3}, Lease: "l2"},
+		return f.Do(t.Context(), node.Command{
+			ID: "c1",
+			Acquire: &node.AcquireCommand{
+				Request: "r1",
+				Wait:    time.Minute,
+				Holder:  lease.Holder{Kind: lease.HolderRun, ID: "7"},
+				Asks: []node.LeaseAsk{
+					{Ask: node.Ask{Scope: prod, Expected: &seen}, Lease: "l1"}, {Ask: node.Ask{Scope: fleet, Units: 3}, Lease: "l2"},
+				},
+				Manner: node.Manner{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
 			},
-			Manner: node.Manner{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
-		}})
+		})
 	})
 	asked := s.frame()
 	a := asked.GetCommand().GetAcquire()
@@ -51,10 +56,16 @@ func TestARequestForSeveralScopesIsOneCommand(t *testing.T) {
 	require.Len(t, a.GetMore(), 1)
 	require.EqualValues(t, 3, a.GetMore()[0].GetUnits())
 	require.Nil(t, a.GetMore()[0].ExpectedVersion)
-	s.answer(&pb.DownFrame{Seq: asked.GetSeq(), Body: &pb.DownFrame_Answer{Answer: &pb.Answer{
-		Code: string(lease.Acquired), Lease: &pb.Lease{Id: "l1", Scope: target, Exclusive: true}, Receipt: []byte("one"),
-		More: []*pb.Lease{{Id: "l2", Scope: fleet.String(), Slots: []int32{0, 1, 4}}}, Receipts: [][]byte{[]byte("two")},
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: asked.GetSeq(),
+		Body: &pb.DownFrame_Answer{Answer: &pb.Answer{
+			Code:     string(lease.Acquired),
+			Lease:    &pb.Lease{Id: "l1", Scope: target, Exclusive: true},
+			Receipt:  []byte("one"),
+			More:     []*pb.Lease{{Id: "l2", Scope: fleet.String(), Slots: []int32{0, 1, 4}}},
+			Receipts: [][]byte{[]byte("two")},
+		}},
+	})
 	got := receive(t, done)
 	require.NoError(t, got.err)
 	require.Equal(t, []int{0, 1, 4}, got.got.More[0].Slots)
@@ -72,11 +83,14 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 	done := call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "n", nil, []string{"r1", "r2"}) })
 	asked := s.frame()
 	require.Equal(t, []string{"r1", "r2"}, asked.GetFetchSet().GetRequests())
-	s.answer(&pb.DownFrame{Seq: asked.GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
-		Code:    string(lease.Done),
-		Leases:  []*pb.Lease{{Id: "l1", Scope: target, SupersededBy: "run 8", SupersedeRemaining: durationpb.New(time.Minute)}},
-		Waiting: []*pb.Waiting{{Request: "r1", State: "left", Reason: "superseded", Detail: "by run 8"}},
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: asked.GetSeq(),
+		Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
+			Code:    string(lease.Done),
+			Leases:  []*pb.Lease{{Id: "l1", Scope: target, SupersededBy: "run 8", SupersedeRemaining: durationpb.New(time.Minute)}},
+			Waiting: []*pb.Waiting{{Request: "r1", State: "left", Reason: "superseded", Detail: "by run 8"}},
+		}},
+	})
 	set := receive(t, done)
 	require.NoError(t, set.err)
 	require.Equal(t, "run 8", set.got.Leases[0].SupersededBy)
@@ -88,10 +102,16 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 	poll := call(func() (node.Standing, error) { return f.Waiting(t.Context(), "r2") })
 	asked = s.frame()
 	require.Equal(t, "r2", asked.GetWaiting().GetRequest())
-	s.answer(&pb.DownFrame{Seq: asked.GetSeq(), Body: &pb.DownFrame_Waiting{Waiting: &pb.Waiting{
-		Request: "r2", State: "waiting", Position: 2, HeldBy: &pb.Summary{Scope: target, Lease: "l9"},
-		Ahead: []*pb.Ahead{{Scope: target, Holder: &pb.Holder{Kind: "run", Id: "7"}, Why: "came earlier"}},
-	}}})
+	s.answer(&pb.DownFrame{
+		Seq: asked.GetSeq(),
+		Body: &pb.DownFrame_Waiting{Waiting: &pb.Waiting{
+			Request:  "r2",
+			State:    "waiting",
+			Position: 2,
+			HeldBy:   &pb.Summary{Scope: target, Lease: "l9"},
+			Ahead:    []*pb.Ahead{{Scope: target, Holder: &pb.Holder{Kind: "run", Id: "7"}, Why: "came earlier"}},
+		}},
+	})
 	position := receive(t, poll)
 	require.NoError(t, position.err)
 	require.Equal(t, 2, position.got.Position)

@@ -49,7 +49,10 @@ func Connect(ctx context.Context, to *inmemory.Replica, p Peer, r node.Registrat
 	c := &Conn{replica: to, caller: caller, peer: p, session: a.Session.ID, nonce: r.Nonce, joined: a.Version.Generation}
 	c.leave = to.Join(caller, c.session, remote{c})
 	return c, node.Registered{
-		Session: c.session, Resumed: a.Code == lease.Resumed, AuthorityID: to.AuthorityID(), LockDelay: to.Timing().LockDelay,
+		Session:     c.session,
+		Resumed:     a.Code == lease.Resumed,
+		AuthorityID: to.AuthorityID(),
+		LockDelay:   to.Timing().LockDelay,
 	}, nil
 }
 

@@ -37,7 +37,10 @@ type connectedNode struct {
 
 func (c *connectedNode) registerNode(t *testing.T, name string) error {
 	conn, registered, err := nodetest.Connect(t.Context(), c.at, nodetest.Peer{
-		Node: name, Tenants: []string{"acme"}, Nudged: func(v lease.SetVersion) { c.nudged = v }, Dropped: func() { c.dropped = true },
+		Node:    name,
+		Tenants: []string{"acme"},
+		Nudged:  func(v lease.SetVersion) { c.nudged = v },
+		Dropped: func() { c.dropped = true },
 	}, node.Registration{Nonce: "nonce", BootID: "boot", TTL: 15 * time.Second})
 	c.Conn = conn
 	c.session = registered.Session
@@ -63,8 +66,10 @@ func (c *connectedNode) acquireScope(t *testing.T, request string) lease.Answer 
 	sc, err := scope.Parse("acme/environment:billing")
 	require.NoError(t, err)
 	return c.runCommand(t, node.Command{Acquire: &node.AcquireCommand{
-		Request: request, Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: time.Minute,
-		Asks: []node.LeaseAsk{{Ask: node.Ask{Scope: sc}, Lease: c.at.NewID()}},
+		Request: request,
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Wait:    time.Minute,
+		Asks:    []node.LeaseAsk{{Ask: node.Ask{Scope: sc}, Lease: c.at.NewID()}},
 	}})
 }
 

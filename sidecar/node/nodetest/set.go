@@ -24,10 +24,14 @@ func (c *Conn) FetchSet(ctx context.Context, session, nonce string, known, reque
 		return node.Set{}, toNodeError(err)
 	}
 	set := node.Set{
-		Refused: got.Refused, Detail: got.Detail, Version: got.Version, Remaining: got.Remaining, History: got.History,
-		Leases:  mapSlice(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
-		Owed:    mapSlice(got.Owed, roundTripLease),
-		Waiting: mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toQueuePosition(inmemory.Place{Waiter: w}) }),
+		Refused:   got.Refused,
+		Detail:    got.Detail,
+		Version:   got.Version,
+		Remaining: got.Remaining,
+		History:   got.History,
+		Leases:    mapSlice(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
+		Owed:      mapSlice(got.Owed, roundTripLease),
+		Waiting:   mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toQueuePosition(inmemory.Place{Waiter: w}) }),
 	}
 	for _, e := range got.Ended {
 		set.Ended = append(set.Ended, node.Ended{Lease: roundTripLease(e.Lease), Successor: e.SuccessorSummary()})
@@ -52,8 +56,13 @@ func roundTripLease(l lease.Lease) lease.Lease {
 func toQueuePosition(p inmemory.Place) node.Standing {
 	w := p.Waiter
 	out := node.Standing{
-		Place: ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
-		State: w.State, Reason: w.Reason, Detail: w.Detail, Site: w.Site, HeldBy: p.HeldBy, Scopes: w.Scopes(),
+		Place:  ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
+		State:  w.State,
+		Reason: w.Reason,
+		Detail: w.Detail,
+		Site:   w.Site,
+		HeldBy: p.HeldBy,
+		Scopes: w.Scopes(),
 	}
 	for _, a := range p.Ahead {
 		out.Ahead = append(out.Ahead, ownership.Ahead{

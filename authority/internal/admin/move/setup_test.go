@@ -37,8 +37,11 @@ type installation struct {
 func newInstallation(t *testing.T) *installation {
 	t.Helper()
 	in := &installation{
-		t: t, file: filepath.Join(t.TempDir(), "authority.db"), marker: filepath.Join(t.TempDir(), "marker"),
-		url: pgtest.Migrated(t, postgres.Migrate), awaitRenewals: func(context.Context) error { return nil },
+		t:             t,
+		file:          filepath.Join(t.TempDir(), "authority.db"),
+		marker:        filepath.Join(t.TempDir(), "marker"),
+		url:           pgtest.Migrated(t, postgres.Migrate),
+		awaitRenewals: func(context.Context) error { return nil },
 	}
 	require.NoError(t, in.serveFile())
 	return in

@@ -91,7 +91,8 @@ func (u *InUse) MonitorExpiry(clk clock.Clock, reg prometheus.Registerer, log *z
 			log.Warn("a certificate has expired", zap.String("field", cert.Field), zap.Error(err))
 		}
 		gauge := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "forgeyard_certificate_expires_seconds", Help: "Seconds until a certificate of the authority expires; below 0: it has.",
+			Name:        "forgeyard_certificate_expires_seconds",
+			Help:        "Seconds until a certificate of the authority expires; below 0: it has.",
 			ConstLabels: prometheus.Labels{"certificate": cert.metric},
 		}, func() float64 { return u.ListStatic()[i].ExpiresAt.Sub(clk.Now()).Seconds() })
 		if err := reg.Register(gauge); err != nil {

@@ -113,8 +113,11 @@ func (r *Rules) Verify(ctx context.Context, text, node string) (Identity, error)
 		stage, err := r.checkToken(ctx, rule, t, node)
 		if err == nil {
 			return Identity{
-				Issuer: t.standard.Issuer, Subject: t.standard.Subject, Rule: rule.path,
-				Tenants: slices.Compact(slices.Sorted(slices.Values(rule.Tenants))), CertificateLife: cmp.Or(rule.CertificateLife, defaultLife),
+				Issuer:          t.standard.Issuer,
+				Subject:         t.standard.Subject,
+				Rule:            rule.path,
+				Tenants:         slices.Compact(slices.Sorted(slices.Values(rule.Tenants))),
+				CertificateLife: cmp.Or(rule.CertificateLife, defaultLife),
 			}, nil
 		}
 		if stage > furthest {

@@ -40,8 +40,12 @@ func podClaims(changes map[string]any) map[string]any {
 
 func podRule(keysFile string) join.Rule {
 	return join.Rule{
-		Issuer: cluster, KeysFile: keysFile, Audience: "forgeyard", Claims: map[string]string{"sub": account},
-		Tenants: []string{"acme"}, Nodes: []string{"deploy-*"},
+		Issuer:   cluster,
+		KeysFile: keysFile,
+		Audience: "forgeyard",
+		Claims:   map[string]string{"sub": account},
+		Tenants:  []string{"acme"},
+		Nodes:    []string{"deploy-*"},
 	}
 }
 

@@ -155,9 +155,15 @@ func parseGiveUps(all []GiveUp) ([]decide.GiveUp, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, decide.GiveUp{Scope: sc, ReleaseRequest: lease.ReleaseRequest{
-			Ref: g.toLeaseRef(), Why: lease.Released, Quiescence: g.Quiescence, Succeeded: g.Succeeded,
-		}})
+		out = append(out, decide.GiveUp{
+			Scope: sc,
+			ReleaseRequest: lease.ReleaseRequest{
+				Ref:        g.toLeaseRef(),
+				Why:        lease.Released,
+				Quiescence: g.Quiescence,
+				Succeeded:  g.Succeeded,
+			},
+		})
 	}
 	return out, nil
 }
@@ -166,9 +172,20 @@ func parseGiveUps(all []GiveUp) ([]decide.GiveUp, error) {
 // result (FC-39).
 func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waiter, time.Duration, error) {
 	w := waitqueue.Waiter{
-		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Origin: r.Origin, Purpose: r.Purpose,
-		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
-		Live: r.Live, Covered: r.Covered, Options: r.Options,
+		ID:       r.ID,
+		Session:  r.Session,
+		Node:     caller.Node,
+		Holder:   r.Holder,
+		Origin:   r.Origin,
+		Purpose:  r.Purpose,
+		Lineage:  r.Lineage,
+		Ordinal:  r.Ordinal,
+		Heir:     r.Heir,
+		Rollback: r.Operation.RollsBack(),
+		IfKept:   r.IfKept,
+		Live:     r.Live,
+		Covered:  r.Covered,
+		Options:  r.Options,
 		Confined: r.Confined,
 		OneJob:   r.OneJob,
 	}
@@ -200,8 +217,13 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 	for _, d := range found.Scopes {
 		wantedScope := byScope[d.Scope]
 		w.Asks = append(w.Asks, waitqueue.Ask{
-			Scope: d.Scope, Units: d.Units, Lease: wantedScope.Lease, Expected: wantedScope.Expected, Reservation: wantedScope.Reservation, Override: r.Override,
-			PassFor: d.PassFor,
+			Scope:       d.Scope,
+			Units:       d.Units,
+			Lease:       wantedScope.Lease,
+			Expected:    wantedScope.Expected,
+			Reservation: wantedScope.Reservation,
+			Override:    r.Override,
+			PassFor:     d.PassFor,
 		})
 	}
 	if len(r.Any) > 0 {
@@ -341,8 +363,12 @@ func checkConfined(r Acquisition, found policy.Resolution) error {
 	}
 	for _, d := range found.Scopes {
 		if rule, required := d.Why["confine"]; required {
-			return &policy.InvalidError{Field: "scope", Value: d.Scope.String(), Allowed: "is only for confined jobs (" + rule + "). " +
-				"Start the job with `forgeyard run --confine`; `forgeyard acquire` and other clients work inside such a run. If the job has that flag, upgrade its sidecar"}
+			return &policy.InvalidError{
+				Field: "scope",
+				Value: d.Scope.String(),
+				Allowed: "is only for confined jobs (" + rule + "). " +
+					"Start the job with `forgeyard run --confine`; `forgeyard acquire` and other clients work inside such a run. If the job has that flag, upgrade its sidecar",
+			}
 		}
 	}
 	return nil

@@ -65,7 +65,12 @@ func (c *Coordinator) PlanReport(caller Caller, r Request, uses []lease.Use) Pla
 		}
 		began := ulid.MustParse(u.Lease).Timestamp().UTC()
 		lines = append(lines, lease.Audit{
-			Actor: "node " + caller.Node, Action: auditaction.DelegationUsed, Scope: u.Scope.String(), Lease: u.Lease, Node: caller.Node, Epoch: u.Epoch,
+			Actor:  "node " + caller.Node,
+			Action: auditaction.DelegationUsed,
+			Scope:  u.Scope.String(),
+			Lease:  u.Lease,
+			Node:   caller.Node,
+			Epoch:  u.Epoch,
 			Reason: fmt.Sprintf("by %s at %s for %s", u.Holder, began.Format(time.RFC3339Nano), u.Held.Truncate(time.Millisecond)),
 		})
 	}

@@ -74,7 +74,9 @@ func (c *Coordinator) verifyIdentityToken(ctx context.Context, token, node strin
 	}
 	before, err := c.checkNodeMayEnrol(ctx, node, id.Tenants)
 	return admission{
-		node: identity.Node{Name: node, Tenants: id.Tenants, RenewsByToken: true}, life: id.CertificateLife, before: before,
+		node:   identity.Node{Name: node, Tenants: id.Tenants, RenewsByToken: true},
+		life:   id.CertificateLife,
+		before: before,
 		actor:  fmt.Sprintf("identity:%.200s", plaintext.Visible(id.Subject)),
 		detail: fmt.Sprintf(" by %s, issuer %.300q, subject %.500q", id.Rule, id.Issuer, id.Subject),
 		fields: []zap.Field{zap.String("rule", id.Rule), zap.String("issuer", id.Issuer), zap.String("subject", id.Subject)},
@@ -106,8 +108,10 @@ func (c *Coordinator) spendJoinToken(ctx context.Context, token, node string) (a
 		err = refuseJoinToken()
 	}
 	return admission{
-		node: identity.Node{Name: node, Tenants: spent.Tenants}, before: before,
-		actor: "token:" + spent.Fingerprint(), fields: []zap.Field{zap.String("token", spent.Fingerprint())},
+		node:   identity.Node{Name: node, Tenants: spent.Tenants},
+		before: before,
+		actor:  "token:" + spent.Fingerprint(),
+		fields: []zap.Field{zap.String("token", spent.Fingerprint())},
 	}, err
 }
 

@@ -47,8 +47,13 @@ func startHealingLab(t *testing.T, cfg replicatest.Config, heals bool, devices .
 	l.Core.ReplaceDevices(t.Context(), devices)
 	l.node = l.Register("lab", "")
 	a, _, err := l.Nodes.Register(t.Context(), l.node.Caller, nodes.Registration{
-		CommandID: ulid.Make().String(), Nonce: "lab", BootID: "boot", TTL: time.Minute, Resume: l.node.Session, ResumeNonce: "lab",
-		ResetHooks: []store.ResetHook{{Match: allDevices, Heals: heals}},
+		CommandID:   ulid.Make().String(),
+		Nonce:       "lab",
+		BootID:      "boot",
+		TTL:         time.Minute,
+		Resume:      l.node.Session,
+		ResumeNonce: "lab",
+		ResetHooks:  []store.ResetHook{{Match: allDevices, Heals: heals}},
 	})
 	require.NoError(t, err)
 	require.Equal(t, lease.Resumed, a.Code, a.Detail)

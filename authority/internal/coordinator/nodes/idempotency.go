@@ -37,7 +37,8 @@ func (c *Coordinator) runKeyAction(ctx context.Context, caller Caller, n idempot
 	}
 	if !access.NodeOf(caller.Tenants, n.Tenant) {
 		return idempotency.Answer{
-			Code: idempotency.Rejected, Reason: ForeignTenant,
+			Code:   idempotency.Rejected,
+			Reason: ForeignTenant,
 			Detail: fmt.Sprintf("node %s may not use tenant %q, only %s", caller.Node, n.Tenant, strings.Join(caller.Tenants, ", ")),
 		}, nil
 	}

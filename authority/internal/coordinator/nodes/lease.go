@@ -162,7 +162,12 @@ func (c *Coordinator) RecordResult(ctx context.Context, caller Caller, r Ref, or
 		ordinal = 0
 	}
 	return c.core.Do(ctx, decide.Command{Action: decide.RecordResult(s, lease.ResultRequest{
-		Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Ordinal: ordinal, ResetFailed: resetFailed,
+		Session:     r.Session,
+		Nonce:       r.Nonce,
+		Lease:       r.Lease,
+		Epoch:       r.Epoch,
+		Ordinal:     ordinal,
+		ResetFailed: resetFailed,
 	})})
 }
 
@@ -192,7 +197,11 @@ func (c *Coordinator) RecordSurvivors(ctx context.Context, caller Caller, r Ref,
 		return coordinator.Refuse(ForeignTenant, err.Error())
 	}
 	return c.core.Do(ctx, decide.Command{Action: decide.RecordResult(s, lease.ResultRequest{
-		Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Survivors: survivors,
+		Session:   r.Session,
+		Nonce:     r.Nonce,
+		Lease:     r.Lease,
+		Epoch:     r.Epoch,
+		Survivors: survivors,
 	})})
 }
 

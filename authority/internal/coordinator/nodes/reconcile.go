@@ -70,7 +70,11 @@ func (c *Coordinator) Account(ctx context.Context, caller Caller, r Ref, q lease
 	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, coordinator.Digest("account", []any{r.Session, r.Scope, r.Lease, r.Epoch, q.Unknown, ids}),
 		func(s scope.Scope) decide.Action {
 			return decide.Account(s, lease.AccountRequest{
-				Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Quiescence: q,
+				Session:    r.Session,
+				Nonce:      r.Nonce,
+				Lease:      r.Lease,
+				Epoch:      r.Epoch,
+				Quiescence: q,
 			})
 		})
 }

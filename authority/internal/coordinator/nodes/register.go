@@ -82,9 +82,16 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 		address:   r.Address,
 		visit:     c.newVisit(caller, r),
 		request: lease.RegisterRequest{
-			Session: c.cfg.NewID(), Node: caller.Node, Tenants: caller.Tenants,
-			Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
-			Resume: r.Resume, ResumeNonce: r.ResumeNonce, Grace: r.Grace,
+			Session:     c.cfg.NewID(),
+			Node:        caller.Node,
+			Tenants:     caller.Tenants,
+			Nonce:       r.Nonce,
+			BootID:      r.BootID,
+			LockFile:    r.LockFile,
+			TTL:         r.TTL,
+			Resume:      r.Resume,
+			ResumeNonce: r.ResumeNonce,
+			Grace:       r.Grace,
 		},
 	}
 	// New hooks must be stored before the node can be granted a device.
@@ -202,8 +209,12 @@ func (c *Coordinator) newVisit(caller Caller, r Registration) store.Visit {
 		software = "unreadable" // only displayed, so no reason to reject the node
 	}
 	return store.Visit{
-		Node: caller.Node, Tenants: caller.Tenants, Certificate: caller.Certificate, Via: c.cfg.Replica,
-		Software: software, OneJob: r.OneJob,
+		Node:        caller.Node,
+		Tenants:     caller.Tenants,
+		Certificate: caller.Certificate,
+		Via:         c.cfg.Replica,
+		Software:    software,
+		OneJob:      r.OneJob,
 	}
 }
 

@@ -99,7 +99,12 @@ func (r RejectedWrites) markLease(ctx context.Context, db store.LeaseMarks, l le
 
 func (r RejectedWrites) toAuditLine(l lease.Lease) lease.Audit {
 	return lease.Audit{
-		Actor: "node " + l.Node, Action: auditaction.WriteRejected, Scope: l.Scope.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
+		Actor:  "node " + l.Node,
+		Action: auditaction.WriteRejected,
+		Scope:  l.Scope.String(),
+		Lease:  l.ID,
+		Node:   l.Node,
+		Epoch:  l.Epoch,
 		Reason: fmt.Sprintf("%s was not sent: the lease of %s ended at %s (%s)",
 			plaintext.Visible(r.First), l.Holder, moment.Format(l.EndedAt.UTC()), l.EndReason),
 	}

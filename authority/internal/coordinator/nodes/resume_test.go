@@ -70,8 +70,12 @@ func (b resumeBed) resume(t *testing.T, caller nodes.Caller, of replicatest.Node
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	a, _, err := b.Nodes.Register(ctx, caller, nodes.Registration{
-		CommandID: ulid.Make().String(), Nonce: of.Node, BootID: "boot", TTL: time.Minute, Resume: of.Session,
-		Receipts: []nodes.Receipt{{Scope: b.held.Scope.String(), Epoch: granted, Seal: seal}},
+		CommandID: ulid.Make().String(),
+		Nonce:     of.Node,
+		BootID:    "boot",
+		TTL:       time.Minute,
+		Resume:    of.Session,
+		Receipts:  []nodes.Receipt{{Scope: b.held.Scope.String(), Epoch: granted, Seal: seal}},
 	})
 	require.NoError(t, err)
 	return a

@@ -59,8 +59,12 @@ func (c *Coordinator) Audit(ctx context.Context, p access.Person, q AuditQuery) 
 	}
 	lines, total, err := c.core.AuditLog().Search(ctx, f, after, limit+1)
 	if errors.Is(err, audit.ErrTooSlow) {
-		return none, &input.Error{Field: "since", Value: formatOptionalTime(q.Since), Problem: fmt.Sprintf(
-			"the search took more than %s; give a later time, one scope, or ask only for the entries of operators", audit.SearchTimeout)}
+		return none, &input.Error{
+			Field: "since",
+			Value: formatOptionalTime(q.Since),
+			Problem: fmt.Sprintf(
+				"the search took more than %s; give a later time, one scope, or ask only for the entries of operators", audit.SearchTimeout),
+		}
 	}
 	view := ViewOf(p)
 	for i := range lines {

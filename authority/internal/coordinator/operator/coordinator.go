@@ -77,8 +77,13 @@ func (c *Coordinator) Status(ctx context.Context, p access.Person) (Status, erro
 	}
 	h := c.cfg.Engine.History()
 	st := Status{
-		AuthorityID: c.cfg.Sealer.Authority, Incarnation: c.cfg.Incarnation, Generation: h.Generation,
-		Store: c.cfg.StoreKind, Software: c.cfg.Software, Pause: h.Pause, Recovery: c.RecoveryState(p),
+		AuthorityID: c.cfg.Sealer.Authority,
+		Incarnation: c.cfg.Incarnation,
+		Generation:  h.Generation,
+		Store:       c.cfg.StoreKind,
+		Software:    c.cfg.Software,
+		Pause:       h.Pause,
+		Recovery:    c.RecoveryState(p),
 	}
 	for _, n := range nodes {
 		if n.Connected {

@@ -34,10 +34,12 @@ type DeviceScanner struct {
 func NewDeviceScanner(core *coordinator.Core) *DeviceScanner {
 	s := &DeviceScanner{operator: New(core)}
 	s.devices = promauto.With(core.Config().Metrics).NewGaugeVec(prometheus.GaugeOpts{
-		Name: "concurrency_devices", Help: "Devices of the inventory, by the state that `forgeyard devices` shows.",
+		Name: "concurrency_devices",
+		Help: "Devices of the inventory, by the state that `forgeyard devices` shows.",
 	}, []string{"state"})
 	s.down = promauto.With(core.Config().Metrics).NewGaugeVec(prometheus.GaugeOpts{
-		Name: "concurrency_device_down", Help: "1 for each device whose reset keeps failing or whose host is dead, until it is back or drained.",
+		Name: "concurrency_device_down",
+		Help: "1 for each device whose reset keeps failing or whose host is dead, until it is back or drained.",
 	}, []string{"scope", "nodes"})
 	s.setCounts(nil)
 	return s

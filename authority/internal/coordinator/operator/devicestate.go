@@ -221,7 +221,8 @@ func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection,
 		return deviceRecords{}, err
 	}
 	out := deviceRecords{
-		records: make(map[scope.Scope]lease.Record, len(records)), leases: map[scope.Scope][]lease.Lease{},
+		records:      make(map[scope.Scope]lease.Record, len(records)),
+		leases:       map[scope.Scope][]lease.Lease{},
 		reservations: store.PromisedOn(scopes, reservations),
 	}
 	for _, r := range records {
@@ -262,8 +263,13 @@ func (c *Coordinator) collectDeviceFacts(f lease.Facts, r deviceRecords, d *inve
 	rec.Scope, rec.State = d.Scope, cmp.Or(rec.State, lease.Open)
 	p := c.cfg.Policies.Find(d.Scope).Policy
 	facts := deviceFacts{
-		rules: f, device: d, policy: p, record: decide.EffectiveRecord(f, p, rec),
-		reset: r.resets[d.Scope], leases: r.leases[d.Scope], nodes: r.nodes,
+		rules:  f,
+		device: d,
+		policy: p,
+		record: decide.EffectiveRecord(f, p, rec),
+		reset:  r.resets[d.Scope],
+		leases: r.leases[d.Scope],
+		nodes:  r.nodes,
 	}
 	if len(r.reservations) > 0 { // an id is slow to compute
 		facts.reservations = r.reservations[d.Scope.ID()]

@@ -53,7 +53,10 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 	sum := coordinator.Digest("force-release", []any{r.Scope, r.Epoch, r.Reason, r.AcceptUnreconciled})
 	return c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
 		return decide.ForceReleaseWithApproval(s, lease.ForceReleaseRequest{
-			Epoch: r.Epoch, Actor: p.Principal(), Reason: r.Reason, AcceptUnreconciled: r.AcceptUnreconciled,
+			Epoch:              r.Epoch,
+			Actor:              p.Principal(),
+			Reason:             r.Reason,
+			AcceptUnreconciled: r.AcceptUnreconciled,
 		}, requests)
 	}, zap.Stringer("epoch", r.Epoch))
 }

@@ -63,7 +63,12 @@ func TestAForecastReadsOnlyTheRecordsOfItsScopes(t *testing.T) {
 
 		for on, kind := range map[string]reservation.Kind{prod: reservation.Units, prod + "-eu": reservation.Units, "acme/custom:*": reservation.Freeze, "globex/*": reservation.Freeze} {
 			made, _, err := r.Operator.CreateReservation(t.Context(), admin, operator.Promise{
-				CommandID: ulid.Make().String(), Kind: kind, On: on, Why: "release", StartsAt: time.Now().Add(time.Hour), For: time.Hour,
+				CommandID: ulid.Make().String(),
+				Kind:      kind,
+				On:        on,
+				Why:       "release",
+				StartsAt:  time.Now().Add(time.Hour),
+				For:       time.Hour,
 			})
 			require.NoError(t, err)
 			require.Equal(t, lease.Done, made.Code, made.Detail)

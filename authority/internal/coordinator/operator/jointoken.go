@@ -54,7 +54,11 @@ func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Pers
 	}
 	text = join.NewToken(nodes)
 	t := store.JoinToken{
-		Hash: join.HashToken(text), Tenants: tenants, UsesLeft: uses, ExpiresAt: c.cfg.Engine.StoreNow().Add(valid), MadeBy: p.Principal(),
+		Hash:      join.HashToken(text),
+		Tenants:   tenants,
+		UsesLeft:  uses,
+		ExpiresAt: c.cfg.Engine.StoreNow().Add(valid),
+		MadeBy:    p.Principal(),
 	}
 	if err := c.cfg.Store.PutJoinToken(ctx, t); err != nil {
 		return "", "", fmt.Errorf("store join token: %w", err)

@@ -114,8 +114,10 @@ func (c *Coordinator) findFirstRejection(ctx context.Context, v View, l lease.Le
 		return nil, nil
 	}
 	filter := store.AuditFilter{
-		Since: l.EndedAt, Until: l.EndedAt.Add(rejectionWindow),
-		Actions: []string{auditaction.WriteRejected}, Within: [][]string{{l.Scope.String()}},
+		Since:   l.EndedAt,
+		Until:   l.EndedAt.Add(rejectionWindow),
+		Actions: []string{auditaction.WriteRejected},
+		Within:  [][]string{{l.Scope.String()}},
 	}
 	lines, err := c.cfg.Store.FindAudit(ctx, filter, nil, maxRejectionLines)
 	if err != nil {

@@ -303,7 +303,9 @@ func selectNamedNode(p access.Person, named []store.Node, d NodeDecision) (store
 		return meant[0], nil
 	}
 	return store.Node{}, &input.Error{
-		Field: "node", Value: d.Node, Problem: "is the name of several nodes, of the tenants " + strings.Join(whose, "; ") + ": say which with tenant",
+		Field:   "node",
+		Value:   d.Node,
+		Problem: "is the name of several nodes, of the tenants " + strings.Join(whose, "; ") + ": say which with tenant",
 	}
 }
 

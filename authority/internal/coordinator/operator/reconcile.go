@@ -78,7 +78,11 @@ func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonCl
 	notAdmin := p.MayOn(access.Admin, r.Scope)
 	a, replayed, err := c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
 		return decide.Reconcile(s, lease.ReconcileRequest{
-			Actor: p.Principal(), LeaseID: c.cfg.NewID(), Reason: r.Reason, For: r.For, Quarantined: notAdmin == nil,
+			Actor:       p.Principal(),
+			LeaseID:     c.cfg.NewID(),
+			Reason:      r.Reason,
+			For:         r.For,
+			Quarantined: notAdmin == nil,
 		})
 	})
 	if a.Reason == lease.ScopeQuarantined && notAdmin != nil {
@@ -100,7 +104,12 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 		return lease.Answer{}, false, err
 	}
 	request := lease.ResolveRequest{
-		Actor: p.Principal(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen, Without: found.Without, Reason: found.Reason,
+		Actor:       p.Principal(),
+		Resolutions: found.Resolutions,
+		Reopen:      found.Reopen,
+		Seen:        found.Seen,
+		Without:     found.Without,
+		Reason:      found.Reason,
 	}
 	if err := c.core.AddSilentNodes(ctx, view.Record.Scope, &request); err != nil {
 		return lease.Answer{}, false, err
@@ -223,7 +232,10 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 		found.Without, found.Reason = r.Without, "they are not waited for"
 	}
 	return id.WithAction(decide.Reopen(s, lease.ReopenRequest{
-		Epoch: one.Epoch, LeaseID: c.cfg.NewID(), Quarantined: p.MayOn(access.Admin, s.String()) == nil, Finding: found,
+		Epoch:       one.Epoch,
+		LeaseID:     c.cfg.NewID(),
+		Quarantined: p.MayOn(access.Admin, s.String()) == nil,
+		Finding:     found,
 	})), refusal, err
 }
 

@@ -134,9 +134,18 @@ func refusalToRequest(rec refusal.Record, pictured bool) Request {
 }
 
 func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
-	r := Request{State: RequestWaiting, Pictured: true, WaitUntil: w.WaitUntil, Record: refusal.Record{
-		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.ParkedBy, Reason: w.ParkedFor, Detail: strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
-	}}
+	r := Request{
+		State:     RequestWaiting,
+		Pictured:  true,
+		WaitUntil: w.WaitUntil,
+		Record: refusal.Record{
+			Job:    refusal.Requester(w),
+			Scopes: w.Scopes(),
+			Scope:  w.ParkedBy,
+			Reason: w.ParkedFor,
+			Detail: strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
+		},
+	}
 	if w.AsksForDevices() && w.Parked == "" {
 		r.Detail = "it needs a device with " + strings.Join(w.Selectors(), " and one with ")
 	}
@@ -188,8 +197,12 @@ func (v View) redactRequest(r Request) Request {
 func (c *Coordinator) ExplainNodeRequest(ctx context.Context, node string, tenants []string, id string) (Request, error) {
 	r, err := c.ExplainRequest(ctx, access.Person{Name: node, Roles: []access.Role{access.Read}, Tenants: tenants}, id)
 	if errors.Is(err, coordinator.ErrNotFound) || err == nil && r.Job.Node != node {
-		return Request{}, &input.Error{Field: "id", Value: id, Problem: "node " + node +
-			" has no request or lease with this id. Run the command on the machine of the job, or as an operator (--config)"}
+		return Request{}, &input.Error{
+			Field: "id",
+			Value: id,
+			Problem: "node " + node +
+				" has no request or lease with this id. Run the command on the machine of the job, or as an operator (--config)",
+		}
 	}
 	if err != nil {
 		return Request{}, err
@@ -232,7 +245,11 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 		return coordinator.RefuseCommand(err)
 	}
 	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Prioritize(decide.NewPriority{
-		Request: w.ID, Scopes: w.Scopes(), Priority: r.Priority, Actor: p.Principal(), Reason: r.Reason,
+		Request:  w.ID,
+		Scopes:   w.Scopes(),
+		Priority: r.Priority,
+		Actor:    p.Principal(),
+		Reason:   r.Reason,
 	})))
 	if err == nil && !replayed {
 		c.cfg.Log.Warn("decided by an operator", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.Asks[0].Scope), zap.String("request", w.ID),

@@ -81,8 +81,14 @@ func (c *Coordinator) checkReservation(p access.Person, r Promise) (want reserva
 
 func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {
 	out := reservation.Reservation{
-		Kind: r.Kind, On: r.On, Owner: strings.TrimSpace(r.Owner), Why: strings.TrimSpace(r.Why), Cause: r.Cause, Units: r.Units,
-		StartsAt: r.StartsAt.UTC().Truncate(time.Microsecond), ExpiresAt: r.ExpiresAt.UTC().Truncate(time.Microsecond),
+		Kind:      r.Kind,
+		On:        r.On,
+		Owner:     strings.TrimSpace(r.Owner),
+		Why:       strings.TrimSpace(r.Why),
+		Cause:     r.Cause,
+		Units:     r.Units,
+		StartsAt:  r.StartsAt.UTC().Truncate(time.Microsecond),
+		ExpiresAt: r.ExpiresAt.UTC().Truncate(time.Microsecond),
 	}
 	if out.Kind == "" {
 		out.Kind = reservation.Units

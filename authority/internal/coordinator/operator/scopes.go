@@ -174,8 +174,12 @@ func (c *Coordinator) ScopeAt(ctx context.Context, p access.Person, text string,
 	}
 	const estimateError = time.Second // of StoreNow
 	if now := c.StoreNow(); at.After(now.Add(estimateError)) || at.Before(now.Add(-c.cfg.Retention.Ended)) {
-		return PastScope{}, &input.Error{Field: "at", Value: formatTime(at), Problem: fmt.Sprintf(
-			"must be between %s and now, because retention.ended is %s", formatTime(now.Add(-c.cfg.Retention.Ended)), c.cfg.Retention.Ended)}
+		return PastScope{}, &input.Error{
+			Field: "at",
+			Value: formatTime(at),
+			Problem: fmt.Sprintf(
+				"must be between %s and now, because retention.ended is %s", formatTime(now.Add(-c.cfg.Retention.Ended)), c.cfg.Retention.Ended),
+		}
 	}
 	out := PastScope{Scope: view.Record.Scope, At: at}
 	if err := c.addLeasesAt(ctx, ViewOf(p), view, &out); err != nil {

@@ -100,14 +100,22 @@ func (l *Limiter) Admit(r Request) Ticket {
 func (c *rules) quotaSubjects(r Request, tenants []string) []subject {
 	node := r.Waiter.Node
 	out := []subject{{
-		kind: "node", name: node, bucket: "node " + store.NodeKey(node, r.NodeTenants), account: account{session: r.Waiter.Session},
-		rule: c.nodes.findRule(node), leases: len(tenants) - len(r.GivesUp),
+		kind:    "node",
+		name:    node,
+		bucket:  "node " + store.NodeKey(node, r.NodeTenants),
+		account: account{session: r.Waiter.Session},
+		rule:    c.nodes.findRule(node),
+		leases:  len(tenants) - len(r.GivesUp),
 	}}
 	for i, t := range tenants {
 		if slices.Index(tenants, t) == i {
 			out = append(out, subject{
-				kind: "tenant", name: t, bucket: "tenant " + t, account: account{tenant: t},
-				rule: c.tenants.findRule(t), leases: countTenant(tenants, t) - countTenant(r.GivesUp, t),
+				kind:    "tenant",
+				name:    t,
+				bucket:  "tenant " + t,
+				account: account{tenant: t},
+				rule:    c.tenants.findRule(t),
+				leases:  countTenant(tenants, t) - countTenant(r.GivesUp, t),
 			})
 		}
 	}
@@ -126,9 +134,15 @@ func (l *Limiter) checkLimits(subjects []subject, waits bool, now time.Duration)
 		stored, pending := l.ledger.totals[s.account], l.pending[s.account]
 		leases, waiting := stored.leases+pending.leases, stored.waiting+pending.waiting
 		if most := s.rule.MaxLeases; most != nil && s.leases > *most {
-			return Ticket{by: s, limit: "max_leases", Refusal: &lease.Answer{
-				Code: lease.Rejected, Reason: lease.NeverFits, Detail: fmt.Sprintf("%s may hold %d leases (max_leases), and the request needs %d", s, *most, s.leases),
-			}}
+			return Ticket{
+				by:    s,
+				limit: "max_leases",
+				Refusal: &lease.Answer{
+					Code:   lease.Rejected,
+					Reason: lease.NeverFits,
+					Detail: fmt.Sprintf("%s may hold %d leases (max_leases), and the request needs %d", s, *most, s.leases),
+				},
+			}
 		} else if most != nil && s.leases > 0 && leases+s.leases > *most {
 			longest(s.busyTicket("max_leases", lease.QuotaExceeded, quotaRetry, fmt.Sprintf("holds or waits for %d leases, and its quota is %d", leases, *most)))
 		}
@@ -151,9 +165,16 @@ func (l *Limiter) checkLimits(subjects []subject, waits bool, now time.Duration)
 // detail, because a waiting run prints each new detail.
 func (s subject) busyTicket(limit string, why lease.Reason, retry time.Duration, what string) Ticket {
 	retry = (retry + time.Millisecond - 1).Truncate(time.Millisecond)
-	return Ticket{by: s, limit: limit, Refusal: &lease.Answer{
-		Code: lease.Busy, Reason: why, RetryAfter: retry, Detail: fmt.Sprintf("%s %s (%s)", s, what, limit),
-	}}
+	return Ticket{
+		by:    s,
+		limit: limit,
+		Refusal: &lease.Answer{
+			Code:       lease.Busy,
+			Reason:     why,
+			RetryAfter: retry,
+			Detail:     fmt.Sprintf("%s %s (%s)", s, what, limit),
+		},
+	}
 }
 
 // Settle records the result of a request. After an error the command may still be

@@ -53,13 +53,21 @@ type rules struct {
 func New(s store.Usages, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Limiter {
 	f := promauto.With(reg)
 	l := &Limiter{
-		store: s, clock: c, log: log, ledger: newLedger(nil), pending: totals{}, buckets: buckets{}, quiet: map[string]time.Duration{},
+		store:     s,
+		clock:     c,
+		log:       log,
+		ledger:    newLedger(nil),
+		pending:   totals{},
+		buckets:   buckets{},
+		quiet:     map[string]time.Duration{},
 		undecided: map[operationID]int{},
 		refusals: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_quota_refusals_total", Help: "Requests that a quota or a rate of a tenant or a node refused.",
+			Name: "forgeyard_quota_refusals_total",
+			Help: "Requests that a quota or a rate of a tenant or a node refused.",
 		}, []string{"of", "limit"}),
 		failures: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_quota_recount_failures_total", Help: "Reads of what is held that failed. Quotas then miss the changes of other replicas.",
+			Name: "forgeyard_quota_recount_failures_total",
+			Help: "Reads of what is held that failed. Quotas then miss the changes of other replicas.",
 		}),
 	}
 	for _, limit := range []string{"max_leases", "max_waiting", "rate"} {

@@ -94,8 +94,10 @@ func TestSimultaneousRequestsNeverExceedAQuota(t *testing.T) {
 	all.Wait()
 	require.EqualValues(t, 7, granted.Load())
 	require.Equal(t, lease.Answer{
-		Code: lease.Busy, Reason: lease.QuotaExceeded, RetryAfter: time.Second,
-		Detail: "tenant acme holds or waits for 7 leases, and its quota is 7 (max_leases)",
+		Code:       lease.Busy,
+		Reason:     lease.QuotaExceeded,
+		RetryAfter: time.Second,
+		Detail:     "tenant acme holds or waits for 7 leases, and its quota is 7 (max_leases)",
 	}, b.acquire(request("n", "acme"), lease.Acquired))
 	require.Equal(t, lease.Acquired, b.acquire(request("n", "beta"), lease.Acquired).Code, "each tenant has a quota of its own")
 	require.Equal(t, 1, b.logs.Len(), "one line for many refusals")

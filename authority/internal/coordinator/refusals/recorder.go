@@ -71,7 +71,8 @@ type Recorder struct {
 func New(cfg Config) *Recorder {
 	r := &Recorder{cfg: cfg, noted: make(chan struct{}, 1), writing: make(chan struct{}, 1)}
 	r.records = promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
-		Name: "forgeyard_refusal_records_total", Help: "Records of refused requests that were stored, or dropped because too many waited to be stored.",
+		Name: "forgeyard_refusal_records_total",
+		Help: "Records of refused requests that were stored, or dropped because too many waited to be stored.",
 	}, []string{"result"})
 	r.records.WithLabelValues("stored")
 	r.records.WithLabelValues("dropped")
@@ -134,8 +135,12 @@ func (r *Recorder) dropStoredFromPending(n int) {
 }
 
 func (r *Recorder) newReader(ctx context.Context) *reader {
-	return &reader{ctx: ctx, store: r.cfg.Store, held: map[scope.Scope][]lease.Lease{},
-		readCandidates: sync.OnceValues(func() ([]waitqueue.Waiter, error) { return r.readDeadlockCandidates(ctx) })}
+	return &reader{
+		ctx:            ctx,
+		store:          r.cfg.Store,
+		held:           map[scope.Scope][]lease.Lease{},
+		readCandidates: sync.OnceValues(func() ([]waitqueue.Waiter, error) { return r.readDeadlockCandidates(ctx) }),
+	}
 }
 
 // readDeadlockCandidates reads the requests that can be part of a deadlock. It reuses the result of

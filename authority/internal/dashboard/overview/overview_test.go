@@ -62,8 +62,9 @@ func setup(t *testing.T) *bench {
 	timing := replica.DefaultTiming()
 	b.store = &counted{Store: fullstore.Complete(memory.New(memory.Config{Now: b.clock.Now}).Open(memory.Options{MaxTTL: timing.MaxTTL + timing.LockDelay}))}
 	e, core := replica.Assemble(replica.Config{
-		Policies: replica.NewPolicies(policy.DefaultConfig(), timing), Retention: replica.DefaultRetention(),
-		Core: coordinator.Config{Store: b.store, Connections: connections.NewSerial(), NotifyMoved: func([]decide.Moved) {}, Clock: b.clock, Log: zap.NewNop(), Incarnation: "one"},
+		Policies:  replica.NewPolicies(policy.DefaultConfig(), timing),
+		Retention: replica.DefaultRetention(),
+		Core:      coordinator.Config{Store: b.store, Connections: connections.NewSerial(), NotifyMoved: func([]decide.Moved) {}, Clock: b.clock, Log: zap.NewNop(), Incarnation: "one"},
 	})
 	require.NoError(t, e.Start(t.Context()))
 	t.Cleanup(e.Close)

@@ -58,9 +58,14 @@ type storeRead struct {
 func New(core *coordinator.Core, p *operator.Coordinator) *Watcher {
 	cfg := core.Config()
 	return &Watcher{
-		coordinator: p, store: cfg.Store, clock: cfg.Clock, log: cfg.Log, usual: usualCache{byLease: map[string]coordinator.Usual{}},
+		coordinator: p,
+		store:       cfg.Store,
+		clock:       cfg.Clock,
+		log:         cfg.Log,
+		usual:       usualCache{byLease: map[string]coordinator.Usual{}},
 		took: promauto.With(cfg.Metrics).NewHistogramVec(prometheus.HistogramOpts{
-			Name: "forgeyard_overview_read_seconds", Help: "Time that one read of the state for the dashboard took, by result.",
+			Name:    "forgeyard_overview_read_seconds",
+			Help:    "Time that one read of the state for the dashboard took, by result.",
 			Buckets: []float64{.01, .05, .2, 1, 5},
 		}, []string{"result"}),
 	}

@@ -60,7 +60,12 @@ func (cookieSealer) deleteCookie(w http.ResponseWriter, name string) {
 // Lax and not Strict, so that a link in an alert or a job log opens a page at once.
 func Cookie(name, value string, keep time.Duration) *http.Cookie {
 	return &http.Cookie{
-		Name: name, Value: value, Path: "/", MaxAge: int(keep / time.Second),
-		Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Name:     name,
+		Value:    value,
+		Path:     "/",
+		MaxAge:   int(keep / time.Second),
+		Secure:   true,
+		HttpOnly: true,
+		SameSite: http.SameSiteLaxMode,
 	}
 }

@@ -202,7 +202,10 @@ func (o *OIDC) discoverProvider(ctx context.Context) (*oidc.Provider, error) {
 
 func (o *OIDC) oauth2Config(p *oidc.Provider) *oauth2.Config {
 	return &oauth2.Config{
-		ClientID: o.cfg.ClientID, ClientSecret: o.cfg.ClientSecret, Endpoint: p.Endpoint(), RedirectURL: o.cfg.Callback,
-		Scopes: append([]string{oidc.ScopeOpenID}, o.cfg.Scopes...),
+		ClientID:     o.cfg.ClientID,
+		ClientSecret: o.cfg.ClientSecret,
+		Endpoint:     p.Endpoint(),
+		RedirectURL:  o.cfg.Callback,
+		Scopes:       append([]string{oidc.ScopeOpenID}, o.cfg.Scopes...),
 	}
 }

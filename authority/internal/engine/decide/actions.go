@@ -43,22 +43,39 @@ func Submit(r Submission) Action {
 
 // RejectInvalid rejects a request that its policies do not admit.
 func RejectInvalid(w waitqueue.Waiter, why string) Action {
-	return Action{Verb: VerbAcquire, Scope: w.Asks[0].Scope, Session: w.Session, Holder: w.Holder.Kind, request: &w,
+	return Action{
+		Verb:    VerbAcquire,
+		Scope:   w.Asks[0].Scope,
+		Session: w.Session,
+		Holder:  w.Holder.Kind,
+		request: &w,
 		queueRule: func(*txState, lease.Facts) lease.Answer {
 			return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: why}
-		}}
+		},
+	}
 }
 
 // Cancel removes a request for these scopes from its queues.
 func Cancel(scopes []scope.Scope, session, nonce, request string) Action {
-	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], Session: session, waiter: request,
-		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.cancelWaiter(f, session, nonce, request) }}
+	return Action{
+		Verb:      VerbCancel,
+		Scope:     scopes[0],
+		others:    scopes[1:],
+		Session:   session,
+		waiter:    request,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.cancelWaiter(f, session, nonce, request) },
+	}
 }
 
 // Refuse removes a request from its queues on the authority's own decision.
 func Refuse(w waitqueue.Waiter, why lease.Reason, detail string) Action {
 	scopes := w.Scopes()
-	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], waiter: w.ID, mayDeadlock: why == lease.Deadlock,
+	return Action{
+		Verb:        VerbCancel,
+		Scope:       scopes[0],
+		others:      scopes[1:],
+		waiter:      w.ID,
+		mayDeadlock: why == lease.Deadlock,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			current, ok := s.lookupWaiter(w.ID)
 			if !ok || current.State != waitqueue.Waiting {
@@ -66,108 +83,160 @@ func Refuse(w waitqueue.Waiter, why lease.Reason, detail string) Action {
 			}
 			s.dequeueWaiter(f, current, why, detail)
 			return lease.Answer{Code: lease.Done}
-		}}
+		},
+	}
 }
 
 // HandOn ends a lease and gives its scope to a request that waits for it, in
 // one step: both or nothing.
 func HandOn(s scope.Scope, r lease.ReleaseRequest, to string) Action {
-	return Action{Verb: VerbHandOn, Scope: s, Session: r.Session, waiter: to,
-		queueRule: func(st *txState, f lease.Facts) lease.Answer { return st.handLeaseToWaiter(f, s, r, to) }}
+	return Action{
+		Verb:      VerbHandOn,
+		Scope:     s,
+		Session:   r.Session,
+		waiter:    to,
+		queueRule: func(st *txState, f lease.Facts) lease.Answer { return st.handLeaseToWaiter(f, s, r, to) },
+	}
 }
 
 // Serve serves the queues of scopes with all of them locked.
 func Serve(scopes []scope.Scope) Action {
-	return Action{Verb: VerbSettle, Scope: scopes[0], others: scopes[1:], overdue: true,
+	return Action{
+		Verb:    VerbSettle,
+		Scope:   scopes[0],
+		others:  scopes[1:],
+		overdue: true,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			s.lockForRecheck(f, scopes)
 			for _, sc := range scopes {
 				s.settleScope(f, sc, "")
 			}
 			return lease.Answer{Code: lease.Done}
-		}}
+		},
+	}
 }
 
 // Claim confirms a grant.
 func Claim(s scope.Scope, r lease.Ref) Action {
-	return Action{Verb: VerbClaim, Scope: s, Session: r.Session,
+	return Action{
+		Verb:    VerbClaim,
+		Scope:   s,
+		Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Claim(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // Renew moves the time limit of a lease to now plus extend.
 func Renew(s scope.Scope, r lease.Ref, extend time.Duration) Action {
-	return Action{Verb: VerbRenew, Scope: s, Session: r.Session,
+	return Action{
+		Verb:    VerbRenew,
+		Scope:   s,
+		Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Renew(f, p, c, r, extend)
-		}}
+		},
+	}
 }
 
 // Release ends a lease at the request of its holder.
 func Release(s scope.Scope, r lease.ReleaseRequest) Action {
-	return Action{Verb: VerbRelease, Scope: s, Session: r.Session,
+	return Action{
+		Verb:    VerbRelease,
+		Scope:   s,
+		Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Release(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // ForceRelease ends a lease by an operator's decision.
 func ForceRelease(s scope.Scope, r lease.ForceReleaseRequest) Action {
-	return Action{Verb: VerbForceRelease, Scope: s, evidence: true,
+	return Action{
+		Verb:     VerbForceRelease,
+		Scope:    s,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.ForceRelease(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // LowerOrdinal takes back an ordinal that was a mistake.
 func LowerOrdinal(s scope.Scope, r lease.LowerOrdinalRequest) Action {
-	return Action{Verb: VerbLowerOrdinal, Scope: s,
+	return Action{
+		Verb:  VerbLowerOrdinal,
+		Scope: s,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return f.SettleAndLowerOrdinal(p, c, r)
-		}}
+		},
+	}
 }
 
 // Account is the report of a node on a lease of its own that has ended.
 func Account(s scope.Scope, r lease.AccountRequest) Action {
-	return Action{Verb: VerbAccount, Scope: s, Session: r.Session, evidence: true,
+	return Action{
+		Verb:     VerbAccount,
+		Scope:    s,
+		Session:  r.Session,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Account(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // RecordResult stores the result that a node sends again, because its release came late or was lost.
 func RecordResult(s scope.Scope, r lease.ResultRequest) Action {
-	return Action{Verb: VerbRecordResult, Scope: s, Session: r.Session, evidence: true,
+	return Action{
+		Verb:     VerbRecordResult,
+		Scope:    s,
+		Session:  r.Session,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			r.StandInID = deriveLeaseID(f, c.Scope)
 			return f.RecordResult(p, c, r)
-		}}
+		},
+	}
 }
 
 // RecordPlannedEnd notes when the node of a lease plans to release it.
 func RecordPlannedEnd(s scope.Scope, r lease.Ref, in time.Duration) Action {
-	return Action{Verb: VerbRecordPlannedEnd, Scope: s, Session: r.Session,
+	return Action{
+		Verb:    VerbRecordPlannedEnd,
+		Scope:   s,
+		Session: r.Session,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return f.RecordPlannedEnd(c, r, in)
-		}}
+		},
+	}
 }
 
 // RestoreLease is the report of a node on a lease that the store may have lost.
 func RestoreLease(s scope.Scope, r lease.LostLease) Action {
-	return Action{Verb: VerbRestoreLease, Scope: s, evidence: true,
+	return Action{
+		Verb:     VerbRestoreLease,
+		Scope:    s,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.RestoreLease(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // ReopenAfterCut opens a scope on which every node has reported since the data loss that rec
 // describes.
 func ReopenAfterCut(rec lease.Record) Action {
-	return Action{Verb: VerbRestoreLease, Scope: rec.Scope, evidence: true,
+	return Action{
+		Verb:     VerbRestoreLease,
+		Scope:    rec.Scope,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.ReopenAfterCut(f, p, c, rec)
-		}}
+		},
+	}
 }
 
 // Vacate cleans up a scope that now belongs to another site. It ends the expired leases, and lifts the
@@ -178,48 +247,68 @@ func Vacate(s scope.Scope) Action {
 
 // Reconcile claims a scope for an operator who reconciles it.
 func Reconcile(s scope.Scope, r lease.ReconcileRequest) Action {
-	return Action{Verb: VerbReconcile, Scope: s, Holder: lease.HolderPerson, evidence: true,
+	return Action{
+		Verb:     VerbReconcile,
+		Scope:    s,
+		Holder:   lease.HolderPerson,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.ReconcileByPerson(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // Resolve records what a reconciler saw, and reopens.
 func Resolve(s scope.Scope, r lease.ResolveRequest) Action {
-	return Action{Verb: VerbResolve, Scope: s, Session: r.Session, evidence: true,
+	return Action{
+		Verb:     VerbResolve,
+		Scope:    s,
+		Session:  r.Session,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			ch, a := lease.Resolve(f, p, c, r)
 			return reportUnrecordedOrdinals(c, ch, a)
-		}}
+		},
+	}
 }
 
 // Register opens or resumes the session of a node. The witnesses must have
 // been verified.
 func Register(r lease.RegisterRequest, witnesses []Witness) Action {
-	return Action{Verb: VerbRegister, Node: r.Node, Witnesses: witnesses,
+	return Action{
+		Verb:      VerbRegister,
+		Node:      r.Node,
+		Witnesses: witnesses,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Register(f, findOpenSession(c, r.Node, r.Tenants), r)
-		}}
+		},
+	}
 }
 
 // Close ends a session at the request of its sidecar.
 func Close(session, nonce string) Action {
-	return Action{Verb: VerbClose, Session: session,
+	return Action{
+		Verb:    VerbClose,
+		Session: session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			s, ok := c.Sessions[session]
 			if !ok {
 				return lease.Change{}, lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown, Detail: "session " + session}
 			}
 			return lease.Close(f, s, nonce)
-		}}
+		},
+	}
 }
 
 // Outdate ends a session whose sidecar has seen a newer state than the store has.
 func Outdate(session, nonce string) Action {
-	return Action{Verb: VerbClose, Session: session,
+	return Action{
+		Verb:    VerbClose,
+		Session: session,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Outdate(f, c.Sessions[session], nonce)
-		}}
+		},
+	}
 }
 
 // ForceReleaseWithApproval is ForceRelease under a policy that may need a second operator's
@@ -236,7 +325,10 @@ func ForceReleaseWithApproval(s scope.Scope, r lease.ForceReleaseRequest, reques
 // Reopen claims a closed scope for an operator, records the outcomes of its effects and reopens
 // it. It does all of this or nothing.
 func Reopen(sc scope.Scope, r lease.ReopenRequest) Action {
-	return Action{Verb: VerbResolve, Scope: sc, evidence: true,
+	return Action{
+		Verb:     VerbResolve,
+		Scope:    sc,
+		evidence: true,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			if refusal, ok := lease.MayReopen(f, s.policyOf(sc), s.buildCase(Action{Scope: sc}), r); !ok {
 				return refusal
@@ -247,13 +339,18 @@ func Reopen(sc scope.Scope, r lease.ReopenRequest) Action {
 			}
 			s.defect = step.Defect
 			return step.Answer
-		}}
+		},
+	}
 }
 
 // DrainByHolder closes a scope to new leases for the holder of a live lease, until an operator lifts
 // the drain. id names the drain.
 func DrainByHolder(sc scope.Scope, r lease.Ref, id, why string) Action {
-	return Action{Verb: VerbReserve, Scope: sc, Session: r.Session, allReservations: true,
+	return Action{
+		Verb:            VerbReserve,
+		Scope:           sc,
+		Session:         r.Session,
+		allReservations: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			ch, held := lease.Renew(f, p, c, r, 0) // a renewal by 0 only checks the caller and its lease
 			if held.Code != lease.Renewed {
@@ -265,10 +362,19 @@ func DrainByHolder(sc scope.Scope, r lease.Ref, id, why string) Action {
 			if slices.ContainsFunc(c.Promises, isOpenEndedDrain) {
 				return ch, lease.Answer{Code: lease.AlreadyEnded, Detail: "the device is drained already"}
 			}
-			return lease.Reserve(f, p, c, lease.ReserveRequest{Actor: "node:" + held.Lease.Node, Reservation: reservation.Reservation{
-				ID: id, Kind: reservation.Drain, On: sc.String(), Owner: held.Lease.Holder.String(), Cause: reservation.Unhealthy, Why: why,
-			}})
-		}}
+			return lease.Reserve(f, p, c, lease.ReserveRequest{
+				Actor: "node:" + held.Lease.Node,
+				Reservation: reservation.Reservation{
+					ID:    id,
+					Kind:  reservation.Drain,
+					On:    sc.String(),
+					Owner: held.Lease.Holder.String(),
+					Cause: reservation.Unhealthy,
+					Why:   why,
+				},
+			})
+		},
+	}
 }
 
 // VerbRevoke is an operator's revocation of a node.
@@ -277,10 +383,13 @@ const VerbRevoke Verb = "revoke"
 // Revoke ends the session of a node that may not act any more. It is
 // idempotent by its nature.
 func Revoke(r lease.RevokeRequest) Action {
-	return Action{Verb: VerbRevoke, Node: r.Node,
+	return Action{
+		Verb: VerbRevoke,
+		Node: r.Node,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Revoke(f, findOpenSession(c, r.Node, r.Tenants), r)
-		}}
+		},
+	}
 }
 
 // findOpenSession returns the session of the node that has not ended, or nil.
@@ -313,6 +422,8 @@ const VerbStoreResponse Verb = "store-response"
 
 // StoreResponse changes no record. The result of its command has text as its detail.
 func StoreResponse(text string) Action {
-	return Action{Verb: VerbStoreResponse,
-		queueRule: func(*txState, lease.Facts) lease.Answer { return lease.Answer{Code: lease.Done, Detail: text} }}
+	return Action{
+		Verb:      VerbStoreResponse,
+		queueRule: func(*txState, lease.Facts) lease.Answer { return lease.Answer{Code: lease.Done, Detail: text} },
+	}
 }

@@ -23,10 +23,17 @@ func BenchmarkRun(b *testing.B) {
 		sc := w.addScope(fmt.Sprintf("s%d", i), 1)
 		w.records[sc.ID()] = lease.Record{Scope: sc, State: lease.Open}
 		acquires[i].Command = store.Command{ID: ulid.Make().String()}
-		acquires[i].Action = decide.Submit(decide.Submission{Nonce: "nonce-a", Waiter: waitqueue.Waiter{
-			ID: ulid.Make().String(), Session: "a", Node: "a", Holder: lease.Holder{Kind: lease.HolderController, ID: "a"},
-			Purpose: lease.Work, Asks: []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
-		}})
+		acquires[i].Action = decide.Submit(decide.Submission{
+			Nonce: "nonce-a",
+			Waiter: waitqueue.Waiter{
+				ID:      ulid.Make().String(),
+				Session: "a",
+				Node:    "a",
+				Holder:  lease.Holder{Kind: lease.HolderController, ID: "a"},
+				Purpose: lease.Work,
+				Asks:    []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
+			},
+		})
 		releases[i].Command = store.Command{ID: ulid.Make().String()}
 	}
 	run := func(name string, cmds []decide.Command, want lease.Code) {

@@ -64,13 +64,28 @@ func (s *checkScene) changePolicy(sc scope.Scope, change func(*lease.Policy)) {
 
 func (s *checkScene) addReservation(sc scope.Scope, kind reservation.Kind) {
 	s.loaded.Promises[sc.ID()] = append(s.loaded.Promises[sc.ID()], reservation.Reservation{
-		ID: "R", Kind: kind, On: sc.String(), Owner: "ann", Units: 1, State: reservation.Active, StartsAt: now.Add(-time.Hour), ExpiresAt: now.Add(time.Hour),
+		ID:        "R",
+		Kind:      kind,
+		On:        sc.String(),
+		Owner:     "ann",
+		Units:     1,
+		State:     reservation.Active,
+		StartsAt:  now.Add(-time.Hour),
+		ExpiresAt: now.Add(time.Hour),
 	})
 }
 
 func (s *checkScene) holdDB(session, lineage string) {
 	s.loaded.Leases[s.db.ID()] = []lease.Lease{{
-		ID: "held", Scope: s.db, Session: session, Lineage: lineage, Slots: []int{0}, Exclusive: true, Epoch: 5, Purpose: lease.Work, State: lease.Live,
+		ID:        "held",
+		Scope:     s.db,
+		Session:   session,
+		Lineage:   lineage,
+		Slots:     []int{0},
+		Exclusive: true,
+		Epoch:     5,
+		Purpose:   lease.Work,
+		State:     lease.Live,
 	}}
 }
 

@@ -69,18 +69,28 @@ func Forget(f lease.Facts, l store.Loaded, policyOf func(scope.Scope) lease.Poli
 
 // Reclaim makes a lease live again, if it is draining because of a failover.
 func Reclaim(s scope.Scope, r lease.Ref) Action {
-	return Action{Verb: VerbReclaim, Scope: s, Session: r.Session,
+	return Action{
+		Verb:    VerbReclaim,
+		Scope:   s,
+		Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Reclaim(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // ReclaimLostGrant stores a lease again, after a failover has lost its grant.
 func ReclaimLostGrant(nonce string, held lease.Lease, reservation string) Action {
-	return Action{Verb: VerbReclaim, Scope: held.Scope, Session: held.Session, evidence: true, allReservations: reservation != "",
+	return Action{
+		Verb:            VerbReclaim,
+		Scope:           held.Scope,
+		Session:         held.Session,
+		evidence:        true,
+		allReservations: reservation != "",
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.ReclaimLostGrant(f, p, c, nonce, held, reservation)
-		}}
+		},
+	}
 }
 
 // VerbMerge writes a restriction again after a data loss. Such commands have transactions of their own, which

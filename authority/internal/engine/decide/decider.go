@@ -214,7 +214,8 @@ func (s *txState) runScopeRule(f lease.Facts, a Action) Result {
 	makesLease := answer.Code == lease.Acquired || (claimMakesLease && answer.Code == lease.Claimed)
 	if makesLease && !containsLease(c, *answer.Lease) && s.isLeaseIDTaken(answer.Lease.ID) {
 		return Result{Answer: lease.Answer{
-			Code: lease.Rejected, Reason: lease.InvalidRequest,
+			Code:   lease.Rejected,
+			Reason: lease.InvalidRequest,
 			Detail: fmt.Sprintf("lease_id %s belongs to another lease; use a new ULID", answer.Lease.ID),
 		}}
 	}
@@ -240,7 +241,8 @@ func containsLease(c lease.Case, l lease.Lease) bool {
 func defectResult(err error) Result {
 	return Result{
 		Answer: lease.Answer{
-			Code: lease.Rejected, Reason: Defect,
+			Code:   lease.Rejected,
+			Reason: Defect,
 			Detail: "the authority's consistency check refused this change: " + err.Error(),
 		},
 		Defect: err,
@@ -252,7 +254,8 @@ func replayStoredResult(c Command, earlier store.Stored) Result {
 	err := json.Unmarshal(earlier.Result, &response)
 	if !c.isRetryOf(earlier.Digest, response) {
 		return Result{Answer: lease.Answer{
-			Code: lease.Rejected, Reason: lease.KeyConflict,
+			Code:   lease.Rejected,
+			Reason: lease.KeyConflict,
 			Detail: fmt.Sprintf("command_id %s was used for another request", c.ID),
 		}}
 	}

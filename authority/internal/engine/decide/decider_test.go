@@ -19,8 +19,12 @@ var (
 	now    = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	sealer = decide.Sealer{Authority: "authority-1", Key: epoch.ReceiptKey{1, 2, 3}}
 	policy = lease.Policy{
-		Requirement: lease.Exclusive, MinTTL: 2 * time.Second, MaxTTL: time.Minute,
-		LockDelay: time.Second, ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
+		Requirement:  lease.Exclusive,
+		MinTTL:       2 * time.Second,
+		MaxTTL:       time.Minute,
+		LockDelay:    time.Second,
+		ClaimTimeout: 10 * time.Second,
+		OnUncleanEnd: lease.FreeAfter,
 	}
 	decider = decide.Decider{Sealer: sealer, Policies: func(scope.Scope) lease.Policy { return policy }, Aging: time.Minute}
 	facts   = lease.Facts{Now: now, Generation: 3, Pause: lease.NoPause(), MaxTTL: time.Minute, LockDelay: time.Second}
@@ -35,15 +39,24 @@ func environmentScope(t *testing.T, name string) scope.Scope {
 
 func newSession(id string) lease.Session {
 	return lease.Session{
-		ID: id, Node: "node-" + id, Nonce: "nonce-" + id, TTL: 15 * time.Second,
-		Registered: now.Add(-time.Minute), ExpiresAt: now.Add(10 * time.Second), SetVersion: 1,
+		ID:         id,
+		Node:       "node-" + id,
+		Nonce:      "nonce-" + id,
+		TTL:        15 * time.Second,
+		Registered: now.Add(-time.Minute),
+		ExpiresAt:  now.Add(10 * time.Second),
+		SetVersion: 1,
 	}
 }
 
 func newLoaded(sessions ...lease.Session) store.Loaded {
 	l := store.Loaded{
-		Now: now, Generation: 3, Replayed: map[int]store.Stored{},
-		Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{}, Sessions: map[string]lease.Session{},
+		Now:        now,
+		Generation: 3,
+		Replayed:   map[int]store.Stored{},
+		Scopes:     map[scope.ID]lease.Record{},
+		Leases:     map[scope.ID][]lease.Lease{},
+		Sessions:   map[string]lease.Session{},
 	}
 	for _, s := range sessions {
 		l.Sessions[s.ID] = s
@@ -56,15 +69,23 @@ func newCommand(id string, a decide.Action) decide.Command {
 }
 
 func acquireCommand(id string, s scope.Scope, session string) decide.Command {
-	return newCommand(id, decide.Submit(decide.Submission{Nonce: "nonce-" + session, Waiter: waitqueue.Waiter{
-		ID: "request-" + id, Session: session, Node: "node-" + session, Holder: lease.Holder{Kind: lease.HolderController, ID: id},
-		Purpose: lease.Work, Asks: []waitqueue.Ask{{Scope: s, Units: 1, Lease: "lease-" + id}},
-	}}))
+	return newCommand(id, decide.Submit(decide.Submission{
+		Nonce: "nonce-" + session,
+		Waiter: waitqueue.Waiter{
+			ID:      "request-" + id,
+			Session: session,
+			Node:    "node-" + session,
+			Holder:  lease.Holder{Kind: lease.HolderController, ID: id},
+			Purpose: lease.Work,
+			Asks:    []waitqueue.Ask{{Scope: s, Units: 1, Lease: "lease-" + id}},
+		},
+	}))
 }
 
 func releaseCommand(id string, s scope.Scope, session, leaseID string, e epoch.Epoch) decide.Command {
 	return newCommand(id, decide.Release(s, lease.ReleaseRequest{
-		Ref: lease.Ref{Session: session, Nonce: "nonce-" + session, Lease: leaseID, Epoch: e}, Why: lease.Released,
+		Ref: lease.Ref{Session: session, Nonce: "nonce-" + session, Lease: leaseID, Epoch: e},
+		Why: lease.Released,
 	}))
 }
 

@@ -46,29 +46,39 @@ func WithDelegation(release Action, r lease.DelegationRequest) Action {
 
 // Convert makes the running use of a delegation an ordinary lease.
 func Convert(r lease.Ref, u lease.Use) Action {
-	return Action{Verb: VerbConvert, Scope: u.Scope, Session: r.Session,
+	return Action{
+		Verb:    VerbConvert,
+		Scope:   u.Scope,
+		Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Convert(f, p, c, r, u)
-		}}
+		},
+	}
 }
 
 // Recall recalls the delegation of a scope, if it has one.
 func Recall(sc scope.Scope, why string) Action {
-	return Action{Verb: VerbSettle, Scope: sc,
+	return Action{
+		Verb:  VerbSettle,
+		Scope: sc,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return f.Recall(c, why), lease.Answer{Code: lease.Done}
-		}}
+		},
+	}
 }
 
 // ReportUses adds the lines of a node's uses to the audit log, and locks nothing.
 func ReportUses(lines []lease.Audit) Action {
-	return Action{Verb: VerbReportUses, queueRule: func(s *txState, f lease.Facts) lease.Answer {
-		for _, line := range lines {
-			line.At = f.Stamp()
-			s.audit = append(s.audit, line)
-		}
-		return lease.Answer{Code: lease.Done}
-	}}
+	return Action{
+		Verb: VerbReportUses,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
+			for _, line := range lines {
+				line.At = f.Stamp()
+				s.audit = append(s.audit, line)
+			}
+			return lease.Answer{Code: lease.Done}
+		},
+	}
 }
 
 // recallForRequest recalls the delegations in the way of a request whose response depends on the holder,
@@ -91,8 +101,12 @@ func (s *txState) recallForRequest(f lease.Facts, w waitqueue.Waiter, r Submissi
 		v := c.Sessions[d.Session]
 		if d.State == lease.Live && f.Alive(v) && !isOverdue {
 			busy = &lease.Answer{
-				Code: lease.Busy, Reason: lease.Recalling, Holder: f.Summarize(d, v), Epoch: c.Scope.Epoch, RetryAfter: recallPoll,
-				Detail: fmt.Sprintf("%s is delegated to node %s, which has not given it back yet", a.Scope, d.Node),
+				Code:       lease.Busy,
+				Reason:     lease.Recalling,
+				Holder:     f.Summarize(d, v),
+				Epoch:      c.Scope.Epoch,
+				RetryAfter: recallPoll,
+				Detail:     fmt.Sprintf("%s is delegated to node %s, which has not given it back yet", a.Scope, d.Node),
 			}
 		}
 	}

@@ -215,7 +215,9 @@ func (e *SurveyNeededError) Error() string {
 
 // AnnounceInventory stores the version that e needs, unless another replica has been faster.
 func AnnounceInventory(e *SurveyNeededError) Action {
-	return Action{Verb: VerbAnnounceInventory, Scope: e.Queue,
+	return Action{
+		Verb:  VerbAnnounceInventory,
+		Scope: e.Queue,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			done := lease.Answer{Code: lease.Done}
 			if c.Scope.Listing != e.Stored || f.Generation != e.Generation {
@@ -223,7 +225,8 @@ func AnnounceInventory(e *SurveyNeededError) Action {
 			}
 			c.Scope.Listing = e.Needed
 			return lease.Change{Scope: &c.Scope}, done
-		}}
+		},
+	}
 }
 
 // nextVersion returns stored if it has the digest. Otherwise it raises the counter, so no version is used twice.

@@ -461,7 +461,8 @@ func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 		return nil
 	}
 	return &lease.Answer{
-		Code: lease.Rejected, Reason: a.Reason,
+		Code:   lease.Rejected,
+		Reason: a.Reason,
 		Detail: fmt.Sprintf("too few devices with %s are in service; %s is %s: %s", describeSelectors(w), closed.Scope, a.Reason, a.Detail),
 	}
 }

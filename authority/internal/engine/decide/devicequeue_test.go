@@ -26,20 +26,31 @@ func TestANewRequestTakesNoDeviceBeforeTheWholeQueueIsLoaded(t *testing.T) {
 	free := inventory.NewFreeList(inventory.New(devices))
 	free.Record(inventory.Observation{Device: devices[1]})
 	policyOf := func(scope.Scope) lease.Policy { return lease.Policy{Requirement: lease.Exclusive, MaxTTL: time.Minute} }
-	decider := decide.Decider{Policies: policyOf, Devices: decide.Devices{
-		Free: free, Rules: inventory.Rules{PolicyOf: policyOf, MayAcquire: func(string, scope.Scope) error { return nil }},
-	}}
+	decider := decide.Decider{
+		Policies: policyOf,
+		Devices: decide.Devices{
+			Free:  free,
+			Rules: inventory.Rules{PolicyOf: policyOf, MayAcquire: func(string, scope.Scope) error { return nil }},
+		},
+	}
 	queue, a1 := free.Inventory().QueueOf(devices[0]), devices[0].Scope
 	waiterFor := func(id string, labels device.Labels) waitqueue.Waiter {
 		return waitqueue.Waiter{
-			ID: id, Session: "s", Node: "lab", Holder: lease.Holder{Kind: lease.HolderRun, ID: id}, Purpose: lease.Work, WaitUntil: at.Add(time.Hour),
-			Asks: []waitqueue.Ask{{Scope: queue, Lease: id}}, Devices: []waitqueue.DeviceAsk{{Labels: labels, Lease: "lease-" + id}},
+			ID:        id,
+			Session:   "s",
+			Node:      "lab",
+			Holder:    lease.Holder{Kind: lease.HolderRun, ID: id},
+			Purpose:   lease.Work,
+			WaitUntil: at.Add(time.Hour),
+			Asks:      []waitqueue.Ask{{Scope: queue, Lease: id}},
+			Devices:   []waitqueue.DeviceAsk{{Labels: labels, Lease: "lease-" + id}},
 		}
 	}
 	loaded := store.Loaded{
-		Now: at, Generation: 1,
-		Scopes:   map[scope.ID]lease.Record{queue.ID(): {Scope: queue, State: lease.Open, Queued: store.Heads + 1}, a1.ID(): {Scope: a1, State: lease.Open}},
-		Sessions: map[string]lease.Session{"s": {ID: "s", Node: "lab", Nonce: "nonce", TTL: time.Minute, ExpiresAt: at.Add(time.Minute)}},
+		Now:        at,
+		Generation: 1,
+		Scopes:     map[scope.ID]lease.Record{queue.ID(): {Scope: queue, State: lease.Open, Queued: store.Heads + 1}, a1.ID(): {Scope: a1, State: lease.Open}},
+		Sessions:   map[string]lease.Session{"s": {ID: "s", Node: "lab", Nonce: "nonce", TTL: time.Minute, ExpiresAt: at.Add(time.Minute)}},
 	}
 	for i := range store.Heads {
 		loaded.Stand(queue.ID(), waiterFor(fmt.Sprint(i), "model=b").Enqueue(at.Add(-time.Second), 0), false)

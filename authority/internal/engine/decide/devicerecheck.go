@@ -29,10 +29,14 @@ const (
 
 // RequestRecheck makes a queue of devices due at once, if requests wait in it.
 func RequestRecheck(queue scope.Scope) Action {
-	return Action{Verb: VerbSettle, Scope: queue, queueRule: func(s *txState, _ lease.Facts) lease.Answer {
-		s.queues.dueNow[s.scopeID(queue)] = true
-		return lease.Answer{Code: lease.Done}
-	}}
+	return Action{
+		Verb:  VerbSettle,
+		Scope: queue,
+		queueRule: func(s *txState, _ lease.Facts) lease.Answer {
+			s.queues.dueNow[s.scopeID(queue)] = true
+			return lease.Answer{Code: lease.Done}
+		},
+	}
 }
 
 // schedulePoolRecheck sets the time at which a queue of devices is due. Call it after the queue was served.

@@ -146,8 +146,14 @@ func reportUnrecordedOrdinals(c lease.Case, ch lease.Change, a lease.Answer) (le
 			continue
 		}
 		ch.Audit = append(ch.Audit, lease.Audit{
-			At: e.Observation.At, Actor: e.Observation.By, Action: auditaction.OrdinalNotRecorded, Scope: c.Scope.Scope.String(),
-			Lease: e.Effect.Lease, Node: e.Node, Epoch: e.Effect.Epoch, Reason: why,
+			At:     e.Observation.At,
+			Actor:  e.Observation.By,
+			Action: auditaction.OrdinalNotRecorded,
+			Scope:  c.Scope.Scope.String(),
+			Lease:  e.Effect.Lease,
+			Node:   e.Node,
+			Epoch:  e.Effect.Epoch,
+			Reason: why,
 		})
 		a.Reason = auditaction.OrdinalNotRecorded // the response has the same word as the audit log
 		a.Detail += "; " + why + ". An older build can still run. To prevent that, run `true` on the scope with that --ordinal"

@@ -19,7 +19,8 @@ import (
 func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission) *lease.Answer {
 	if r.Wait <= 0 {
 		return &lease.Answer{
-			Code: lease.Rejected, Reason: lease.InvalidRequest,
+			Code:   lease.Rejected,
+			Reason: lease.InvalidRequest,
 			Detail: "wait 0: mode cancel-previous needs a wait, because the former holder must stop first",
 		}
 	}
@@ -63,7 +64,8 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 		}
 		if !other.Supersedable {
 			return nil, &lease.Answer{
-				Code: lease.Rejected, Reason: lease.NotSupersedable,
+				Code:   lease.Rejected,
+				Reason: lease.NotSupersedable,
 				Detail: fmt.Sprintf("%s is waiting and cannot be replaced; use --mode queue to wait behind it", other.Holder),
 			}
 		}
@@ -159,7 +161,8 @@ func isOlderThanOrdinal(w waitqueue.Waiter, ordinal uint64) bool {
 // outdatedRefusal rejects a request whose ordinal is lower than that of a waiting or running one.
 func outdatedRefusal(w waitqueue.Waiter, other lease.Holder, ordinal uint64, does string) *lease.Answer {
 	return &lease.Answer{
-		Code: lease.Rejected, Reason: lease.Outdated,
+		Code:   lease.Rejected,
+		Reason: lease.Outdated,
 		Detail: fmt.Sprintf("ordinal %d: %s with the higher ordinal %d is %s already", w.Ordinal, other, ordinal, does),
 	}
 }
@@ -167,7 +170,10 @@ func outdatedRefusal(w waitqueue.Waiter, other lease.Holder, ordinal uint64, doe
 func (s *txState) notSupersedableRefusal(f lease.Facts, l lease.Lease) *lease.Answer {
 	v, _ := s.lookupSession(l.Session)
 	return &lease.Answer{
-		Code: lease.Rejected, Reason: lease.NotSupersedable, Epoch: l.Epoch, Holder: f.Summarize(l, v),
+		Code:   lease.Rejected,
+		Reason: lease.NotSupersedable,
+		Epoch:  l.Epoch,
+		Holder: f.Summarize(l, v),
 		Detail: fmt.Sprintf("%s is running and cannot be replaced; use --mode queue to wait for it", l.Holder),
 	}
 }
@@ -189,7 +195,10 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 					continue
 				}
 				return &lease.Answer{
-					Code: lease.Rejected, Reason: lease.SelfDeadlock, Epoch: l.Epoch, Holder: f.Summarize(l, v),
+					Code:   lease.Rejected,
+					Reason: lease.SelfDeadlock,
+					Epoch:  l.Epoch,
+					Holder: f.Summarize(l, v),
 					Detail: fmt.Sprintf("%s would wait for its own operation %s: %s holds %s", w.Holder, l.Lineage, l.Holder, a.Scope),
 				}
 			}
@@ -215,7 +224,8 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 		return nil
 	}
 	return &lease.Answer{
-		Code: lease.Rejected, Reason: lease.Deadlock,
+		Code:   lease.Rejected,
+		Reason: lease.Deadlock,
 		Detail: "each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
 	}
 }

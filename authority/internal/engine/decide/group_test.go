@@ -87,15 +87,24 @@ func TestCancelPrevious_ReplacesAnOlderRequestThatArrivesLate(t *testing.T) {
 			w.now = w.now.Add(time.Second)
 
 			late := waitqueue.Waiter{
-				ID: "late", Session: "b", Node: "node-b", Purpose: lease.Work, Mode: lease.ModeQueue, Supersedable: true,
-				Holder: lease.Holder{Kind: lease.HolderController, ID: "standby"},
-				Asks:   []waitqueue.Ask{{Scope: group, Units: 1, Lease: "L-late"}},
+				ID:           "late",
+				Session:      "b",
+				Node:         "node-b",
+				Purpose:      lease.Work,
+				Mode:         lease.ModeQueue,
+				Supersedable: true,
+				Holder:       lease.Holder{Kind: lease.HolderController, ID: "standby"},
+				Asks:         []waitqueue.Ask{{Scope: group, Units: 1, Lease: "L-late"}},
 			}
 			if tc.change != nil {
 				tc.change(&late)
 			}
 			a := w.runActions(decide.Submit(decide.Submission{
-				Waiter: late, Nonce: "nonce-b", Wait: time.Hour, Waited: tc.waited, MaxPriority: waitqueue.MaxPriority,
+				Waiter:      late,
+				Nonce:       "nonce-b",
+				Wait:        time.Hour,
+				Waited:      tc.waited,
+				MaxPriority: waitqueue.MaxPriority,
 			}))[0]
 			require.Equal(t, tc.isReplaced, a.Reason == lease.ReplacedByNewer, a.Detail)
 
@@ -122,9 +131,14 @@ func TestCancelPrevious_SparesALateRequestThatItWouldNotHaveReplaced(t *testing.
 			submit := func(id string, mode lease.Mode, units int, r decide.Submission) lease.Answer {
 				w.now = w.now.Add(time.Second)
 				r.Waiter = waitqueue.Waiter{
-					ID: id, Session: "b", Node: "node-b", Purpose: lease.Work, Mode: mode, Supersedable: true,
-					Holder: lease.Holder{Kind: lease.HolderRun, ID: id},
-					Asks:   []waitqueue.Ask{{Scope: group, Units: units, Lease: "L-" + id}},
+					ID:           id,
+					Session:      "b",
+					Node:         "node-b",
+					Purpose:      lease.Work,
+					Mode:         mode,
+					Supersedable: true,
+					Holder:       lease.Holder{Kind: lease.HolderRun, ID: id},
+					Asks:         []waitqueue.Ask{{Scope: group, Units: units, Lease: "L-" + id}},
 				}
 				r.Nonce = "nonce-b"
 				r.Wait = time.Hour
@@ -369,9 +383,17 @@ func TestASetIsReplacedInOneStepOrStaysAsItIs(t *testing.T) {
 		w.minted++
 		id := fmt.Sprintf("R%06d", w.minted)
 		return w.runActions(decide.Submit(decide.Submission{
-			Waiter: waitqueue.Waiter{ID: id, Session: "a", Node: "node-a", Purpose: lease.Work, Mode: lease.ModeQueue, Holder: held.Lease.Holder,
-				Asks: []waitqueue.Ask{{Scope: to, Units: 1, Lease: "L" + id}}},
-			Nonce: "nonce-a", GivesUp: []decide.GiveUp{{Scope: x, ReleaseRequest: lease.ReleaseRequest{Ref: refOf(*held.Lease), Why: lease.Released}}},
+			Waiter: waitqueue.Waiter{
+				ID:      id,
+				Session: "a",
+				Node:    "node-a",
+				Purpose: lease.Work,
+				Mode:    lease.ModeQueue,
+				Holder:  held.Lease.Holder,
+				Asks:    []waitqueue.Ask{{Scope: to, Units: 1, Lease: "L" + id}},
+			},
+			Nonce:   "nonce-a",
+			GivesUp: []decide.GiveUp{{Scope: x, ReleaseRequest: lease.ReleaseRequest{Ref: refOf(*held.Lease), Why: lease.Released}}},
 		}))[0]
 	}
 	require.Equal(t, lease.Busy, swap(z).Code)

@@ -101,11 +101,16 @@ func PromoteFinishing(
 // promoteWaiter only changes the order. The end of the transaction serves the queues (I9).
 func promoteWaiter(seen waitqueue.Waiter) Action {
 	scopes := seen.Scopes()
-	return Action{Verb: VerbSettle, Scope: scopes[0], others: scopes[1:], waiter: seen.ID,
+	return Action{
+		Verb:   VerbSettle,
+		Scope:  scopes[0],
+		others: scopes[1:],
+		waiter: seen.ID,
 		queueRule: func(s *txState, _ lease.Facts) lease.Answer {
 			if w, ok := s.lookupWaiter(seen.ID); ok && w.State == waitqueue.Waiting {
 				s.putWaiter(s.markFinishing(w))
 			}
 			return lease.Answer{Code: lease.Done}
-		}}
+		},
+	}
 }

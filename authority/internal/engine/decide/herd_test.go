@@ -22,10 +22,19 @@ func BenchmarkHerd(b *testing.B) {
 				actions := make([]decide.Action, size)
 				for i := range actions {
 					id := fmt.Sprintf("R%06d", i)
-					actions[i] = decide.Submit(decide.Submission{Nonce: "nonce-a", Wait: time.Hour, Waiter: waitqueue.Waiter{
-						ID: id, Session: "a", Node: "node-a", Purpose: lease.Work, Mode: lease.ModeQueue, Holder: lease.Holder{Kind: lease.HolderRun, ID: id},
-						Asks: []waitqueue.Ask{{Scope: prod, Units: 1, Lease: "L" + id}},
-					}})
+					actions[i] = decide.Submit(decide.Submission{
+						Nonce: "nonce-a",
+						Wait:  time.Hour,
+						Waiter: waitqueue.Waiter{
+							ID:      id,
+							Session: "a",
+							Node:    "node-a",
+							Purpose: lease.Work,
+							Mode:    lease.ModeQueue,
+							Holder:  lease.Holder{Kind: lease.HolderRun, ID: id},
+							Asks:    []waitqueue.Ask{{Scope: prod, Units: 1, Lease: "L" + id}},
+						},
+					})
 				}
 				b.StartTimer()
 				w.runActions(actions...)

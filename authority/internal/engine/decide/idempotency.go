@@ -20,42 +20,61 @@ type keyRule func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempo
 
 // BeginKey asks to execute a request.
 func BeginKey(p idempotency.Policy, r idempotency.BeginRequest) Action {
-	return Action{Verb: VerbKeyBegin, Session: r.Session, key: r.Name, operation: r.Lineage,
+	return Action{
+		Verb:      VerbKeyBegin,
+		Session:   r.Session,
+		key:       r.Name,
+		operation: r.Lineage,
 		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 			return idempotency.Begin(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // CompleteKey reports how an attempt ended.
 func CompleteKey(p idempotency.Policy, r idempotency.CompleteRequest) Action {
-	return Action{Verb: VerbKeyComplete, Session: r.Session, key: r.Name,
+	return Action{
+		Verb:    VerbKeyComplete,
+		Session: r.Session,
+		key:     r.Name,
 		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 			return idempotency.Complete(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // InspectKey reads the state of a request.
 func InspectKey(r idempotency.Caller) Action {
-	return Action{Verb: VerbKeyInspect, Session: r.Session, key: r.Name,
+	return Action{
+		Verb:    VerbKeyInspect,
+		Session: r.Session,
+		key:     r.Name,
 		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 			return idempotency.Inspect(f, c, r)
-		}}
+		},
+	}
 }
 
 // ResolveKey records the outcome that an operator has observed.
 func ResolveKey(p idempotency.Policy, r idempotency.ResolveRequest) Action {
-	return Action{Verb: VerbKeyResolve, key: r.Name,
+	return Action{
+		Verb: VerbKeyResolve,
+		key:  r.Name,
 		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 			return idempotency.Resolve(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // ImportKey merges the record of another site.
 func ImportKey(r idempotency.Record) Action {
-	return Action{Verb: VerbSettle, key: r.Name,
+	return Action{
+		Verb: VerbSettle,
+		key:  r.Name,
 		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 			return idempotency.Import(f, c, r)
-		}}
+		},
+	}
 }
 
 // runKeyRule runs the rule of an action on a key, over the record as the earlier commands of

@@ -59,7 +59,11 @@ func TestFC66_ALostExecutionIsReportedOnce(t *testing.T) {
 	rec := idempotency.Record{Name: n, Digest: newKeyCaller("a", n).Digest, State: idempotency.InProgress, Attempt: "A1", Session: "gone", Node: "n", BegunAt: now.Add(-time.Hour)}
 	request := decide.InspectKey(newKeyCaller("a", n))
 	seen := decide.ResolveKey(idempotency.DefaultPolicy(), idempotency.ResolveRequest{
-		Name: n, Attempt: "A1", Actor: "person:ann", Seen: "it runs", Outcome: idempotency.Outcome{State: idempotency.Succeeded},
+		Name:    n,
+		Attempt: "A1",
+		Actor:   "person:ann",
+		Seen:    "it runs",
+		Outcome: idempotency.Outcome{State: idempotency.Succeeded},
 	})
 	changes, out := runKeys(t, map[idempotency.ID]idempotency.Record{n.ID(): rec}, request, request, seen)
 	require.Equal(t, idempotency.IsUnknown, out.Results[1].Key.Code)

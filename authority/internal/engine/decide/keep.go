@@ -44,11 +44,19 @@ const VerbGiveBack Verb = "give-back"
 // GiveBack ends the keeps of a lineage on a scope, and those that its jobs have yet to make. It loads
 // the whole queue, because such a job may wait anywhere in it.
 func GiveBack(sc scope.Scope, r lease.GiveBackRequest) Action {
-	ofLeases := Action{Verb: VerbGiveBack, Scope: sc, Session: r.Session,
+	ofLeases := Action{
+		Verb:    VerbGiveBack,
+		Scope:   sc,
+		Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.GiveBack(f, p, c, r)
-		}}
-	return Action{Verb: VerbGiveBack, Scope: sc, Session: r.Session, wholeQueue: true,
+		},
+	}
+	return Action{
+		Verb:       VerbGiveBack,
+		Scope:      sc,
+		Session:    r.Session,
+		wholeQueue: true,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			a := s.runNestedRule(f, ofLeases)
 			if a.Code != lease.Rejected {
@@ -56,7 +64,8 @@ func GiveBack(sc scope.Scope, r lease.GiveBackRequest) Action {
 				s.markWaitersGivenBack(sc, r.Lineage, "node "+v.Node)
 			}
 			return a
-		}}
+		},
+	}
 }
 
 // markWaitersGivenBack makes sure that the jobs of a lineage that wait for sc will not keep it.

@@ -18,13 +18,20 @@ func resolveKilledCommand(t *testing.T, outcome effect.State, unsettled []lease.
 	f := lease.Facts{Now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
 	p := lease.Policy{Requirement: lease.Exclusive, OnUncleanEnd: lease.ReconcileAfter}
 	reconciler := lease.Lease{
-		ID: "L2", Scope: prod, Epoch: 8, Purpose: lease.Reconcile, State: lease.Live,
-		Holder: lease.Holder{Kind: lease.HolderPerson, ID: "dev01"}, AcquiredAt: f.Now, MaxUntil: f.Now.Add(time.Hour),
+		ID:         "L2",
+		Scope:      prod,
+		Epoch:      8,
+		Purpose:    lease.Reconcile,
+		State:      lease.Live,
+		Holder:     lease.Holder{Kind: lease.HolderPerson, ID: "dev01"},
+		AcquiredAt: f.Now,
+		MaxUntil:   f.Now.Add(time.Hour),
 	}
 	c := lease.Case{
-		Scope:  lease.Record{Scope: prod, State: lease.Blocked, Epoch: 8, Ordinal: 40, Lowering: lowering},
-		Leases: []lease.Lease{reconciler}, Unsettled: unsettled,
-		Evidence: []lease.Evidence{{Effect: effect.Effect{ID: "E1", Lease: "L1", Epoch: 7, Provider: effect.CommandProvider, State: effect.Unknown}}},
+		Scope:     lease.Record{Scope: prod, State: lease.Blocked, Epoch: 8, Ordinal: 40, Lowering: lowering},
+		Leases:    []lease.Lease{reconciler},
+		Unsettled: unsettled,
+		Evidence:  []lease.Evidence{{Effect: effect.Effect{ID: "E1", Lease: "L1", Epoch: 7, Provider: effect.CommandProvider, State: effect.Unknown}}},
 	}
 	request := lease.ResolveRequest{Actor: "dev01", Resolutions: []lease.Resolution{{Effect: "E1", Outcome: outcome, Seen: "the log"}}}
 	ch, a := Resolve(prod, request).rule(f, p, c)

@@ -16,8 +16,13 @@ import (
 
 func newWaiter(id string, s scope.Scope) waitqueue.Waiter {
 	return waitqueue.Waiter{
-		ID: id, Session: "a", Node: "node-a", Holder: lease.Holder{Kind: lease.HolderRun, ID: id}, Purpose: lease.Work,
-		WaitUntil: now.Add(time.Hour), Asks: []waitqueue.Ask{{Scope: s, Units: 1, Lease: "lease-" + id}},
+		ID:        id,
+		Session:   "a",
+		Node:      "node-a",
+		Holder:    lease.Holder{Kind: lease.HolderRun, ID: id},
+		Purpose:   lease.Work,
+		WaitUntil: now.Add(time.Hour),
+		Asks:      []waitqueue.Ask{{Scope: s, Units: 1, Lease: "lease-" + id}},
 	}
 }
 
@@ -58,7 +63,8 @@ func TestSubmit_NamesThePauseForAFreeDevice(t *testing.T) {
 	free := inventory.NewFreeList(inventory.New(devices))
 	d := decider
 	d.Devices = decide.Devices{
-		Free: free, Rules: inventory.Rules{PolicyOf: d.Policies, MayAcquire: func(string, scope.Scope) error { return nil }},
+		Free:  free,
+		Rules: inventory.Rules{PolicyOf: d.Policies, MayAcquire: func(string, scope.Scope) error { return nil }},
 	}
 	queue := free.Inventory().QueueOf(devices[0])
 	l := newLoaded(newSession("a"))

@@ -396,8 +396,15 @@ type NewPriority struct {
 // Prioritize moves a request in all of its queues at once. It loads those queues as a whole,
 // because the request can move behind others that are not at their head.
 func Prioritize(r NewPriority) Action {
-	return Action{Verb: VerbPrioritize, Scope: r.Scopes[0], others: r.Scopes[1:], waiter: r.Request, wholeQueue: true, mayDeadlock: true,
-		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.changePriority(f, r) }}
+	return Action{
+		Verb:        VerbPrioritize,
+		Scope:       r.Scopes[0],
+		others:      r.Scopes[1:],
+		waiter:      r.Request,
+		wholeQueue:  true,
+		mayDeadlock: true,
+		queueRule:   func(s *txState, f lease.Facts) lease.Answer { return s.changePriority(f, r) },
+	}
 }
 
 // changePriority only changes the order. The end of the transaction serves the queues (I9).
@@ -422,7 +429,8 @@ func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 	cycle := s.findDeadlockCycle(moved)
 	if cycle != nil && s.findDeadlockCycle(w) == nil { // only a deadlock that the new priority causes counts
 		return lease.Answer{
-			Code: lease.Rejected, Reason: lease.Deadlock,
+			Code:   lease.Rejected,
+			Reason: lease.Deadlock,
 			Detail: "with this priority each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
 		}
 	}
@@ -430,8 +438,13 @@ func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 	change := fmt.Sprintf("request %s of %s from priority %d to %d", w.ID, w.Holder, w.Priority, r.Priority)
 	for _, a := range w.Asks {
 		s.audit = append(s.audit, lease.Audit{
-			At: f.Stamp(), Actor: r.Actor, Action: auditaction.PriorityChanged, Scope: a.Scope.String(), Node: w.Node,
-			Epoch: s.scopeRecord(a.Scope).Epoch, Reason: change + ": " + r.Reason,
+			At:     f.Stamp(),
+			Actor:  r.Actor,
+			Action: auditaction.PriorityChanged,
+			Scope:  a.Scope.String(),
+			Node:   w.Node,
+			Epoch:  s.scopeRecord(a.Scope).Epoch,
+			Reason: change + ": " + r.Reason,
 		})
 	}
 	return lease.Answer{Code: lease.Done, Detail: "moved " + change}

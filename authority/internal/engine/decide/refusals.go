@@ -89,9 +89,18 @@ func (s *txState) recordReplacement(f lease.Facts, w, by waitqueue.Waiter) {
 }
 
 func (s *txState) recordRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Reason, detail string) {
-	r := Refused{Waiter: w, Held: s.leasesByRequestedScope(w), Record: refusal.Record{
-		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: s.findBlockingScope(f, w), At: f.Stamp(), Reason: why, Detail: detail,
-	}}
+	r := Refused{
+		Waiter: w,
+		Held:   s.leasesByRequestedScope(w),
+		Record: refusal.Record{
+			Job:    refusal.Requester(w),
+			Scopes: w.Scopes(),
+			Scope:  s.findBlockingScope(f, w),
+			At:     f.Stamp(),
+			Reason: why,
+			Detail: detail,
+		},
+	}
 	r.Queued = s.scopeRecord(r.Scope).Queued
 	if r.Queued > 0 && s.isQueued(w.ID) {
 		r.Queued--

@@ -19,43 +19,65 @@ const (
 // Reserve reserves units of a scope, or closes it. A freeze is on no scope: s is
 // zero.
 func Reserve(s scope.Scope, r lease.ReserveRequest) Action {
-	return Action{Verb: VerbReserve, Scope: s, allReservations: true,
+	return Action{
+		Verb:            VerbReserve,
+		Scope:           s,
+		allReservations: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Reserve(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // Prolong moves the end of a reservation on s, or of a freeze when s is zero.
 func Prolong(s scope.Scope, r lease.PromiseRequest) Action {
-	return Action{Verb: VerbProlong, Scope: s, allReservations: true, freeze: freezeIDIfUnscoped(s, r.Seen.ID),
+	return Action{
+		Verb:            VerbProlong,
+		Scope:           s,
+		allReservations: true,
+		freeze:          freezeIDIfUnscoped(s, r.Seen.ID),
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Prolong(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // Unreserve cancels a reservation on s, or lifts a drain of s, or a freeze
 // when s is zero.
 func Unreserve(s scope.Scope, r lease.PromiseRequest) Action {
-	return Action{Verb: VerbUnreserve, Scope: s, allReservations: true, freeze: freezeIDIfUnscoped(s, r.Seen.ID),
+	return Action{
+		Verb:            VerbUnreserve,
+		Scope:           s,
+		allReservations: true,
+		freeze:          freezeIDIfUnscoped(s, r.Seen.ID),
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Unreserve(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // SettleFreeze stores that a freeze has begun or ended. A freeze is on no scope, so no settling of
 // a scope does that.
 func SettleFreeze(id string) Action {
-	return Action{Verb: VerbSettle, freeze: id, rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-		return lease.SettleFreeze(f, c)
-	}}
+	return Action{
+		Verb:   VerbSettle,
+		freeze: id,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.SettleFreeze(f, c)
+		},
+	}
 }
 
 // Unpack stores a part of the handover state of a domain: about s, or about freezes when s is zero.
 func Unpack(s scope.Scope, p lease.Parcel) Action {
-	a := Action{Verb: VerbSettle, Scope: s, allReservations: len(p.End) > 0,
+	a := Action{
+		Verb:            VerbSettle,
+		Scope:           s,
+		allReservations: len(p.End) > 0,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Unpack(f, c, p)
-		}}
+		},
+	}
 	for _, r := range slices.Concat(p.Add, p.End) {
 		a.freeze = freezeIDIfUnscoped(s, r.ID)
 	}

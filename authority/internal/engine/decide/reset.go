@@ -20,10 +20,15 @@ const VerbCleaned Verb = "cleaned"
 
 // Cleaned ends a lease under which the reset hook has run.
 func Cleaned(s scope.Scope, r lease.CleanedRequest) Action {
-	return Action{Verb: VerbCleaned, Scope: s, Session: r.Session, evidence: true,
+	return Action{
+		Verb:     VerbCleaned,
+		Scope:    s,
+		Session:  r.Session,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Cleaned(f, p, c, r)
-		}}
+		},
+	}
 }
 
 // Cleaning is the reason of a waiter that is parked until a reset hook has run.

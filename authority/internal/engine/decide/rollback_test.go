@@ -38,7 +38,13 @@ func TestFC38_OnlyARollbackPassesAHigherOrdinalAndLeavesIt(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, w.waiters[back].State)
 	l := w.leasesOf(prod)[0]
 	require.Equal(t, []lease.Audit{{
-		At: w.now, Actor: "run:run-3", Action: lease.ActionOrdinalPassed, Scope: prod.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
+		At:     w.now,
+		Actor:  "run:run-3",
+		Action: lease.ActionOrdinalPassed,
+		Scope:  prod.String(),
+		Lease:  l.ID,
+		Node:   l.Node,
+		Epoch:  l.Epoch,
 		Reason: "rollback to ordinal 41 after 42 had succeeded",
 	}}, w.audit[1:], "after the line of the release")
 

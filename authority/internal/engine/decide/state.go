@@ -258,9 +258,14 @@ func (s *txState) findUnlockedChange() (scope.Scope, bool) {
 // collectChanges returns one row for each key.
 func (s *txState) collectChanges() store.Changes {
 	return store.Changes{
-		Scopes: s.scopes.all(), Leases: s.leases.all(), Sessions: s.sessions.all(),
-		Audit: slices.Clone(s.audit), Results: map[int][]byte{}, Evidence: s.evidence.all(),
+		Scopes:   s.scopes.all(),
+		Leases:   s.leases.all(),
+		Sessions: s.sessions.all(),
+		Audit:    slices.Clone(s.audit),
+		Results:  map[int][]byte{},
+		Evidence: s.evidence.all(),
 		Waiters:  s.queues.changed.all(),
-		Promises: s.reservations.all(), Keys: s.keys.all(),
+		Promises: s.reservations.all(),
+		Keys:     s.keys.all(),
 	}
 }

@@ -282,7 +282,9 @@ func (s *txState) checkQueueLimit(w waitqueue.Waiter) *lease.Answer {
 		limit := s.policyOf(a.Scope).QueueLimit
 		if rec := s.scopeRecord(a.Scope); limit > 0 && rec.Queued >= limit {
 			return &lease.Answer{
-				Code: lease.Rejected, Reason: lease.QueueFull, Epoch: rec.Epoch,
+				Code:   lease.Rejected,
+				Reason: lease.QueueFull,
+				Epoch:  rec.Epoch,
 				Detail: fmt.Sprintf("the queue of %s is full: %d requests wait, and the limit is %d", a.Scope, rec.Queued, limit),
 			}
 		}
@@ -320,7 +322,11 @@ const VerbLimit Verb = "limit"
 // command so that a retry gets the first response (I7). A request that has joined a queue under
 // another command id is not refused either.
 func Limit(w waitqueue.Waiter, refusal lease.Answer) Action {
-	return Action{Verb: VerbLimit, Holder: w.Holder.Kind, waiter: w.ID, request: &w,
+	return Action{
+		Verb:    VerbLimit,
+		Holder:  w.Holder.Kind,
+		waiter:  w.ID,
+		request: &w,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			known, ok := s.lookupWaiter(w.ID)
 			switch {
@@ -330,7 +336,8 @@ func Limit(w waitqueue.Waiter, refusal lease.Answer) Action {
 				return grantedResponse(nil)
 			}
 			return s.responseForWaiter(f, known)
-		}}
+		},
+	}
 }
 
 // SubmitUnqueued is Submit for a request that may not join a queue. It is granted if it can be

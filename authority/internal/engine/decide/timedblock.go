@@ -11,10 +11,14 @@ import (
 
 // ReopenAfterTime opens a scope whose timed block this replica has watched for long enough.
 func ReopenAfterTime(s scope.Scope, watched string, waited time.Duration) Action {
-	return Action{Verb: VerbSettle, Scope: s, evidence: true,
+	return Action{
+		Verb:     VerbSettle,
+		Scope:    s,
+		evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.ReopenAfterTime(f, p, c, watched, waited)
-		}}
+		},
+	}
 }
 
 // NeedsEvidence reports whether Run needs the records of store.Batch.Evidence, whatever the commands are. Only

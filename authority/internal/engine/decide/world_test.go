@@ -35,8 +35,12 @@ type world struct {
 
 func newWorld() *world {
 	w := &world{
-		now: now, policies: map[scope.Scope]lease.Policy{}, records: map[scope.ID]lease.Record{}, leases: map[string]lease.Lease{},
-		sessions: map[string]lease.Session{}, waiters: map[string]waitqueue.Waiter{},
+		now:      now,
+		policies: map[scope.Scope]lease.Policy{},
+		records:  map[scope.ID]lease.Record{},
+		leases:   map[string]lease.Lease{},
+		sessions: map[string]lease.Session{},
+		waiters:  map[string]waitqueue.Waiter{},
 	}
 	w.decider = decide.Decider{Sealer: sealer, Aging: time.Minute, Policies: func(s scope.Scope) lease.Policy { return w.policies[s] }}
 	return w
@@ -126,8 +130,14 @@ func (w *world) applyChanges(c store.Changes) {
 
 func (w *world) loadBatch(b store.Batch) store.Loaded {
 	l := store.Loaded{
-		Now: w.now, Generation: 3, Replayed: map[int]store.Stored{}, Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{},
-		Sessions: map[string]lease.Session{}, Waiters: map[string]waitqueue.Waiter{}, Queues: map[scope.ID]store.Queue{},
+		Now:        w.now,
+		Generation: 3,
+		Replayed:   map[int]store.Stored{},
+		Scopes:     map[scope.ID]lease.Record{},
+		Leases:     map[scope.ID][]lease.Lease{},
+		Sessions:   map[string]lease.Session{},
+		Waiters:    map[string]waitqueue.Waiter{},
+		Queues:     map[scope.ID]store.Queue{},
 	}
 	for _, id := range b.Sessions {
 		if s, ok := w.sessions[id]; ok {
@@ -231,8 +241,13 @@ func (w *world) waitersOf(sc scope.Scope) []waitqueue.Waiter {
 func (w *world) submitRequest(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.Ask) (string, lease.Answer) {
 	w.minted++
 	v := waitqueue.Waiter{
-		ID: fmt.Sprintf("R%06d", w.minted), Session: session, Node: "node-" + session, Purpose: lease.Work, Mode: lease.ModeQueue,
-		Holder: lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("run-%d", w.minted)}, Asks: slices.Clone(scopes),
+		ID:      fmt.Sprintf("R%06d", w.minted),
+		Session: session,
+		Node:    "node-" + session,
+		Purpose: lease.Work,
+		Mode:    lease.ModeQueue,
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("run-%d", w.minted)},
+		Asks:    slices.Clone(scopes),
 	}
 	for i := range v.Asks {
 		v.Asks[i].Lease = fmt.Sprintf("L%06d.%d", w.minted, i)

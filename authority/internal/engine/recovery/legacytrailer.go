@@ -66,8 +66,10 @@ type laterFields struct {
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
 func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 	later := laterFields{
-		Options: map[string]lease.RequestOptions{}, Selectors: map[string]device.Selector{},
-		Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{},
+		Options:       map[string]lease.RequestOptions{},
+		Selectors:     map[string]device.Selector{},
+		Causes:        map[string]effect.UnknownCause{},
+		Probes:        map[string]effect.ProbePlan{},
 		UncheckedEnds: map[int]string{},
 		OneJob:        map[string]bool{},
 		HeldDevices:   map[string][]scope.Scope{},

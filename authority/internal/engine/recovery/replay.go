@@ -113,13 +113,22 @@ func (p *Replay) Decide(l store.Loaded) (store.Changes, error) {
 		s.applyEvidence(lost.Effects)
 	}
 	s.audit = append(s.audit, lease.Audit{
-		At: lease.Facts{Now: l.Now}.Stamp(), Actor: lease.Authority, Action: auditaction.FailoverRecovered,
+		At:     lease.Facts{Now: l.Now}.Stamp(),
+		Actor:  lease.Authority,
+		Action: auditaction.FailoverRecovered,
 		Reason: fmt.Sprintf("from timeline %s to %s; replicas that checked in: %d; lost transactions that were written again: %d",
 			p.roster.Registered.Timeline, p.roster.Identity.Timeline, len(p.lost), commits),
 	})
 	return store.Changes{
-		Scopes: s.scopes.rows, Leases: s.leases.rows, Sessions: s.sessions.rows, Audit: s.audit, Results: s.results,
-		Evidence: s.evidence.rows, Promises: s.reservations.rows, Waiters: s.waiters.rows, Keys: s.keys.rows,
+		Scopes:   s.scopes.rows,
+		Leases:   s.leases.rows,
+		Sessions: s.sessions.rows,
+		Audit:    s.audit,
+		Results:  s.results,
+		Evidence: s.evidence.rows,
+		Promises: s.reservations.rows,
+		Waiters:  s.waiters.rows,
+		Keys:     s.keys.rows,
 	}, nil
 }
 

@@ -47,9 +47,13 @@ func knownIdentity() store.Identity { return store.Identity{System: "1", Timelin
 
 // newRoster returns two members with the given changes.
 func newRoster(changes ...func(*store.Roster)) store.Roster {
-	r := store.Roster{Registered: knownIdentity(), Acknowledged: 5, Replicas: []store.ReplicaRow{
-		{ID: ownID, Membership: store.Member, Commits: 5}, {ID: otherID, Membership: store.Member, Commits: 5},
-	}}
+	r := store.Roster{
+		Registered:   knownIdentity(),
+		Acknowledged: 5,
+		Replicas: []store.ReplicaRow{
+			{ID: ownID, Membership: store.Member, Commits: 5}, {ID: otherID, Membership: store.Member, Commits: 5},
+		},
+	}
 	r.Identity, r.Generation = knownIdentity(), knownGeneration
 	for _, change := range changes {
 		change(&r)

@@ -139,9 +139,20 @@ func FromClosedScope(rec lease.Record, site string, now time.Time) Fact {
 	}
 	now = now.UTC().Truncate(time.Microsecond)
 	return Fact{Block: &lease.Lease{
-		ID: DeriveID(ulid.ULID{}, site, rec.Scope, rec.Epoch), Scope: rec.Scope, Epoch: rec.Epoch, Purpose: lease.Work, State: lease.Ended,
-		Holder: lease.Holder{Kind: lease.HolderRun, ID: "site-" + site}, AcquiredAt: now, ClaimBy: now, EndedAt: now,
-		EndReason: lease.Moved, EndedBy: lease.Authority, EndDetail: reason, Unsettled: true, Unknown: 1,
+		ID:         DeriveID(ulid.ULID{}, site, rec.Scope, rec.Epoch),
+		Scope:      rec.Scope,
+		Epoch:      rec.Epoch,
+		Purpose:    lease.Work,
+		State:      lease.Ended,
+		Holder:     lease.Holder{Kind: lease.HolderRun, ID: "site-" + site},
+		AcquiredAt: now,
+		ClaimBy:    now,
+		EndedAt:    now,
+		EndReason:  lease.Moved,
+		EndedBy:    lease.Authority,
+		EndDetail:  reason,
+		Unsettled:  true,
+		Unknown:    1,
 	}}
 }
 

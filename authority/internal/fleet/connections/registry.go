@@ -104,7 +104,8 @@ func New(timeout time.Duration, reg prometheus.Registerer) *Registry {
 		timeout: timeout,
 		nodes:   map[string][]*connection{},
 		count: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
-			Name: "forgeyard_nodes_connected", Help: "Sessions connected to this replica.",
+			Name: "forgeyard_nodes_connected",
+			Help: "Sessions connected to this replica.",
 		}),
 	}
 }

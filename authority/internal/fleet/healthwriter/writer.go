@@ -42,9 +42,14 @@ type Writer struct {
 // New returns a Writer. With a nil registerer it exports no metric.
 func New(s Store, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Writer {
 	w := &Writer{
-		store: s, clock: c, log: log, noted: make(chan struct{}, 1), pending: map[string]store.HealthReport{},
+		store:   s,
+		clock:   c,
+		log:     log,
+		noted:   make(chan struct{}, 1),
+		pending: map[string]store.HealthReport{},
 		results: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_node_health_reports_total", Help: "Health reports of nodes, by the result of their write: stored, or failed and to be tried again.",
+			Name: "forgeyard_node_health_reports_total",
+			Help: "Health reports of nodes, by the result of their write: stored, or failed and to be tried again.",
 		}, []string{"result"}),
 	}
 	w.results.WithLabelValues("stored")

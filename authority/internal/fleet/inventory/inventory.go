@@ -64,9 +64,14 @@ type Inventory struct {
 // New returns an inventory of valid devices, which are ordered by their last use, the oldest first.
 func New(devices []*Device) *Inventory {
 	inv := &Inventory{
-		all: devices, byScope: map[scope.Scope]*Device{}, queues: map[string]scope.Scope{}, pools: map[scope.Scope][]*Device{},
-		byLabel: map[scope.Scope]labelIndex{}, limitsNodes: map[scope.Scope]bool{},
-		listings: map[scope.Scope]string{}, digests: map[scope.Scope]string{},
+		all:         devices,
+		byScope:     map[scope.Scope]*Device{},
+		queues:      map[string]scope.Scope{},
+		pools:       map[scope.Scope][]*Device{},
+		byLabel:     map[scope.Scope]labelIndex{},
+		limitsNodes: map[scope.Scope]bool{},
+		listings:    map[scope.Scope]string{},
+		digests:     map[scope.Scope]string{},
 	}
 	for _, d := range devices {
 		queue, _ := device.Queue(d.Scope.Tenant()) // the tenant of a scope is valid

@@ -73,7 +73,11 @@ func replica(t *testing.T, url, listenURL string, n nodes) (*notify.Notifier, ch
 	require.NoError(t, err)
 	ready := make(chan struct{}, 16)
 	f := notify.New(notify.Config{
-		Notices: watched{s.Notices(listenURL), ready}, Nudger: n, Clock: clock.System(), Log: zap.NewNop(), Metrics: prometheus.NewRegistry(),
+		Notices: watched{s.Notices(listenURL), ready},
+		Nudger:  n,
+		Clock:   clock.System(),
+		Log:     zap.NewNop(),
+		Metrics: prometheus.NewRegistry(),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})

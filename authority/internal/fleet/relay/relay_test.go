@@ -59,7 +59,13 @@ func (d *database) addReplica(name string, keys ...epoch.ReceiptKey) *Relay {
 	id := fmt.Sprintf("%026s", name)
 	d.live = append(d.live, store.Replica{ID: id})
 	return New(Config{
-		Connections: connections.New(nodeTimeout, nil), Channel: d, Roster: d, Keys: keys, Incarnation: id, Replica: name, Log: zap.NewNop(),
+		Connections: connections.New(nodeTimeout, nil),
+		Channel:     d,
+		Roster:      d,
+		Keys:        keys,
+		Incarnation: id,
+		Replica:     name,
+		Log:         zap.NewNop(),
 	})
 }
 

@@ -44,8 +44,12 @@ type declaration struct {
 // New returns an empty registry. Call Refresh before the first decision.
 func New(s fullstore.Store, devices *inventory.Current, grants *access.Nodes) *Registry {
 	return &Registry{
-		store: s, devices: devices, grants: grants,
-		declared: map[string]declaration{}, index: newIndex(), updatedAt: map[string]uint64{},
+		store:     s,
+		devices:   devices,
+		grants:    grants,
+		declared:  map[string]declaration{},
+		index:     newIndex(),
+		updatedAt: map[string]uint64{},
 	}
 }
 

@@ -37,8 +37,13 @@ type replica struct {
 
 func start(t *testing.T, s fullstore.Store, c clock.Clock, name string) replica {
 	e := engine.New(s, engine.Options{
-		Clock: c, MaxTTL: time.Minute, LockDelay: time.Second, Interval: time.Minute, Incarnation: name, Live: 24 * time.Hour,
-		Policies: func(scope.Scope) lease.Policy { return lease.Policy{} },
+		Clock:       c,
+		MaxTTL:      time.Minute,
+		LockDelay:   time.Second,
+		Interval:    time.Minute,
+		Incarnation: name,
+		Live:        24 * time.Hour,
+		Policies:    func(scope.Scope) lease.Policy { return lease.Policy{} },
 	})
 	require.NoError(t, e.Start(t.Context()))
 	t.Cleanup(e.Close)

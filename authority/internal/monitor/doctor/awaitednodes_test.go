@@ -13,11 +13,14 @@ import (
 func TestCheckUnreconciled_SaysHowToExcuseOnlyANodeThatCannotReport(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1e9, 0)
-	f := &facts{rules: lease.Facts{Now: now, MaxTTL: time.Minute}, awaited: []coordinator.Reporter{
-		{Session: lease.Session{Node: "dead", Tenants: []string{"acme"}, ExpiresAt: now.Add(-time.Hour)}},
-		{Session: lease.Session{Node: "old", Tenants: []string{"acme"}, ExpiresAt: now.Add(time.Second)}},
-		{Session: lease.Session{Node: "stolen", Tenants: []string{"acme"}}, Revoked: true},
-	}}
+	f := &facts{
+		rules: lease.Facts{Now: now, MaxTTL: time.Minute},
+		awaited: []coordinator.Reporter{
+			{Session: lease.Session{Node: "dead", Tenants: []string{"acme"}, ExpiresAt: now.Add(-time.Hour)}},
+			{Session: lease.Session{Node: "old", Tenants: []string{"acme"}, ExpiresAt: now.Add(time.Second)}},
+			{Session: lease.Session{Node: "stolen", Tenants: []string{"acme"}}, Revoked: true},
+		},
+	}
 	found := checkUnreconciled(f).findings
 	require.Len(t, found, 3)
 	require.Contains(t, found[0].Command, "forgeyard nodes remove dead --tenant acme")

@@ -279,7 +279,10 @@ func (r Report) WithCommand(software string) Report {
 	for _, replica := range r.Replicas {
 		if why, advice, _ := versionMismatch(software, replica.Software); replica.This && why != "" {
 			return r.withFinding(versionsCheck, Finding{
-				Severity: Warning, Evidence: fmt.Sprintf("This command is %s, which is %s.", software, why), Advice: advice, Command: "forgeyard --version",
+				Severity: Warning,
+				Evidence: fmt.Sprintf("This command is %s, which is %s.", software, why),
+				Advice:   advice,
+				Command:  "forgeyard --version",
 			})
 		}
 	}

@@ -172,10 +172,21 @@ func (d *Doctor) runChecks(ctx context.Context) {
 	}
 	d.recordStoreHistory(f)
 	d.excuseSilentPeers(f)
-	r := &runResult{at: began, records: f.surveyed, replicas: d.peersToReplicas(f.peers), store: StoreState{
-		Kind: d.core.StoreKind, Version: f.database.Version, Answers: f.storeErr == nil, AnsweredIn: f.storeLatency,
-		Generation: f.history.Generation, CutAt: f.CutAt, Pause: f.history.Pause, PauseCause: string(f.history.PauseCause),
-	}}
+	r := &runResult{
+		at:       began,
+		records:  f.surveyed,
+		replicas: d.peersToReplicas(f.peers),
+		store: StoreState{
+			Kind:       d.core.StoreKind,
+			Version:    f.database.Version,
+			Answers:    f.storeErr == nil,
+			AnsweredIn: f.storeLatency,
+			Generation: f.history.Generation,
+			CutAt:      f.CutAt,
+			Pause:      f.history.Pause,
+			PauseCause: string(f.history.PauseCause),
+		},
+	}
 	r.isSilent = f.silent
 	r.isFailing = f.peers[0].Transactions.isFailing()
 	r.silentReplicas = d.peersToReplicas(f.silentPeers)
@@ -257,8 +268,12 @@ type Limits struct {
 // DefaultLimits returns the defaults.
 func DefaultLimits() Limits {
 	return Limits{
-		LongWait: 15 * time.Minute, QueueWindow: 5 * time.Minute, UnusedReservation: time.Hour,
-		Certificate: 30 * 24 * time.Hour, SlowStore: 500 * time.Millisecond, LongTransaction: 10 * time.Minute,
+		LongWait:          15 * time.Minute,
+		QueueWindow:       5 * time.Minute,
+		UnusedReservation: time.Hour,
+		Certificate:       30 * 24 * time.Hour,
+		SlowStore:         500 * time.Millisecond,
+		LongTransaction:   10 * time.Minute,
 	}
 }
 

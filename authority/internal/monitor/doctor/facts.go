@@ -214,8 +214,12 @@ type records struct {
 
 func indexSurvey(s store.Survey) records {
 	r := records{
-		Survey: s, scopes: make(map[scope.Scope]*lease.Record, len(s.Scopes)), sessions: make(map[string]lease.Session, len(s.Sessions)),
-		nodes: make(map[string]store.Node, len(s.Nodes)), held: make(map[scope.Scope][]lease.Lease, len(s.Leases)), queues: map[scope.Scope][]*waitqueue.Waiter{},
+		Survey:   s,
+		scopes:   make(map[scope.Scope]*lease.Record, len(s.Scopes)),
+		sessions: make(map[string]lease.Session, len(s.Sessions)),
+		nodes:    make(map[string]store.Node, len(s.Nodes)),
+		held:     make(map[scope.Scope][]lease.Lease, len(s.Leases)),
+		queues:   map[scope.Scope][]*waitqueue.Waiter{},
 	}
 	for i := range s.Scopes {
 		r.scopes[s.Scopes[i].Scope] = &s.Scopes[i]

@@ -33,7 +33,8 @@ func TestTheDoctorNamesEachSettingThatWouldNotOutlastAFailover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			now := time.Unix(1e9, 0)
 			f := &facts{
-				failover: FailoverSettings{RestoreMarker: true}, rules: lease.Facts{Now: now, MaxTTL: time.Minute, LockDelay: 2500 * time.Millisecond},
+				failover: FailoverSettings{RestoreMarker: true},
+				rules:    lease.Facts{Now: now, MaxTTL: time.Minute, LockDelay: 2500 * time.Millisecond},
 				database: store.Database{Standbys: 1, Settings: map[string]string{"synchronous_standby_names": "*", "synchronous_commit": "on"}},
 			}
 			f.Sessions = []lease.Session{{TTL: 15 * time.Second, Grace: 2 * time.Minute, ExpiresAt: now.Add(time.Second)}}

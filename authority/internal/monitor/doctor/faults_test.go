@@ -77,7 +77,10 @@ func TestTheNextStepEndsTheFinding(t *testing.T) {
 		b.requireFinding("unreconciled", Warning, "does not exist")
 		b.runChecksUntil("unreconciled", OK, func() { // it works when the expiry pause of the start is over
 			_, _, err := b.Operator.ForceRelease(t.Context(), replicatest.Admin(), operator.ForceRelease{
-				CommandID: ulid.Make().String(), Scope: fleet, Epoch: orphan.Epoch, Reason: "expired and not ended",
+				CommandID: ulid.Make().String(),
+				Scope:     fleet,
+				Epoch:     orphan.Epoch,
+				Reason:    "expired and not ended",
 			})
 			require.NoError(t, err)
 		})
@@ -177,7 +180,12 @@ func outcomeFaults() []fault {
 
 func (b *bench) reserve(on string, units int) reservation.Reservation {
 	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), operator.Promise{
-		CommandID: ulid.Make().String(), On: on, Units: units, Owner: "nightly", Why: "load test", For: 2 * time.Hour,
+		CommandID: ulid.Make().String(),
+		On:        on,
+		Units:     units,
+		Owner:     "nightly",
+		Why:       "load test",
+		For:       2 * time.Hour,
 	})
 	require.NoError(b.t, err)
 	require.NotNil(b.t, a.Reservation, a.Detail)

@@ -31,7 +31,11 @@ import (
 // gatherFacts reads the facts. It has at most two calls of the store in progress.
 func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	f := &facts{
-		limits: d.cfg.Limits, failover: d.cfg.Failover, grace: d.core.SweepGrace, slack: 3 * d.cfg.Timing.Live(), history: d.core.Engine.History(),
+		limits:        d.cfg.Limits,
+		failover:      d.cfg.Failover,
+		grace:         d.core.SweepGrace,
+		slack:         3 * d.cfg.Timing.Live(),
+		history:       d.core.Engine.History(),
 		restrictions:  d.core.Engine.Restrictions().Status(),
 		policy:        func(s scope.Scope) lease.Policy { return d.core.Policies.Find(s).Policy },
 		policyInForce: d.cfg.Core.FindPolicyInForce,
@@ -96,7 +100,9 @@ func (d *Doctor) localPeer() peer {
 		certificates = d.cfg.Certificates()
 	}
 	return peer{
-		id: d.core.Incarnation, started: incarnationStartTime(d.core.Incarnation), seenAt: d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
+		id:          d.core.Incarnation,
+		started:     incarnationStartTime(d.core.Incarnation),
+		seenAt:      d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
 		replicaNote: replicaNote{Name: d.core.Replica, Software: d.core.Software, Certificates: certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version},
 	}
 }

@@ -25,26 +25,32 @@ func newGauges(d *Doctor) gauges {
 	for i, c := range allChecks() {
 		result := func() Result { return d.buildResult(c, d.currentRun().verdicts[i], unrestrictedReader()) }
 		f.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "forgeyard_doctor_severity", Help: "Result of a health check: 0 ok, 1 warning, 2 could not run, 3 critical.",
+			Name:        "forgeyard_doctor_severity",
+			Help:        "Result of a health check: 0 ok, 1 warning, 2 could not run, 3 critical.",
 			ConstLabels: prometheus.Labels{"check": c.id},
 		}, func() float64 { return float64(result().Severity) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "forgeyard_doctor_findings", Help: "Problems that a health check has found.",
+			Name:        "forgeyard_doctor_findings",
+			Help:        "Problems that a health check has found.",
 			ConstLabels: prometheus.Labels{"check": c.id},
 		}, func() float64 { r := result(); return float64(len(r.Findings) + r.More) })
 	}
 	g := gauges{
 		waiting: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "concurrency_requests_waiting", Help: "Requests in the queues, by the kind of their first scope.",
+			Name: "concurrency_requests_waiting",
+			Help: "Requests in the queues, by the kind of their first scope.",
 		}, []string{"scope_kind"}),
 		oldest: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "concurrency_oldest_wait_seconds", Help: "Time that the oldest request in the queues has waited; 0: none waits.",
+			Name: "concurrency_oldest_wait_seconds",
+			Help: "Time that the oldest request in the queues has waited; 0: none waits.",
 		}, []string{"scope_kind"}),
 		leases: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "concurrency_leases", Help: "Leases that have not ended.",
+			Name: "concurrency_leases",
+			Help: "Leases that have not ended.",
 		}, []string{"scope_kind"}),
 		nodes: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_nodes", Help: "Nodes whose session has not ended, by whether it is alive or has expired.",
+			Name: "forgeyard_nodes",
+			Help: "Nodes whose session has not ended, by whether it is alive or has expired.",
 		}, []string{"state"}),
 	}
 	g.updateFromFacts(&facts{})
@@ -96,7 +102,8 @@ type blockedScopeGauge struct {
 
 func newBlockedScopeGauge(reg prometheus.Registerer) *blockedScopeGauge {
 	return &blockedScopeGauge{vec: promauto.With(reg).NewGaugeVec(prometheus.GaugeOpts{
-		Name: "concurrency_blocked_scope", Help: "1 for each scope that is blocked or quarantined; at most 100, those with the longest queues.",
+		Name: "concurrency_blocked_scope",
+		Help: "1 for each scope that is blocked or quarantined; at most 100, those with the longest queues.",
 	}, []string{"scope", "state"})}
 }
 

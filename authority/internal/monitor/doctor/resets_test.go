@@ -29,7 +29,9 @@ func TestUnreconciled_LeavesADeviceToItsHookUntilTheResetIsOverdue(t *testing.T)
 			policyInForce: func(lease.Record) lease.Policy { return lease.Policy{OnUncleanEnd: lease.CleanAfter} },
 			hasResetHook:  func(scope.Scope) bool { return c.hasHook },
 			records: indexSurvey(store.Survey{
-				Now: now, Scopes: []lease.Record{{Scope: board, State: lease.Blocked}}, Unsettled: []lease.Lease{{Scope: board, EndedAt: now.Add(-c.waited)}},
+				Now:       now,
+				Scopes:    []lease.Record{{Scope: board, State: lease.Blocked}},
+				Unsettled: []lease.Lease{{Scope: board, EndedAt: now.Add(-c.waited)}},
 			}),
 		}
 		require.Len(t, checkUnreconciled(f).findings, c.findings, name)
@@ -50,7 +52,9 @@ func TestUnreconciled_ExpectsNoResetOfAnUnlistedDevice(t *testing.T) {
 		policyInForce: func(lease.Record) lease.Policy { return lease.Policy{OnUncleanEnd: lease.ReconcileAfter} },
 		hasResetHook:  func(scope.Scope) bool { return true },
 		records: indexSurvey(store.Survey{
-			Now: now, Scopes: []lease.Record{{Scope: typo, State: lease.Blocked}}, Unsettled: []lease.Lease{{Scope: typo, EndedAt: now}},
+			Now:       now,
+			Scopes:    []lease.Record{{Scope: typo, State: lease.Blocked}},
+			Unsettled: []lease.Lease{{Scope: typo, EndedAt: now}},
 		}),
 	}
 	require.Len(t, checkUnreconciled(f).findings, 1)
@@ -69,7 +73,10 @@ func TestUnreconciled_ReportsAFailingResetDuringItsRetries(t *testing.T) {
 			policyInForce: func(lease.Record) lease.Policy { return lease.Policy{OnUncleanEnd: lease.CleanAfter} },
 			hasResetHook:  func(scope.Scope) bool { return true },
 			records: indexSurvey(store.Survey{
-				Now: now, Scopes: []lease.Record{{Scope: board, State: lease.Blocked}}, Unsettled: []lease.Lease{failed}, Leases: held,
+				Now:       now,
+				Scopes:    []lease.Record{{Scope: board, State: lease.Blocked}},
+				Unsettled: []lease.Lease{failed},
+				Leases:    held,
 			}),
 		}
 		require.False(t, isBeingReset(f, f.judgeClosedScopes()[board], failed.EndedAt), name)

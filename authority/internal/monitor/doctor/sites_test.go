@@ -34,10 +34,19 @@ func (b *bench) site(change func(r *domain.Row, now time.Time)) {
 	rest := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: was.Generation + 1}}
 	row := domain.Row{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: "west", Generation: was.Generation + 5}}
 	change(&row, was.Now)
-	require.NoError(b.t, b.store.SaveSites(b.t.Context(), store.SiteChange{Read: was.Standing, Version: ulid.Make().String(), State: domain.State{
-		Site: "east", Founder: "east", Serial: was.State.Serial + 1, Generation: was.Generation, CutAt: was.CutAt,
-		Peers: []domain.Peer{{Name: "west", Told: time.Hour}}, Rows: []domain.Row{rest, row},
-	}}))
+	require.NoError(b.t, b.store.SaveSites(b.t.Context(), store.SiteChange{
+		Read:    was.Standing,
+		Version: ulid.Make().String(),
+		State: domain.State{
+			Site:       "east",
+			Founder:    "east",
+			Serial:     was.State.Serial + 1,
+			Generation: was.Generation,
+			CutAt:      was.CutAt,
+			Peers:      []domain.Peer{{Name: "west", Told: time.Hour}},
+			Rows:       []domain.Row{rest, row},
+		},
+	}))
 	_, err = cache.Read(b.t.Context())
 	require.NoError(b.t, err)
 	cache.SetPresence(domain.Presence{}.CameBack(b.engine.Boot().Add(time.Hour)))
@@ -130,9 +139,13 @@ func TestOnlyASiteThatSharesADomainIsMissed(t *testing.T) {
 	missed := func(standby string, silent time.Duration) []finding {
 		f := &facts{}
 		f.Now, f.sites.Heard = now, map[string]time.Time{"west": now.Add(-silent)}
-		f.sites.State = domain.State{Site: "east", Peers: []domain.Peer{{Name: "west"}}, Rows: []domain.Row{
-			{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: standby}}, {Claim: domain.Claim{Pattern: "globex/*", Site: "west"}},
-		}}
+		f.sites.State = domain.State{
+			Site:  "east",
+			Peers: []domain.Peer{{Name: "west"}},
+			Rows: []domain.Row{
+				{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: standby}}, {Claim: domain.Claim{Pattern: "globex/*", Site: "west"}},
+			},
+		}
 		f.sites.sharedFor = new(carriedState).trackPartnerAges(0, f.sites.State)
 		return checkPartnersHeard(f).findings
 	}

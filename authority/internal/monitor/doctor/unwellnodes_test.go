@@ -22,7 +22,12 @@ func newFleetSurvey() *fleetSurvey {
 func (s *fleetSurvey) addNode(t *testing.T, name string, renewedAgo time.Duration, leases int) {
 	const ttl = 15 * time.Second
 	s.Sessions = append(s.Sessions, lease.Session{
-		ID: name, Node: name, Tenants: []string{"acme"}, TTL: ttl, Grace: installedGrace, ExpiresAt: s.Now.Add(ttl - renewedAgo),
+		ID:        name,
+		Node:      name,
+		Tenants:   []string{"acme"},
+		TTL:       ttl,
+		Grace:     installedGrace,
+		ExpiresAt: s.Now.Add(ttl - renewedAgo),
 	})
 	for i := range leases {
 		held, err := scope.Parse(fmt.Sprintf("acme/custom:%s-%d", name, i))

@@ -135,7 +135,9 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	end := ev.line
 	blocks := store.AuditFilter{
-		Actions: []string{auditaction.ScopeBlockedByLease, auditaction.ResetDue, auditaction.ResetFailed}, Since: end.At, Until: end.At.Add(time.Microsecond),
+		Actions: []string{auditaction.ScopeBlockedByLease, auditaction.ResetDue, auditaction.ResetFailed},
+		Since:   end.At,
+		Until:   end.At.Add(time.Microsecond),
 	}
 	later, err := s.readLaterLines(ctx, end, blocks)
 	if err != nil {

@@ -61,12 +61,20 @@ func TestAMessageNamesTheHolderAndThoseWhoWaited(t *testing.T) {
 		got := deliverAll[message](f)
 		require.Len(t, got, 1)
 		require.Equal(t, message{
-			ID: got[0].ID, Type: "blocked", Timestamp: got[0].Timestamp, Scope: prod, Action: "lease-released", Actor: "node node-a",
-			Cause: "lease " + l.ID + " of run:web-41 (started by ada, https://ci.test/41) was released; the outcome of 2 of its effects is unknown", Epoch: int64(l.Epoch),
-			Holder:  &job{Name: "run:web-41", Node: "node-a", By: "ada", Link: "https://ci.test/41"},
-			Page:    "https://forgeyard.test/scope?s=acme%2Fenvironment%3Aprod",
-			Waiting: 2, Waiters: []job{{Name: "run:rejected", Node: "node-a"}, {Name: "run:patient", Node: "node-a"}}, State: "blocked",
-			NextStep: fmt.Sprintf("An operator checks the provider, then runs: forgeyard reopen %s --epoch %d --seen TEXT", prod, l.Epoch),
+			ID:        got[0].ID,
+			Type:      "blocked",
+			Timestamp: got[0].Timestamp,
+			Scope:     prod,
+			Action:    "lease-released",
+			Actor:     "node node-a",
+			Cause:     "lease " + l.ID + " of run:web-41 (started by ada, https://ci.test/41) was released; the outcome of 2 of its effects is unknown",
+			Epoch:     int64(l.Epoch),
+			Holder:    &job{Name: "run:web-41", Node: "node-a", By: "ada", Link: "https://ci.test/41"},
+			Page:      "https://forgeyard.test/scope?s=acme%2Fenvironment%3Aprod",
+			Waiting:   2,
+			Waiters:   []job{{Name: "run:rejected", Node: "node-a"}, {Name: "run:patient", Node: "node-a"}},
+			State:     "blocked",
+			NextStep:  fmt.Sprintf("An operator checks the provider, then runs: forgeyard reopen %s --epoch %d --seen TEXT", prod, l.Epoch),
 		}, got[0])
 		require.Contains(t, got[0].toSlack().Text, "Next:    "+got[0].NextStep+"\n")
 	})

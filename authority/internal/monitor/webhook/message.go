@@ -71,8 +71,16 @@ func newJob(h lease.Holder, node string, o lease.Origin) job {
 func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) {
 	line := ev.line
 	m := &message{
-		ID: s.messageID(line), Type: ev.kind, Timestamp: line.At.UTC(), Site: s.cfg.Site, Scope: line.Scope,
-		Action: line.Action, Actor: line.Actor, Cause: line.Reason, Epoch: int64(line.Epoch), Waiters: []job{},
+		ID:        s.messageID(line),
+		Type:      ev.kind,
+		Timestamp: line.At.UTC(),
+		Site:      s.cfg.Site,
+		Scope:     line.Scope,
+		Action:    line.Action,
+		Actor:     line.Actor,
+		Cause:     line.Reason,
+		Epoch:     int64(line.Epoch),
+		Waiters:   []job{},
 	}
 	if ev.scope.IsZero() {
 		m.Cause, m.Page = line.Action+": "+line.Reason, s.pageURL("/sites")

@@ -122,7 +122,12 @@ func (s *Sender) recordOverdueLease(ctx context.Context, l lease.Lease, usual co
 		return err
 	}
 	return s.core.Store.Record(ctx, lease.Audit{
-		Actor: lease.Authority, Action: auditaction.LeaseOverdue, Scope: l.Scope.String(), Lease: l.ID, Node: l.Node, Epoch: l.Epoch,
+		Actor:  lease.Authority,
+		Action: auditaction.LeaseOverdue,
+		Scope:  l.Scope.String(),
+		Lease:  l.ID,
+		Node:   l.Node,
+		Epoch:  l.Epoch,
 		Reason: fmt.Sprintf("held for %s; the usual duration is %s", now.Sub(l.AcquiredAt).Round(time.Second), usual.Median.Round(time.Second)),
 	})
 }

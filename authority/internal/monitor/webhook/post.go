@@ -54,9 +54,10 @@ func (s *Sender) postMessage(ctx context.Context, to Endpoint, id string, payloa
 		return nil
 	}
 	return &deliveryError{
-		reason: fmt.Sprintf("the response has status %d", code), retryAfter: parseRetryAfter(s.core.Clock.Now(), resp.Header.Get("Retry-After")),
-		rejected: code == http.StatusBadRequest || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
-		gone:     code == http.StatusGone,
+		reason:     fmt.Sprintf("the response has status %d", code),
+		retryAfter: parseRetryAfter(s.core.Clock.Now(), resp.Header.Get("Retry-After")),
+		rejected:   code == http.StatusBadRequest || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
+		gone:       code == http.StatusGone,
 	}
 }
 

@@ -67,7 +67,8 @@ type Sender struct {
 func New(cfg Config) *Sender {
 	s := &Sender{cfg: cfg, core: cfg.Core.Config(), client: newHTTPClient(), storeSlot: make(chan struct{}, 1), replaced: make(chan struct{}, 1)}
 	s.attempts = promauto.With(s.core.Metrics).NewCounterVec(prometheus.CounterOpts{
-		Name: "forgeyard_webhook_messages_total", Help: "Messages that this replica has delivered, failed to deliver, or dropped.",
+		Name: "forgeyard_webhook_messages_total",
+		Help: "Messages that this replica has delivered, failed to deliver, or dropped.",
 	}, []string{"webhook", "result"})
 	return s
 }

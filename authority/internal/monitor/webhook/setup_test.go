@@ -191,7 +191,11 @@ func (f *fixture) blockScope(scope string) lease.Lease {
 
 func (f *fixture) forceRelease(l lease.Lease, unreconciled bool) lease.Answer {
 	a, _, err := f.Operator.ForceRelease(f.t.Context(), replicatest.Admin(), operator.ForceRelease{
-		CommandID: ulid.Make().String(), Scope: l.Scope.String(), Epoch: l.Epoch, Reason: "it hangs", AcceptUnreconciled: unreconciled,
+		CommandID:          ulid.Make().String(),
+		Scope:              l.Scope.String(),
+		Epoch:              l.Epoch,
+		Reason:             "it hangs",
+		AcceptUnreconciled: unreconciled,
 	})
 	require.NoError(f.t, err)
 	return a

@@ -52,7 +52,12 @@ func (s *Sender) keepSilent(ctx context.Context, ev *event) (bool, error) {
 		return false, err
 	}
 	return true, s.core.Store.Record(ctx, lease.Audit{
-		Actor: lease.Authority, Action: auditaction.ResetAwaited, Scope: end.Scope, Lease: end.Lease, Node: end.Node, Epoch: end.Epoch,
+		Actor:  lease.Authority,
+		Action: auditaction.ResetAwaited,
+		Scope:  end.Scope,
+		Lease:  end.Lease,
+		Node:   end.Node,
+		Epoch:  end.Epoch,
 		Reason: "a node has a reset hook for it, so no webhook is sent",
 	})
 }
@@ -178,7 +183,10 @@ func (s *Sender) recordStuckBlock(ctx context.Context, c operator.Closure, now t
 		return err == nil && isFinal, err
 	}
 	line := lease.Audit{
-		Actor: lease.Authority, Action: auditaction.ResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
+		Actor:  lease.Authority,
+		Action: auditaction.ResetOverdue,
+		Scope:  c.Record.Scope.String(),
+		Epoch:  c.Record.Epoch,
 		Reason: fmt.Sprintf("no reset hook has opened it for %s: %s", now.Sub(c.Since).Round(time.Second), c.Record.Reason),
 	}
 	if c.Cause != operator.CauseReset {

@@ -46,8 +46,11 @@ func (n Node) Request() nodes.Request {
 // Acquisition is a new request of run:holder for a scope.
 func (n Node) Acquisition(scope, holder string, wait time.Duration) nodes.Acquisition {
 	return nodes.Acquisition{
-		Request: n.Request(), ID: ulid.Make().String(), Holder: lease.Holder{Kind: lease.HolderRun, ID: holder}, Wait: wait,
-		Asks: []nodes.Ask{{Scope: scope, Lease: ulid.Make().String()}},
+		Request: n.Request(),
+		ID:      ulid.Make().String(),
+		Holder:  lease.Holder{Kind: lease.HolderRun, ID: holder},
+		Wait:    wait,
+		Asks:    []nodes.Ask{{Scope: scope, Lease: ulid.Make().String()}},
 	}
 }
 
@@ -87,8 +90,16 @@ func (n Node) Release(l lease.Lease) {
 // CutConnection releases a lease whose job was cancelled during a raw connection.
 func (n Node) CutConnection(l lease.Lease) {
 	cut := effect.Effect{
-		ID: ulid.Make().String(), Lease: l.ID, Scope: l.Scope, Epoch: l.Epoch, Provider: "all", Operation: "connect web1:22",
-		Safety: effect.ManualOnly, State: effect.Unknown, UnknownCause: effect.CauseConnection, StartedAt: l.AcquiredAt,
+		ID:           ulid.Make().String(),
+		Lease:        l.ID,
+		Scope:        l.Scope,
+		Epoch:        l.Epoch,
+		Provider:     "all",
+		Operation:    "connect web1:22",
+		Safety:       effect.ManualOnly,
+		State:        effect.Unknown,
+		UnknownCause: effect.CauseConnection,
+		StartedAt:    l.AcquiredAt,
 	}
 	ending := nodes.Ending{
 		Why:        lease.Released,
@@ -108,10 +119,15 @@ func (n Node) Close() {
 
 // BeginKey begins the request with a key of the tenant acme. payload stands for its digest.
 func (n Node) BeginKey(key string, payload byte) idempotency.Answer {
-	a, err := n.r.Nodes.BeginKey(n.r.t.Context(), n.Caller, idempotency.BeginRequest{Attempt: ulid.Make().String(), Caller: idempotency.Caller{
-		Session: n.Session, Nonce: n.Node, Digest: idempotency.Digest{payload},
-		Name: idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "prod", Key: key},
-	}})
+	a, err := n.r.Nodes.BeginKey(n.r.t.Context(), n.Caller, idempotency.BeginRequest{
+		Attempt: ulid.Make().String(),
+		Caller: idempotency.Caller{
+			Session: n.Session,
+			Nonce:   n.Node,
+			Digest:  idempotency.Digest{payload},
+			Name:    idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "prod", Key: key},
+		},
+	})
 	require.NoError(n.r.t, err)
 	return a
 }

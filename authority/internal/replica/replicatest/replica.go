@@ -104,11 +104,25 @@ func Start(t testing.TB, c Config) *Replica {
 	if c.Name == "" {
 		c.Name = "replica-1"
 	}
-	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Recovers: c.Recovers, Retention: replica.DefaultRetention(), DomainMarker: c.DomainMarker, Core: coordinator.Config{
-		Store: c.Store, Clock: c.Clock, Connections: connections.New(time.Minute, r.Metrics), NotifyMoved: func([]decide.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
-		Sealer:  decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
-		Replica: c.Name, Software: c.Software, NodeGrants: c.NodeGrants, Incarnation: ulid.Make().String(),
-	}})
+	r.Engine, r.Core = replica.Assemble(replica.Config{
+		Policies:     r.Policies,
+		Recovers:     c.Recovers,
+		Retention:    replica.DefaultRetention(),
+		DomainMarker: c.DomainMarker,
+		Core: coordinator.Config{
+			Store:       c.Store,
+			Clock:       c.Clock,
+			Connections: connections.New(time.Minute, r.Metrics),
+			NotifyMoved: func([]decide.Moved) {},
+			Log:         zap.New(logs),
+			Metrics:     r.Metrics,
+			Sealer:      decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
+			Replica:     c.Name,
+			Software:    c.Software,
+			NodeGrants:  c.NodeGrants,
+			Incarnation: ulid.Make().String(),
+		},
+	})
 	r.Nodes, r.Operator = nodes.New(r.Core), operator.New(r.Core)
 	require.NoError(t, r.Core.RefreshResetHooks(t.Context()))
 	require.NoError(t, r.Engine.Start(t.Context()))

@@ -81,9 +81,13 @@ func TestANodeFindsItsScopeBehindThoseOfOthers(t *testing.T) {
 	ctx, s := t.Context(), fullstore.Complete(inmemory.NewDatabase(inmemory.DatabaseConfig{Now: time.Now}).Open(memory.Options{}))
 	scopes := block(ctx, t, s)
 	last := scopes[len(scopes)-1]
-	r := replicatest.Start(t, replicatest.Config{Store: s, Clock: clock.System(), Rules: []policy.Rule{
-		{Match: last.String(), Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
-	}})
+	r := replicatest.Start(t, replicatest.Config{
+		Store: s,
+		Clock: clock.System(),
+		Rules: []policy.Rule{
+			{Match: last.String(), Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
+		},
+	})
 	for _, hook := range []string{last.String(), "acme/*"} {
 		found, err := r.Nodes.ToClean(ctx, r.Register("cleaner-of-"+fmt.Sprint(len(hook)), "").Caller, []string{hook})
 		require.NoError(t, err)

@@ -64,11 +64,15 @@ func NewMaintenance(core *coordinator.Core) *Maintenance {
 		return promauto.With(cfg.Metrics).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
 	return &Maintenance{
-		core: core, cfg: cfg, counted: map[lease.ScopeState]int{}, nextHookCheck: map[blockedAt]boottime.Instant{},
-		watched: closedScopePager{store: cfg.Store, size: sweepLimit}, reported: closedScopePager{store: cfg.Store, size: coordinator.MaxRows},
-		pruneBatch:  minPruneBatch,
-		blocked:     gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
-		quarantined: gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. An operator must check each."),
+		core:          core,
+		cfg:           cfg,
+		counted:       map[lease.ScopeState]int{},
+		nextHookCheck: map[blockedAt]boottime.Instant{},
+		watched:       closedScopePager{store: cfg.Store, size: sweepLimit},
+		reported:      closedScopePager{store: cfg.Store, size: coordinator.MaxRows},
+		pruneBatch:    minPruneBatch,
+		blocked:       gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
+		quarantined:   gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. An operator must check each."),
 	}
 }
 

@@ -67,13 +67,16 @@ func (b *backlog) Transact(ctx context.Context, batch store.Batch, decide func(s
 
 func (b *backlog) PruneSteps(store.Retention) (steps []store.PruneStep) {
 	for _, table := range []string{"command", "lease"} {
-		steps = append(steps, store.PruneStep{Table: table, Delete: func(_ context.Context, limit int) (int, error) {
-			deleted := min(b.rows[table], limit)
-			b.rows[table] -= deleted
-			b.tables, b.limits = append(b.tables, table), append(b.limits, limit)
-			b.afterBatch()
-			return deleted, nil
-		}})
+		steps = append(steps, store.PruneStep{
+			Table: table,
+			Delete: func(_ context.Context, limit int) (int, error) {
+				deleted := min(b.rows[table], limit)
+				b.rows[table] -= deleted
+				b.tables, b.limits = append(b.tables, table), append(b.limits, limit)
+				b.afterBatch()
+				return deleted, nil
+			},
+		})
 	}
 	return steps
 }

@@ -59,9 +59,13 @@ func newLab(t *testing.T) *lab {
 	db := memory.New(memory.Config{Now: clock.Now})
 	open := func() fullstore.Store { return fullstore.Complete(db.Open(memory.Options{})) }
 	start := func(s fullstore.Store) *replicatest.Replica {
-		return replicatest.Start(t, replicatest.Config{Store: s, Clock: clock, Rules: []policy.Rule{
-			{Match: "acme/device:*", Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
-		}})
+		return replicatest.Start(t, replicatest.Config{
+			Store: s,
+			Clock: clock,
+			Rules: []policy.Rule{
+				{Match: "acme/device:*", Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
+			},
+		})
 	}
 	device, err := scope.Parse("acme/device:phone")
 	require.NoError(t, err)
@@ -74,7 +78,11 @@ func newLab(t *testing.T) *lab {
 func (l *lab) declare(hooks ...store.ResetHook) {
 	host := nodes.Caller{Node: "host", Tenants: []string{"acme"}}
 	a, _, err := l.serving.Nodes.Register(l.t.Context(), host, nodes.Registration{
-		CommandID: ulid.Make().String(), Nonce: "nonce", BootID: "boot", TTL: time.Minute, ResetHooks: hooks,
+		CommandID:  ulid.Make().String(),
+		Nonce:      "nonce",
+		BootID:     "boot",
+		TTL:        time.Minute,
+		ResetHooks: hooks,
 	})
 	require.NoError(l.t, err)
 	_, _, err = l.serving.Nodes.Close(l.t.Context(), host, ulid.Make().String(), a.Session.ID, "nonce")

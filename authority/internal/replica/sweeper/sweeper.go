@@ -51,9 +51,14 @@ type Sweeper struct {
 
 // New returns a Sweeper. It does nothing until Run or Tick is called.
 func New(cfg Config) *Sweeper {
-	s := &Sweeper{cfg: cfg, pruned: cfg.Clock.Boot(), rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
-		Name: "forgeyard_sweeps_total", Help: "Rounds of the sweeper, by result.",
-	}, []string{"result"})}
+	s := &Sweeper{
+		cfg:    cfg,
+		pruned: cfg.Clock.Boot(),
+		rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
+			Name: "forgeyard_sweeps_total",
+			Help: "Rounds of the sweeper, by result.",
+		}, []string{"result"}),
+	}
 	for _, round := range []string{"sweep", "collect-reports", "sum-trends", "prune"} {
 		s.rounds.WithLabelValues(round) // alerts need these series from the start
 		s.rounds.WithLabelValues(round + "-failed")

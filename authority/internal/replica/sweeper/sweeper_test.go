@@ -41,7 +41,13 @@ func TestSweeperGoesOnAfterAnError(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	does := fakeMaintainer{sweeps: make(chan struct{}), prunes: make(chan struct{}), answer: make(chan error, 1)}
 	s := sweeper.New(sweeper.Config{
-		Maintainer: does, Clock: clk, Every: time.Second, PruneEvery: 3 * time.Second, Timeout: time.Minute, Log: zap.NewNop(), Metrics: reg,
+		Maintainer: does,
+		Clock:      clk,
+		Every:      time.Second,
+		PruneEvery: 3 * time.Second,
+		Timeout:    time.Minute,
+		Log:        zap.NewNop(),
+		Metrics:    reg,
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

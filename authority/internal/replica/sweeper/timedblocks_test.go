@@ -130,7 +130,9 @@ func TestSweep_TellsAWaiterThatTheTimeHasBegunAgain(t *testing.T) {
 	b := newTimedBlock(t, policy.Rule{ReopenAfter: new(reopenAfter)})
 	b.sweepAfter(0)
 	b.sweeps = sweeper.NewMaintenance(replicatest.Start(t, replicatest.Config{
-		Store: b.store.Store, Clock: b.clock, Rules: []policy.Rule{{Match: timedScope, ReopenAfter: new(reopenAfter)}},
+		Store: b.store.Store,
+		Clock: b.clock,
+		Rules: []policy.Rule{{Match: timedScope, ReopenAfter: new(reopenAfter)}},
 	}).Core)
 	b.sweepAfter(3 * reopenAfter)
 	require.Contains(t, b.readWaiter().Parked, "It reopens by itself within 10s")

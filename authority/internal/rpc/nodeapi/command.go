@@ -327,23 +327,48 @@ func fromResolve(m *pb.Resolve) coordinator.Finding {
 
 func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 	out := nodes.Acquisition{
-		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Any: m.GetAny(),
-		Holder: wire.FromHolder(m.GetHolder()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()}, Purpose: lease.Purpose(m.GetPurpose()),
-		Wait: m.GetWait().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
-		Waited: m.GetWaited().AsDuration(), FormerRequest: m.GetFormerRequest(), MissedTurn: m.GetMissedTurn(),
-		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(),
-		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), Enclosed: m.GetEnclosed(),
-		Live: m.GetLive(), Covered: m.GetCovered(), Override: strings.TrimSpace(m.GetOverrideFreeze()),
-		OneJob:      m.GetOneJob(),
-		HeldDevices: m.GetHeldDevices(),
-		Options:     wire.FromRequestOptions(m.GetOptions()),
+		Request:       r,
+		ID:            cmp.Or(m.GetRequest(), m.GetLeaseId()),
+		Any:           m.GetAny(),
+		Holder:        wire.FromHolder(m.GetHolder()),
+		Origin:        lease.Origin{Link: m.GetLink(), By: m.GetBy()},
+		Purpose:       lease.Purpose(m.GetPurpose()),
+		Wait:          m.GetWait().AsDuration(),
+		Patient:       m.GetPatient(),
+		Mode:          lease.Mode(m.GetMode()),
+		Priority:      int(m.GetPriority()),
+		Waited:        m.GetWaited().AsDuration(),
+		FormerRequest: m.GetFormerRequest(),
+		MissedTurn:    m.GetMissedTurn(),
+		Ordinal:       m.GetOrdinal(),
+		Lineage:       m.GetLineage(),
+		Operation:     lease.Operation(m.GetOperation()),
+		Heir:          m.GetHeir(),
+		KeepFor:       m.GetKeepFor().AsDuration(),
+		IfKept:        m.GetIfKept(),
+		Confined:      m.GetConfined(),
+		Enclosed:      m.GetEnclosed(),
+		Live:          m.GetLive(),
+		Covered:       m.GetCovered(),
+		Override:      strings.TrimSpace(m.GetOverrideFreeze()),
+		OneJob:        m.GetOneJob(),
+		HeldDevices:   m.GetHeldDevices(),
+		Options:       wire.FromRequestOptions(m.GetOptions()),
 		Asks: []nodes.Ask{{
-			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
+			Scope:       m.GetScope(),
+			Units:       int(m.GetUnits()),
+			Lease:       m.GetLeaseId(),
+			Expected:    (*epoch.Epoch)(m.ExpectedVersion),
+			Reservation: m.GetReservation(),
 		}},
 	}
 	for _, a := range m.GetMore() {
 		out.Asks = append(out.Asks, nodes.Ask{
-			Scope: a.GetScope(), Units: int(a.GetUnits()), Lease: a.GetLeaseId(), Expected: (*epoch.Epoch)(a.ExpectedVersion), Reservation: a.GetReservation(),
+			Scope:       a.GetScope(),
+			Units:       int(a.GetUnits()),
+			Lease:       a.GetLeaseId(),
+			Expected:    (*epoch.Epoch)(a.ExpectedVersion),
+			Reservation: a.GetReservation(),
 		})
 	}
 	return out
@@ -356,8 +381,13 @@ func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	q.Interrupted = m.GetInterrupted() || wasCancelled
 	q.SentNoWrite = m.GetSentNoWrite()
 	return nodes.Ending{
-		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
-		Unfenced: m.GetUnfenced(), Delegation: lease.DelegationRequest{LeaseID: m.GetDelegation(), Uses: int(m.GetDelegatedUses())},
+		Why:        lease.EndReason(m.GetWhy()),
+		Quiescence: q,
+		Succeeded:  m.GetSucceeded(),
+		HandOnTo:   m.GetHandOnTo(),
+		KeepFor:    m.GetKeepFor().AsDuration(),
+		Unfenced:   m.GetUnfenced(),
+		Delegation: lease.DelegationRequest{LeaseID: m.GetDelegation(), Uses: int(m.GetDelegatedUses())},
 		Result:     lease.JobResult{Status: lease.JobStatus(m.GetResult()), ExitCode: int(m.GetExitCode()), Interruption: lease.Interruption(m.GetInterruption())},
 		SentWrites: lease.WriteCount{N: m.GetSentWrites(), Known: m != nil && m.SentWrites != nil},
 	}, err

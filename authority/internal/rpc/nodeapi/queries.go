@@ -64,7 +64,9 @@ func (s *stream) handleConfirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame
 	r := c.GetLease()
 	a, err := s.service.Coordinator.Confirm(ctx, s.caller(), nodes.Ref{
 		Request: nodes.Request{Session: c.GetSession(), Nonce: c.GetNonce()},
-		Scope:   r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch()),
+		Scope:   r.GetScope(),
+		Lease:   r.GetLease(),
+		Epoch:   epoch.Epoch(r.GetEpoch()),
 	}, effects[0])
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
@@ -174,11 +176,17 @@ func (s *stream) runKeyAction(ctx context.Context, r *pb.IdempotencyRequest) (id
 	switch a := r.GetAction().(type) {
 	case *pb.IdempotencyRequest_Begin:
 		return coord.BeginKey(ctx, s.caller(), idempotency.BeginRequest{
-			Caller: keyCaller, Attempt: a.Begin.GetAttempt(), Running: a.Begin.GetRunning(), RetryFailed: a.Begin.GetRetryFailed(), Lineage: a.Begin.GetLineage(),
+			Caller:      keyCaller,
+			Attempt:     a.Begin.GetAttempt(),
+			Running:     a.Begin.GetRunning(),
+			RetryFailed: a.Begin.GetRetryFailed(),
+			Lineage:     a.Begin.GetLineage(),
 		})
 	case *pb.IdempotencyRequest_Complete:
 		return coord.CompleteKey(ctx, s.caller(), idempotency.CompleteRequest{
-			Caller: keyCaller, Attempt: a.Complete.GetAttempt(), Rerun: a.Complete.GetRerun(),
+			Caller:  keyCaller,
+			Attempt: a.Complete.GetAttempt(),
+			Rerun:   a.Complete.GetRerun(),
 			Outcome: idempotency.Outcome{State: idempotency.State(a.Complete.GetState()), Ref: a.Complete.GetRef(), ExitCode: int(a.Complete.GetExitCode())},
 		})
 	case *pb.IdempotencyRequest_Inspect:

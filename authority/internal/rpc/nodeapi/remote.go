@@ -99,9 +99,14 @@ func (r *remote) Inspect(ctx context.Context, q connections.Question) (connectio
 	out := connections.Report{Node: got.GetNode(), State: got.GetState(), Complete: got.GetComplete()}
 	for _, h := range got.GetHolds() {
 		out.Holds = append(out.Holds, connections.Hold{
-			Lease: h.GetLease(), Scope: h.GetScope(), Epoch: epoch.Epoch(h.GetEpoch()), State: h.GetState(), Reason: h.GetReason(),
-			InFlight: int(h.GetInFlight()), Unknown: int(h.GetUnknownEffects()),
-			Holder: lease.Holder{Kind: lease.HolderKind(h.GetHolder().GetKind()), ID: h.GetHolder().GetId()},
+			Lease:    h.GetLease(),
+			Scope:    h.GetScope(),
+			Epoch:    epoch.Epoch(h.GetEpoch()),
+			State:    h.GetState(),
+			Reason:   h.GetReason(),
+			InFlight: int(h.GetInFlight()),
+			Unknown:  int(h.GetUnknownEffects()),
+			Holder:   lease.Holder{Kind: lease.HolderKind(h.GetHolder().GetKind()), ID: h.GetHolder().GetId()},
 		})
 	}
 	for _, e := range got.GetEffects() {

@@ -58,8 +58,14 @@ func NewServer(cfg *tls.Config, trustDomain string, opts tunnel.Options, session
 		grpc.Creds(peerCredentials{}), grpc.MaxRecvMsgSize(maxMessage), grpc.MaxConcurrentStreams(16),
 		grpc.ConnectionTimeout(10*time.Second))
 	s := &Server{
-		tls: tunnel.OfferDirect(cfg), trustDomain: trustDomain, tunnels: opts, log: log, sessions: sessions, shed: newShedCounter(reg),
-		grpc: grpc.NewServer(options...), open: map[*tunnel.Tunnel]struct{}{},
+		tls:         tunnel.OfferDirect(cfg),
+		trustDomain: trustDomain,
+		tunnels:     opts,
+		log:         log,
+		sessions:    sessions,
+		shed:        newShedCounter(reg),
+		grpc:        grpc.NewServer(options...),
+		open:        map[*tunnel.Tunnel]struct{}{},
 	}
 	pb.RegisterSessionServiceServer(s.grpc, sessions)
 	pb.RegisterHistoryServiceServer(s.grpc, sessions)

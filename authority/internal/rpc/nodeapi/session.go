@@ -79,8 +79,10 @@ func (s *Sessions) serveSession(ctx context.Context, messages messageStream) err
 	}
 	defer leave()
 	st := &stream{
-		stop:    stop,
-		service: s, peer: peer, messages: messages,
+		stop:      stop,
+		service:   s,
+		peer:      peer,
+		messages:  messages,
 		responses: outbox.New[*pb.DownFrame](),
 		permits:   make(chan struct{}, maxOutstanding),
 	}
@@ -142,9 +144,17 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		return nil
 	}
 	answer := &pb.Registered{
-		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Protocol: protocol, Version: wire.ToVersion(a.Version),
-		AuthorityId: s.service.AuthorityID, RetryAfter: durationpb.New(a.RetryAfter), LockDelay: durationpb.New(s.service.LockDelay),
-		RenewCertificate: s.service.Coordinator.Outdated(s.caller()), Abilities: ability.List(), Site: s.service.Site,
+		Code:             string(a.Code),
+		Reason:           string(a.Reason),
+		Detail:           a.Detail,
+		Protocol:         protocol,
+		Version:          wire.ToVersion(a.Version),
+		AuthorityId:      s.service.AuthorityID,
+		RetryAfter:       durationpb.New(a.RetryAfter),
+		LockDelay:        durationpb.New(s.service.LockDelay),
+		RenewCertificate: s.service.Coordinator.Outdated(s.caller()),
+		Abilities:        ability.List(),
+		Site:             s.service.Site,
 	}
 	if (a.Code == lease.Registered || a.Code == lease.Resumed) && a.Session != nil {
 		s.session = a.Session.ID
@@ -165,14 +175,23 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 
 func fromRegister(r *pb.Register, address string) nodes.Registration {
 	out := nodes.Registration{
-		Address: address, OneJob: r.GetOneJob(), CommandID: r.GetCommandId(), Nonce: r.GetNonce(), BootID: r.GetBootId(),
-		LockFile: lease.LockFile{Device: r.GetLockDevice(), Inode: r.GetLockInode()},
-		TTL:      r.GetTtl().AsDuration(), Resume: r.GetResumeSession(), ResumeNonce: r.GetResumeNonce(), Software: r.GetSoftware(),
-		Grace: r.GetGrace().AsDuration(),
+		Address:     address,
+		OneJob:      r.GetOneJob(),
+		CommandID:   r.GetCommandId(),
+		Nonce:       r.GetNonce(),
+		BootID:      r.GetBootId(),
+		LockFile:    lease.LockFile{Device: r.GetLockDevice(), Inode: r.GetLockInode()},
+		TTL:         r.GetTtl().AsDuration(),
+		Resume:      r.GetResumeSession(),
+		ResumeNonce: r.GetResumeNonce(),
+		Software:    r.GetSoftware(),
+		Grace:       r.GetGrace().AsDuration(),
 	}
 	for _, have := range r.GetReceipts() {
 		out.Receipts = append(out.Receipts, nodes.Receipt{
-			Scope: have.GetScope(), Epoch: epoch.Epoch(have.GetEpoch()), Seal: have.GetSeal(),
+			Scope: have.GetScope(),
+			Epoch: epoch.Epoch(have.GetEpoch()),
+			Seal:  have.GetSeal(),
 		})
 	}
 	for _, h := range r.GetResetHooks() {
@@ -236,12 +255,18 @@ func (s *stream) handleFetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFra
 	}
 	if set.Refused != lease.NoReason {
 		return &pb.DownFrame{Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
-			Session: f.GetSession(), Code: string(lease.Rejected), Reason: string(set.Refused), Detail: set.Detail,
+			Session: f.GetSession(),
+			Code:    string(lease.Rejected),
+			Reason:  string(set.Refused),
+			Detail:  set.Detail,
 		}}}
 	}
 	out := &pb.LeaseSet{
-		Session: set.Session.ID, Version: wire.ToVersion(set.Version), Remaining: durationpb.New(set.Remaining), Code: string(lease.Done),
-		History: set.History,
+		Session:   set.Session.ID,
+		Version:   wire.ToVersion(set.Version),
+		Remaining: durationpb.New(set.Remaining),
+		Code:      string(lease.Done),
+		History:   set.History,
 	}
 	for _, l := range set.Leases {
 		out.Leases = append(out.Leases, wire.ToLease(l, set.Now))

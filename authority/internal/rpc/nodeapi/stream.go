@@ -283,9 +283,13 @@ func (s *stream) finishHeartbeat(ctx context.Context, h *pb.Heartbeat, a lease.A
 		s.forwardHealthReport(ctx, h.GetHealth())
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
-		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail,
-		Version: wire.ToVersion(a.Version), Remaining: durationpb.New(a.Remaining), EffectsTaken: effectsStored && a.Code != lease.Provisional,
-		StoreTime: wire.ToTime(s.service.Coordinator.StoreNow()),
+		Code:         string(a.Code),
+		Reason:       string(a.Reason),
+		Detail:       a.Detail,
+		Version:      wire.ToVersion(a.Version),
+		Remaining:    durationpb.New(a.Remaining),
+		EffectsTaken: effectsStored && a.Code != lease.Provisional,
+		StoreTime:    wire.ToTime(s.service.Coordinator.StoreNow()),
 	}}}
 }
 
@@ -354,10 +358,14 @@ func spanFactsOf(f *pb.UpFrame, down *pb.DownFrame) tracing.Facts {
 	beat := down.GetHeartbeat()
 	ref := cmp.Or(c.GetRelease().GetLease(), c.GetCleaned().GetRelease().GetLease(), f.GetConfirm().GetLease())
 	facts := tracing.Facts{
-		Result: cmp.Or(a.GetCode(), beat.GetCode()), Reason: cmp.Or(a.GetReason(), beat.GetReason()),
-		Scope: cmp.Or(c.GetAcquire().GetScope(), ref.GetScope()), Holder: wire.FromHolder(c.GetAcquire().GetHolder()).String(),
-		Lease: cmp.Or(a.GetLease().GetId(), ref.GetLease()), Epoch: cmp.Or(a.GetLease().GetEpoch(), ref.GetEpoch()),
-		HeldBy: wire.FromHolder(a.GetHolder().GetHolder()).String(), Effect: f.GetConfirm().GetEffect().GetId(),
+		Result: cmp.Or(a.GetCode(), beat.GetCode()),
+		Reason: cmp.Or(a.GetReason(), beat.GetReason()),
+		Scope:  cmp.Or(c.GetAcquire().GetScope(), ref.GetScope()),
+		Holder: wire.FromHolder(c.GetAcquire().GetHolder()).String(),
+		Lease:  cmp.Or(a.GetLease().GetId(), ref.GetLease()),
+		Epoch:  cmp.Or(a.GetLease().GetEpoch(), ref.GetEpoch()),
+		HeldBy: wire.FromHolder(a.GetHolder().GetHolder()).String(),
+		Effect: f.GetConfirm().GetEffect().GetId(),
 	}
 	if facts.Result == "" {
 		return facts.Unanswered()

@@ -45,7 +45,11 @@ func (s *Sessions) ReportRejectedWrites(ctx context.Context, r *pb.ReportRejecte
 	for _, w := range r.GetLeases() {
 		ref := w.GetLease()
 		reports = append(reports, nodes.RejectedWrites{
-			Scope: ref.GetScope(), Lease: ref.GetLease(), Epoch: epoch.Epoch(ref.GetEpoch()), Total: w.GetTotal(), First: w.GetFirst(),
+			Scope: ref.GetScope(),
+			Lease: ref.GetLease(),
+			Epoch: epoch.Epoch(ref.GetEpoch()),
+			Total: w.GetTotal(),
+			First: w.GetFirst(),
 		})
 	}
 	retry, err := s.Coordinator.RecordRejectedWrites(ctx, peer.caller(), reports)

@@ -25,8 +25,13 @@ func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditReque
 		return nil, rpc.ToStatus(err)
 	}
 	q := operator.AuditQuery{
-		Scope: r.GetScope(), By: store.Actors(r.GetBy()), Actor: r.GetActor(), Actions: r.GetAction(), Node: r.GetNode(), Search: r.GetQ(),
-		Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
+		Scope:   r.GetScope(),
+		By:      store.Actors(r.GetBy()),
+		Actor:   r.GetActor(),
+		Actions: r.GetAction(),
+		Node:    r.GetNode(),
+		Search:  r.GetQ(),
+		Page:    page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
 	}
 	if q.Since, err = parseOptionalTime("since", r.GetSince()); err != nil {
 		return nil, rpc.ToStatus(err)
@@ -71,8 +76,15 @@ func (s *AuditService) VerifyAudit(ctx context.Context, r *pb.VerifyAuditRequest
 		return nil, rpc.ToStatus(err)
 	}
 	out := &pb.VerifyAuditResponse{
-		Intact: v.Intact(), NextPageToken: v.Next, Lines: v.Lines, ProblemCount: v.Problems, LastLine: max(v.Through, 0),
-		Lag: durationpb.New(v.Chain.Lag), LateLines: v.Late, LateUntil: wire.ToTime(v.LateAt), LostBeforeLine: v.LostTail,
+		Intact:         v.Intact(),
+		NextPageToken:  v.Next,
+		Lines:          v.Lines,
+		ProblemCount:   v.Problems,
+		LastLine:       max(v.Through, 0),
+		Lag:            durationpb.New(v.Chain.Lag),
+		LateLines:      v.Late,
+		LateUntil:      wire.ToTime(v.LateAt),
+		LostBeforeLine: v.LostTail,
 	}
 	if v.Hash != nil {
 		out.Head = chain.HeadOf(store.AuditLink{Number: v.Link, Hash: v.Hash}).String()

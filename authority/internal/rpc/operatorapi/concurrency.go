@@ -41,11 +41,21 @@ func (s *ConcurrencyService) GetStatus(ctx context.Context, _ *pb.GetStatusReque
 		return nil, rpc.ToStatus(err)
 	}
 	return &pb.GetStatusResponse{
-		AuthorityId: st.AuthorityID, Incarnation: st.Incarnation, Generation: uint32(st.Generation),
-		Store: st.Store, Software: st.Software, NodesConnected: int32(st.NodesConnected), SessionsAlive: int32(st.SessionsAlive),
-		LeasesLive: int32(st.LeasesLive), LeasesDraining: int32(st.LeasesDraining), ScopesBlocked: int32(st.ScopesBlocked),
-		IdleScopesClosed: st.Recovery.ClosesIdleScopes, RecoveryNeedsOperator: st.Recovery.NeedsOperator,
-		TimePause: st.Pause > 0, TimePauseRemaining: durationpb.New(st.Pause), Abilities: ability.List(),
+		AuthorityId:           st.AuthorityID,
+		Incarnation:           st.Incarnation,
+		Generation:            uint32(st.Generation),
+		Store:                 st.Store,
+		Software:              st.Software,
+		NodesConnected:        int32(st.NodesConnected),
+		SessionsAlive:         int32(st.SessionsAlive),
+		LeasesLive:            int32(st.LeasesLive),
+		LeasesDraining:        int32(st.LeasesDraining),
+		ScopesBlocked:         int32(st.ScopesBlocked),
+		IdleScopesClosed:      st.Recovery.ClosesIdleScopes,
+		RecoveryNeedsOperator: st.Recovery.NeedsOperator,
+		TimePause:             st.Pause > 0,
+		TimePauseRemaining:    durationpb.New(st.Pause),
+		Abilities:             ability.List(),
 	}, nil
 }
 
@@ -66,8 +76,14 @@ func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesReq
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Leases(ctx, p, operator.LeaseQuery{
-		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
-		Ended: r.GetEnded(), Page: toPageRequest(r),
+		Scope:  r.GetScope(),
+		Tenant: r.GetTenant(),
+		Node:   r.GetNode(),
+		State:  r.GetState(),
+		Holder: r.GetHolder(),
+		Search: r.GetQ(),
+		Ended:  r.GetEnded(),
+		Page:   toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -87,8 +103,11 @@ func (s *ConcurrencyService) ListEffects(ctx context.Context, r *pb.ListEffectsR
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Effects(ctx, p, operator.EffectQuery{
-		Node: r.GetNode(), Scope: r.GetScope(), State: r.GetState(), Limit: int(r.GetLimit()),
-		Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetPageSize())},
+		Node:  r.GetNode(),
+		Scope: r.GetScope(),
+		State: r.GetState(),
+		Limit: int(r.GetLimit()),
+		Page:  page.Request{Token: r.GetPageToken(), Limit: int(r.GetPageSize())},
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -111,8 +130,13 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		return nil, rpc.ToStatus(err)
 	}
 	out := &pb.ExplainScopeResponse{
-		Scope: x.Scope.String(), State: x.State, Epoch: uint64(x.Epoch), Reason: x.Reason,
-		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
+		Scope:  x.Scope.String(),
+		State:  x.State,
+		Epoch:  uint64(x.Epoch),
+		Reason: x.Reason,
+		Holder: wire.ToSummary(x.Holder),
+		Advice: x.Advice,
+		Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
 	out.Queued = int32(x.Queued)
 	out.Queue = s.toWaitingList(x.Queue)
@@ -137,8 +161,14 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	}
 	for _, h := range x.Holds {
 		out.Holds = append(out.Holds, &pb.Hold{
-			Lease: h.Lease, Scope: h.Scope, Epoch: uint64(h.Epoch), State: h.State, Reason: h.Reason,
-			InFlight: int32(h.InFlight), UnknownEffects: int32(h.Unknown), Holder: wire.ToHolder(h.Holder),
+			Lease:          h.Lease,
+			Scope:          h.Scope,
+			Epoch:          uint64(h.Epoch),
+			State:          h.State,
+			Reason:         h.Reason,
+			InFlight:       int32(h.InFlight),
+			UnknownEffects: int32(h.Unknown),
+			Holder:         wire.ToHolder(h.Holder),
 		})
 	}
 	now := s.Coordinator.StoreNow()
@@ -154,8 +184,12 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 func toPendingForces(pending []lease.PendingForce) (out []*pb.PendingForceRelease) {
 	for _, r := range pending {
 		out = append(out, &pb.PendingForceRelease{
-			Epoch: uint64(r.Epoch), AcceptUnreconciled: r.AcceptUnreconciled, Actor: r.Actor, Reason: r.Reason,
-			RequestedAt: wire.ToTime(r.At), ExpiresAt: wire.ToTime(r.Until),
+			Epoch:              uint64(r.Epoch),
+			AcceptUnreconciled: r.AcceptUnreconciled,
+			Actor:              r.Actor,
+			Reason:             r.Reason,
+			RequestedAt:        wire.ToTime(r.At),
+			ExpiresAt:          wire.ToTime(r.Until),
 		})
 	}
 	return out
@@ -169,8 +203,11 @@ func (s *ConcurrencyService) ForceRelease(ctx context.Context, r *pb.ForceReleas
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, operator.ForceRelease{
-		CommandID: id, Scope: r.GetScope(), Epoch: epoch.Epoch(r.GetEpoch()),
-		Reason: r.GetReason(), AcceptUnreconciled: r.GetAcceptUnreconciled(),
+		CommandID:          id,
+		Scope:              r.GetScope(),
+		Epoch:              epoch.Epoch(r.GetEpoch()),
+		Reason:             r.GetReason(),
+		AcceptUnreconciled: r.GetAcceptUnreconciled(),
 	})
 	answer, err := s.answerOrRefusal(r.GetScope(), a, replayed, err)
 	if err != nil {
@@ -190,7 +227,11 @@ func (s *ConcurrencyService) LowerOrdinal(ctx context.Context, r *pb.LowerOrdina
 		return nil, rpc.ToStatus(&input.Error{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
 	}
 	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, operator.LowerOrdinal{
-		CommandID: id, Scope: r.GetScope(), From: r.GetFrom(), To: r.GetTo(), Reason: r.GetReason(),
+		CommandID: id,
+		Scope:     r.GetScope(),
+		From:      r.GetFrom(),
+		To:        r.GetTo(),
+		Reason:    r.GetReason(),
 	})
 	answer, err := s.answerOrRefusal(r.GetScope(), a, replayed, err)
 	if err != nil {
@@ -213,16 +254,28 @@ func (s *ConcurrencyService) answerOrRefusal(scope string, a lease.Answer, repla
 
 func toAudit(a lease.Audit) *pb.AuditEntry {
 	return &pb.AuditEntry{
-		At: wire.ToTime(a.At), Actor: a.Actor, Action: a.Action, Scope: a.Scope, Lease: a.Lease,
-		Node: a.Node, Epoch: uint64(a.Epoch), Reason: a.Reason,
+		At:     wire.ToTime(a.At),
+		Actor:  a.Actor,
+		Action: a.Action,
+		Scope:  a.Scope,
+		Lease:  a.Lease,
+		Node:   a.Node,
+		Epoch:  uint64(a.Epoch),
+		Reason: a.Reason,
 	}
 }
 
 func toPolicy(p lease.Policy, source string) *pb.Policy {
 	return &pb.Policy{
-		Requirement: string(p.Requirement), MinTtl: durationpb.New(p.MinTTL), MaxTtl: durationpb.New(p.MaxTTL),
-		LockDelay: durationpb.New(p.LockDelay), ClaimTimeout: durationpb.New(p.ClaimTimeout), MaxHold: durationpb.New(p.MaxHold),
-		OnUncleanEnd: string(p.OnUncleanEnd), Supersedable: p.Supersedable, Source: source,
+		Requirement:  string(p.Requirement),
+		MinTtl:       durationpb.New(p.MinTTL),
+		MaxTtl:       durationpb.New(p.MaxTTL),
+		LockDelay:    durationpb.New(p.LockDelay),
+		ClaimTimeout: durationpb.New(p.ClaimTimeout),
+		MaxHold:      durationpb.New(p.MaxHold),
+		OnUncleanEnd: string(p.OnUncleanEnd),
+		Supersedable: p.Supersedable,
+		Source:       source,
 	}
 }
 
@@ -233,19 +286,32 @@ func (s *ConcurrencyService) Preview(ctx context.Context, r *pb.PreviewRequest) 
 		return nil, rpc.ToStatus(err)
 	}
 	found, err := s.Coordinator.Preview(ctx, p, operator.Preview{
-		Scopes: r.GetScopes(), Operation: lease.Operation(r.GetOperation()), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()),
+		Scopes:    r.GetScopes(),
+		Operation: lease.Operation(r.GetOperation()),
+		Mode:      lease.Mode(r.GetMode()),
+		Priority:  int(r.GetPriority()),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
 	out := &pb.PreviewResponse{
-		Mode: string(found.Mode), MaxWait: durationpb.New(found.Wait), Supersedable: found.Supersedable, PolicyVersion: found.Version,
-		Replaceable: found.Replaceable,
+		Mode:          string(found.Mode),
+		MaxWait:       durationpb.New(found.Wait),
+		Supersedable:  found.Supersedable,
+		PolicyVersion: found.Version,
+		Replaceable:   found.Replaceable,
 	}
 	for _, d := range found.Scopes {
 		out.Decisions = append(out.Decisions, &pb.Decision{
-			Scope: d.Scope.String(), Requirement: string(d.Requirement), Units: int32(d.Units), Of: int32(d.Of), Mode: string(d.Mode),
-			Supersedable: d.Supersedable, MaxPriority: int32(d.MaxPriority), MaxWait: durationpb.New(d.MaxWait), Why: d.Why,
+			Scope:        d.Scope.String(),
+			Requirement:  string(d.Requirement),
+			Units:        int32(d.Units),
+			Of:           int32(d.Of),
+			Mode:         string(d.Mode),
+			Supersedable: d.Supersedable,
+			MaxPriority:  int32(d.MaxPriority),
+			MaxWait:      durationpb.New(d.MaxWait),
+			Why:          d.Why,
 			PassFor:      durationpb.New(d.PassFor),
 			PolicyValues: rpc.ToPolicyValues(d.SetValues),
 		})
@@ -290,8 +356,14 @@ func (s *ConcurrencyService) ListWaiters(ctx context.Context, r *pb.ListWaitersR
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Waiters(ctx, p, operator.WaiterQuery{
-		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
-		Ended: r.GetEnded(), Page: toPageRequest(r),
+		Scope:  r.GetScope(),
+		Tenant: r.GetTenant(),
+		Node:   r.GetNode(),
+		State:  r.GetState(),
+		Holder: r.GetHolder(),
+		Search: r.GetQ(),
+		Ended:  r.GetEnded(),
+		Page:   toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)

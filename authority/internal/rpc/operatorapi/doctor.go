@@ -39,7 +39,13 @@ func (s *DoctorService) RunChecks(ctx context.Context, r *pb.RunChecksRequest) (
 	}
 	for _, v := range report.Replicas {
 		out.Replicas = append(out.Replicas, &pb.LiveReplica{
-			Id: v.ID, Name: v.Name, Software: v.Software, StartedAt: wire.ToTime(v.StartedAt), SeenAt: wire.ToTime(v.SeenAt), Nodes: int32(v.Nodes), Answering: v.This,
+			Id:        v.ID,
+			Name:      v.Name,
+			Software:  v.Software,
+			StartedAt: wire.ToTime(v.StartedAt),
+			SeenAt:    wire.ToTime(v.SeenAt),
+			Nodes:     int32(v.Nodes),
+			Answering: v.This,
 		})
 	}
 	return out, nil
@@ -49,7 +55,12 @@ func toCheckResult(c doctor.Result) *pb.CheckResult {
 	out := &pb.CheckResult{Id: c.ID, Title: c.Title, Severity: c.Severity.String(), Summary: c.Summary, MoreFindings: int32(c.More), Ignored: c.Ignored}
 	for _, f := range c.Findings {
 		out.Findings = append(out.Findings, &pb.CheckFinding{
-			Severity: f.Severity.String(), Scope: f.Scope, Node: f.Node, Evidence: f.Evidence, Advice: f.Advice, Command: f.Command,
+			Severity: f.Severity.String(),
+			Scope:    f.Scope,
+			Node:     f.Node,
+			Evidence: f.Evidence,
+			Advice:   f.Advice,
+			Command:  f.Command,
 		})
 	}
 	return out

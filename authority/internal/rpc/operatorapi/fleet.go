@@ -38,12 +38,26 @@ func (s *ConcurrencyService) ListNodes(ctx context.Context, r *pb.ListNodesReque
 
 func toNode(n operator.NodeRow, now time.Time) *pb.Node {
 	out := &pb.Node{
-		Name: n.Name, Tenants: n.Tenants, Session: n.Session.ID, Connected: n.Connected, Via: n.Via, Alive: n.Alive,
-		ExpiresIn: durationpb.New(n.ExpiresIn), Leases: int32(n.Leases), Version: wire.ToVersion(n.Version),
-		Applied: wire.ToVersion(n.Session.Applied), RegisteredAt: wire.ToTime(n.Session.Registered), Ttl: durationpb.New(n.Session.TTL),
-		State: string(n.Standing.State), Reason: n.Standing.Reason, ChangedBy: n.Standing.ChangedBy, ChangedAt: wire.ToTime(n.Standing.ChangedAt),
-		CertificateExpiresAt: wire.ToTime(n.Standing.Certificate.ExpiresAt), CertificateIssuer: n.Standing.Certificate.Issuer, Software: n.Standing.Software,
-		Health: wire.ToNodeHealth(n.Health(now)),
+		Name:                 n.Name,
+		Tenants:              n.Tenants,
+		Session:              n.Session.ID,
+		Connected:            n.Connected,
+		Via:                  n.Via,
+		Alive:                n.Alive,
+		ExpiresIn:            durationpb.New(n.ExpiresIn),
+		Leases:               int32(n.Leases),
+		Version:              wire.ToVersion(n.Version),
+		Applied:              wire.ToVersion(n.Session.Applied),
+		RegisteredAt:         wire.ToTime(n.Session.Registered),
+		Ttl:                  durationpb.New(n.Session.TTL),
+		State:                string(n.Standing.State),
+		Reason:               n.Standing.Reason,
+		ChangedBy:            n.Standing.ChangedBy,
+		ChangedAt:            wire.ToTime(n.Standing.ChangedAt),
+		CertificateExpiresAt: wire.ToTime(n.Standing.Certificate.ExpiresAt),
+		CertificateIssuer:    n.Standing.Certificate.Issuer,
+		Software:             n.Standing.Software,
+		Health:               wire.ToNodeHealth(n.Health(now)),
 	}
 	if !n.LeasesEndAt.IsZero() {
 		out.LeasesEndIn = durationpb.New(max(n.LeasesEndAt.Sub(now), 0))
@@ -129,8 +143,13 @@ func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinT
 	out := &pb.ListJoinTokensResponse{NextPageToken: list.Next, Total: int32(list.Total)}
 	for _, t := range list.Rows {
 		out.Tokens = append(out.Tokens, &pb.JoinToken{
-			Fingerprint: t.Fingerprint(), Tenants: t.Tenants, Uses: int32(t.Uses), UsesLeft: int32(t.UsesLeft),
-			ExpiresAt: wire.ToTime(t.ExpiresAt), MadeBy: t.MadeBy, MadeAt: wire.ToTime(t.MadeAt),
+			Fingerprint: t.Fingerprint(),
+			Tenants:     t.Tenants,
+			Uses:        int32(t.Uses),
+			UsesLeft:    int32(t.UsesLeft),
+			ExpiresAt:   wire.ToTime(t.ExpiresAt),
+			MadeBy:      t.MadeBy,
+			MadeAt:      wire.ToTime(t.MadeAt),
 		})
 	}
 	return out, nil
@@ -183,7 +202,9 @@ func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesReques
 		return nil, rpc.ToStatus(err)
 	}
 	found, err := s.Coordinator.Devices(ctx, p, operator.DeviceQuery{
-		Scope: r.GetScope(), Labels: r.GetLabels(), Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
+		Scope:  r.GetScope(),
+		Labels: r.GetLabels(),
+		Page:   page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)

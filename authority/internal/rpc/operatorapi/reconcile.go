@@ -55,7 +55,9 @@ func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesReq
 	decision := operator.Reopening{CommandID: id, Seen: r.GetSeen(), Without: r.GetWithoutNodes()}
 	for _, c := range r.GetScopes() {
 		decision.Scopes = append(decision.Scopes, operator.Checked{
-			Scope: c.GetScope(), Epoch: epoch.Epoch(c.GetEpoch()), Resolutions: wire.FromResolutions(c.GetResolutions()),
+			Scope:           c.GetScope(),
+			Epoch:           epoch.Epoch(c.GetEpoch()),
+			Resolutions:     wire.FromResolutions(c.GetResolutions()),
 			NamesAllEffects: c.GetNamesAllEffects(),
 		})
 	}
@@ -129,7 +131,10 @@ func (s *ConcurrencyService) ReconcileScope(ctx context.Context, r *pb.Reconcile
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.Reconcile(ctx, p, operator.PersonClaim{
-		CommandID: id, Scope: r.GetScope(), Reason: r.GetReason(), For: r.GetKeepFor().AsDuration(),
+		CommandID: id,
+		Scope:     r.GetScope(),
+		Reason:    r.GetReason(),
+		For:       r.GetKeepFor().AsDuration(),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -152,8 +157,11 @@ func (s *ConcurrencyService) ResolveScope(ctx context.Context, r *pb.ResolveScop
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.Resolve(ctx, p, id, r.GetScope(), coordinator.Finding{
-		Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen(),
-		Without: r.GetWithoutNodes(), Reason: r.GetWithoutReason(),
+		Resolutions: wire.FromResolutions(r.GetResolutions()),
+		Reopen:      r.GetReopen(),
+		Seen:        r.GetSeen(),
+		Without:     r.GetWithoutNodes(),
+		Reason:      r.GetWithoutReason(),
 	})
 	answer, err := s.answerOrRefusal(r.GetScope(), a, replayed, err)
 	if err != nil {
@@ -169,7 +177,10 @@ func (s *ConcurrencyService) ListIdempotency(ctx context.Context, r *pb.ListIdem
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Keys(ctx, p, operator.KeyQuery{
-		State: idempotency.State(r.GetState()), Operation: r.GetOperation(), Tenant: r.GetTenant(), Page: toPageRequest(r),
+		State:     idempotency.State(r.GetState()),
+		Operation: r.GetOperation(),
+		Tenant:    r.GetTenant(),
+		Page:      toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -188,7 +199,9 @@ func (s *ConcurrencyService) ResolveIdempotency(ctx context.Context, r *pb.Resol
 		return nil, rpc.ToStatus(err)
 	}
 	a, err := s.Coordinator.ResolveKey(ctx, p, operator.KeyFinding{
-		Attempt: r.GetAttempt(), Seen: r.GetSeen(), Rerun: r.GetRerun(),
+		Attempt: r.GetAttempt(),
+		Seen:    r.GetSeen(),
+		Rerun:   r.GetRerun(),
 		Outcome: idempotency.Outcome{State: idempotency.State(r.GetState()), Ref: r.GetRef()},
 	})
 	if err != nil {

@@ -125,14 +125,19 @@ func runOrReplay[Q commandRequest, R proto.Message](ctx context.Context, c *oper
 		return none, rpc.ToStatus(err)
 	}
 	var errServe error // is a status already
-	encoded, a, err := c.RunAdminCall(ctx, p, operator.AdminCall{CommandID: id, Method: method, Request: request, Run: func(ctx context.Context) ([]byte, error) {
-		var response R
-		response, errServe = serve(ctx, r)
-		if errServe != nil {
-			return nil, errServe
-		}
-		return proto.Marshal(response)
-	}})
+	encoded, a, err := c.RunAdminCall(ctx, p, operator.AdminCall{
+		CommandID: id,
+		Method:    method,
+		Request:   request,
+		Run: func(ctx context.Context) ([]byte, error) {
+			var response R
+			response, errServe = serve(ctx, r)
+			if errServe != nil {
+				return nil, errServe
+			}
+			return proto.Marshal(response)
+		},
+	})
 	switch {
 	case errServe != nil:
 		return none, errServe

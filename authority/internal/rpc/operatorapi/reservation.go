@@ -19,7 +19,11 @@ func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListRes
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Reservations(ctx, p, operator.PromiseQuery{
-		Scope: r.GetScope(), Kind: reservation.Kind(r.GetKind()), Ended: r.GetEnded(), Tenant: r.GetTenant(), Page: toPageRequest(r),
+		Scope:  r.GetScope(),
+		Kind:   reservation.Kind(r.GetKind()),
+		Ended:  r.GetEnded(),
+		Tenant: r.GetTenant(),
+		Page:   toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -39,9 +43,16 @@ func (s *ConcurrencyService) CreateReservation(ctx context.Context, r *pb.Create
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.CreateReservation(ctx, p, operator.Promise{
-		CommandID: id, Kind: reservation.Kind(r.GetKind()), On: r.GetOn(), Units: int(r.GetUnits()), Owner: r.GetOwner(),
-		Why: r.GetWhy(), Cause: reservation.Cause(r.GetCause()),
-		StartsAt: wire.FromTime(r.GetStartsAt()), ExpiresAt: wire.FromTime(r.GetExpiresAt()), For: r.GetLast().AsDuration(),
+		CommandID: id,
+		Kind:      reservation.Kind(r.GetKind()),
+		On:        r.GetOn(),
+		Units:     int(r.GetUnits()),
+		Owner:     r.GetOwner(),
+		Why:       r.GetWhy(),
+		Cause:     reservation.Cause(r.GetCause()),
+		StartsAt:  wire.FromTime(r.GetStartsAt()),
+		ExpiresAt: wire.FromTime(r.GetExpiresAt()),
+		For:       r.GetLast().AsDuration(),
 	})
 	made, err := s.reservationOrRefusal(r.GetOn(), a, replayed, err)
 	if err != nil {
@@ -57,7 +68,10 @@ func (s *ConcurrencyService) RenewReservation(ctx context.Context, r *pb.RenewRe
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.ExtendReservation(ctx, p, operator.Extension{
-		CommandID: id, ID: r.GetReservation(), ExpiresAt: wire.FromTime(r.GetExpiresAt()), By: r.GetExtend().AsDuration(),
+		CommandID: id,
+		ID:        r.GetReservation(),
+		ExpiresAt: wire.FromTime(r.GetExpiresAt()),
+		By:        r.GetExtend().AsDuration(),
 	})
 	renewed, err := s.reservationOrRefusal(r.GetReservation(), a, replayed, err)
 	if err != nil {

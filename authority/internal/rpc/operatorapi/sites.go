@@ -65,8 +65,13 @@ func (s *SiteService) ListSites(ctx context.Context, _ *pb.ListSitesRequest) (*p
 		out := &pb.ListSitesResponse{Name: all.Site, Code: all.Code, Waits: all.Waits, Now: wire.ToTime(all.Now)}
 		for _, site := range all.Sites {
 			out.Sites = append(out.Sites, &pb.Site{
-				Name: site.Name, Address: site.Address, Code: site.Code, HeardAt: wire.ToTime(site.HeardAt),
-				Silent: site.Silent, Partner: site.Partner, Failure: site.Failure,
+				Name:    site.Name,
+				Address: site.Address,
+				Code:    site.Code,
+				HeardAt: wire.ToTime(site.HeardAt),
+				Silent:  site.Silent,
+				Partner: site.Partner,
+				Failure: site.Failure,
 			})
 		}
 		return out, err
@@ -148,8 +153,10 @@ func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest)
 func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
 	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
 		return s.Service.Handover(ctx, p, sites.HandoverWish{
-			Wish:           sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
-			IgnorePolicies: r.GetIgnorePolicies(), DropReservations: r.GetDropReservations(), Timeout: r.GetTimeout().AsDuration(),
+			Wish:             sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
+			IgnorePolicies:   r.GetIgnorePolicies(),
+			DropReservations: r.GetDropReservations(),
+			Timeout:          r.GetTimeout().AsDuration(),
 		})
 	})
 }
@@ -177,11 +184,18 @@ func (s *SiteService) DismissStandby(ctx context.Context, r *pb.DismissStandbyRe
 func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
 	return callAsUser(ctx, func(p access.Person) (*pb.TakeOverResponse, error) {
 		taken, err := s.Service.TakeOver(ctx, p, sites.TakeOver{
-			Pattern: r.GetPattern(), From: r.GetFrom(), DownSince: wire.FromTime(r.GetDownSince()),
-			Destroyed: r.GetDestroyed(), Reason: r.GetReason(), DryRun: r.GetDryRun(),
+			Pattern:   r.GetPattern(),
+			From:      r.GetFrom(),
+			DownSince: wire.FromTime(r.GetDownSince()),
+			Destroyed: r.GetDestroyed(),
+			Reason:    r.GetReason(),
+			DryRun:    r.GetDryRun(),
 		})
 		out := &pb.TakeOverResponse{
-			Domains: s.toDomains(taken.Domains), From: taken.From, Pause: durationpb.New(taken.Pause), ClosedScopeCount: int32(len(taken.Closed)),
+			Domains:          s.toDomains(taken.Domains),
+			From:             taken.From,
+			Pause:            durationpb.New(taken.Pause),
+			ClosedScopeCount: int32(len(taken.Closed)),
 		}
 		for _, rec := range taken.Closed[:min(len(taken.Closed), maxTakeOverRows)] {
 			out.ClosedScopes = append(out.ClosedScopes, wire.ToClosed(rec))
@@ -216,9 +230,17 @@ func (s *SiteService) toDomains(all []sites.Domain) []*pb.Domain {
 
 func (s *SiteService) toDomain(d sites.Domain) *pb.Domain {
 	out := &pb.Domain{
-		Pattern: string(d.Pattern), Site: d.Site, Standby: d.Standby, Generation: uint32(d.Generation),
-		Condition: string(d.Condition), State: d.State, Address: d.Address, HandoverTo: d.Handover.To,
-		ScopesClosed: d.Unseen != 0, KeysClosed: d.UnseenKeys, CopiedUntil: wire.ToTime(d.CopiedUntil),
+		Pattern:      string(d.Pattern),
+		Site:         d.Site,
+		Standby:      d.Standby,
+		Generation:   uint32(d.Generation),
+		Condition:    string(d.Condition),
+		State:        d.State,
+		Address:      d.Address,
+		HandoverTo:   d.Handover.To,
+		ScopesClosed: d.Unseen != 0,
+		KeysClosed:   d.UnseenKeys,
+		CopiedUntil:  wire.ToTime(d.CopiedUntil),
 	}
 	if m := d.Last; m.Action != "" {
 		out.LastMove = &pb.DomainMove{Action: string(m.Action), By: m.By, Reason: m.Why, At: wire.ToTime(m.At), DownSince: wire.ToTime(m.DownSince)}

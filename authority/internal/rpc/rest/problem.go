@@ -33,8 +33,10 @@ type Problem struct {
 // its code.
 func ProblemOf(st *status.Status) Problem {
 	p := Problem{
-		Status: runtime.HTTPStatusFromCode(st.Code()), Message: st.Message(), code: int(st.Code()),
-		Reason: strings.ReplaceAll(strings.ToLower(code.Code(st.Code()).String()), "_", "-"),
+		Status:  runtime.HTTPStatusFromCode(st.Code()),
+		Message: st.Message(),
+		code:    int(st.Code()),
+		Reason:  strings.ReplaceAll(strings.ToLower(code.Code(st.Code()).String()), "_", "-"),
 	}
 	for _, detail := range st.Proto().GetDetails() {
 		if text, err := marshalOptions().Marshal(detail); err == nil { // it was encoded from a type of this program
@@ -80,8 +82,14 @@ type problemJSON struct {
 func (p Problem) Write(w http.ResponseWriter) {
 	message := plaintext.Visible(p.Message)
 	text, err := json.Marshal(problemJSON{
-		Type: "https://forgeyard.dev/problems/" + p.Reason, Title: cmp.Or(http.StatusText(p.Status), p.Reason), Status: p.Status, Detail: message,
-		Reason: p.Reason, Code: p.code, Message: message, Details: append([]json.RawMessage{}, p.details...),
+		Type:    "https://forgeyard.dev/problems/" + p.Reason,
+		Title:   cmp.Or(http.StatusText(p.Status), p.Reason),
+		Status:  p.Status,
+		Detail:  message,
+		Reason:  p.Reason,
+		Code:    p.code,
+		Message: message,
+		Details: append([]json.RawMessage{}, p.details...),
 	})
 	if err != nil {
 		panic("rest: encode problem: " + err.Error()) // texts, numbers and JSON always encode

@@ -45,9 +45,12 @@ func TestAllWhoComeDuringAReadShareTheNextOne(t *testing.T) {
 func TestAnInternalErrorStaysInTheLog(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zap.DebugLevel)
-	s := &server{log: zap.New(core), reads: newCardReader(clock.System(), func(context.Context) (domain.Card, error) {
-		return domain.Card{}, errors.New("connect to db.internal")
-	})}
+	s := &server{
+		log: zap.New(core),
+		reads: newCardReader(clock.System(), func(context.Context) (domain.Card, error) {
+			return domain.Card{}, errors.New("connect to db.internal")
+		}),
+	}
 	w := httptest.NewRecorder()
 	s.handleCard(w, httptest.NewRequest("GET", cardPath, nil))
 	require.Equal(t, 503, w.Code)

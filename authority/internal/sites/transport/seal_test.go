@@ -50,9 +50,15 @@ func link(t testing.TB, keys ...byte) *transport.Link {
 }
 
 func newMessage(from *transport.Link) sites.Letter {
-	return sites.Letter{ID: "Q1", Credentials: from.Credentials(), Message: domain.Message{
-		From: "east", To: "west", Domains: []domain.Entry{{Claim: domain.Claim{Pattern: "acme/*", Site: "east", Generation: 7}}},
-	}}
+	return sites.Letter{
+		ID:          "Q1",
+		Credentials: from.Credentials(),
+		Message: domain.Message{
+			From:    "east",
+			To:      "west",
+			Domains: []domain.Entry{{Claim: domain.Claim{Pattern: "acme/*", Site: "east", Generation: 7}}},
+		},
+	}
 }
 
 func seal(t testing.TB, from *transport.Link, l sites.Letter) []byte {
@@ -183,9 +189,16 @@ func TestTheMostDomainsFitIntoAQuestion(t *testing.T) {
 	q := newMessage(east)
 	for i := range domain.MaxDomains {
 		pattern := domain.Pattern(fmt.Sprintf("%s/environment:%0200d", name, i))
-		q.Domains = append(q.Domains, domain.Entry{Wish: domain.LetGo, Nonce: name, Claim: domain.Claim{
-			Pattern: pattern, Site: name, Standby: name, Last: domain.Move{By: words[:256], Why: words},
-		}})
+		q.Domains = append(q.Domains, domain.Entry{
+			Wish:  domain.LetGo,
+			Nonce: name,
+			Claim: domain.Claim{
+				Pattern: pattern,
+				Site:    name,
+				Standby: name,
+				Last:    domain.Move{By: words[:256], Why: words},
+			},
+		})
 	}
 	require.Less(t, len(seal(t, east, q)), transport.MaxQuestion)
 

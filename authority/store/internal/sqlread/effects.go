@@ -53,8 +53,11 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 
 func effectToRow(e *lease.Evidence) EffectRow {
 	row := EffectRow{
-		Evidence: *e, scope: e.Effect.Scope.String(), epoch: int64(e.Effect.Epoch),
-		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State),
+		Evidence:  *e,
+		scope:     e.Effect.Scope.String(),
+		epoch:     int64(e.Effect.Epoch),
+		digest:    e.Effect.Digest[:],
+		certainty: lease.Certainty(e.Effect.State),
 	}
 	if e.Observation != nil {
 		row.observation = *e.Observation

@@ -68,8 +68,12 @@ var leaseTable = Table[lease.Lease, LeaseRow]{
 func leaseToRow(l *lease.Lease) LeaseRow {
 	id := l.Scope.ID()
 	row := LeaseRow{
-		Lease: *l, scopeID: id[:], scope: l.Scope.String(), holder: store.EncodeHolder(l.Holder),
-		epoch: int64(l.Epoch), ordinal: int64(l.Ordinal),
+		Lease:   *l,
+		scopeID: id[:],
+		scope:   l.Scope.String(),
+		holder:  store.EncodeHolder(l.Holder),
+		epoch:   int64(l.Epoch),
+		ordinal: int64(l.Ordinal),
 	}
 	row.marks = EncodeMarks(l.Marks)
 	return row

@@ -43,8 +43,13 @@ var scopeTable = Table[lease.Record, ScopeRow]{
 	ToRow: func(rec *lease.Record) ScopeRow {
 		id := rec.Scope.ID()
 		return ScopeRow{
-			Record: *rec, id: id[:], name: rec.Scope.String(), epoch: int64(rec.Epoch),
-			ordinal: int64(rec.Ordinal), ordinalEpoch: int64(rec.OrdinalEpoch), lowering: encodeLowering(rec.Lowering),
+			Record:       *rec,
+			id:           id[:],
+			name:         rec.Scope.String(),
+			epoch:        int64(rec.Epoch),
+			ordinal:      int64(rec.Ordinal),
+			ordinalEpoch: int64(rec.OrdinalEpoch),
+			lowering:     encodeLowering(rec.Lowering),
 		}
 	},
 	fromRow: func(r *ScopeRow) (_ lease.Record, err error) {

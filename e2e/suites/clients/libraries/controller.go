@@ -38,7 +38,10 @@ func runController(ctx context.Context, call string) error {
 	work, stopWork := context.WithCancel(ctx)
 	defer stopWork()
 	leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{
-		Lock: lock, LeaseDuration: leaseDuration, RenewDeadline: renewDeadline, RetryPeriod: retryPeriod,
+		Lock:          lock,
+		LeaseDuration: leaseDuration,
+		RenewDeadline: renewDeadline,
+		RetryPeriod:   retryPeriod,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(context.Context) { deploying.Go(func() { repeatScript(work, os.Getenv("DEPLOY")) }) },
 			OnStoppedLeading: func() {},
@@ -64,7 +67,8 @@ func newLeaseLock() (*resourcelock.LeaseLock, error) {
 		return nil, err
 	}
 	return &resourcelock.LeaseLock{
-		LeaseMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "shop"}, Client: client,
+		LeaseMeta:  metav1.ObjectMeta{Namespace: "kube-system", Name: "shop"},
+		Client:     client,
 		LockConfig: resourcelock.ResourceLockConfig{Identity: name},
 	}, nil
 }

@@ -13,7 +13,9 @@ func callStripe(ctx context.Context, call string) (string, error) {
 		return "", err
 	}
 	backends := stripe.NewBackendsWithConfig(&stripe.BackendConfig{
-		URL: new("http://" + address), EnableTelemetry: new(false), LeveledLogger: &stripe.LeveledLogger{Level: stripe.LevelNull},
+		URL:             new("http://" + address),
+		EnableTelemetry: new(false),
+		LeveledLogger:   &stripe.LeveledLogger{Level: stripe.LevelNull},
 	})
 	client := stripe.NewClient("sk_test_dummy", stripe.WithBackends(backends))
 	switch call {

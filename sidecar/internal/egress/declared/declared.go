@@ -61,9 +61,18 @@ type runningEffect struct {
 
 // New returns Effects with none running.
 func New(cfg Config) *Effects {
-	return &Effects{cfg: cfg, running: map[string]*runningEffect{}, begins: map[string]chan struct{}{}, lifecycle: egress.Effects{
-		Intents: cfg.Intents, Clock: cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer), Stale: cfg.Stale,
-	}}
+	return &Effects{
+		cfg:     cfg,
+		running: map[string]*runningEffect{},
+		begins:  map[string]chan struct{}{},
+		lifecycle: egress.Effects{
+			Intents: cfg.Intents,
+			Clock:   cfg.Clock,
+			Keys:    egress.NewKeys(cfg.Journal, cfg.Clock),
+			Metrics: egress.NewMetrics(cfg.Registerer),
+			Stale:   cfg.Stale,
+		},
+	}
 }
 
 // Declaration is how a caller announces an effect before it begins.
@@ -148,8 +157,13 @@ func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effe
 
 func (a Declaration) toEffect() effect.Effect {
 	return effect.Effect{
-		ID: a.effectID(), Provider: a.Provider, Operation: a.Operation, Safety: a.Safety, Key: a.Key, Declared: true,
-		Digest: sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", a.Provider, a.Operation, a.Content)),
+		ID:        a.effectID(),
+		Provider:  a.Provider,
+		Operation: a.Operation,
+		Safety:    a.Safety,
+		Key:       a.Key,
+		Declared:  true,
+		Digest:    sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", a.Provider, a.Operation, a.Content)),
 	}
 }
 

@@ -43,7 +43,13 @@ func setup(t *testing.T, commit func(func() error) error) *bench {
 	require.NoError(t, err)
 	now := clock.System().Boot()
 	b.hold = node.Entry{Term: ownership.Term{
-		Key: ownership.NewKey(), Scope: sc, Lease: "L1", Epoch: 42, State: ownership.Owned, UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
+		Key:         ownership.NewKey(),
+		Scope:       sc,
+		Lease:       "L1",
+		Epoch:       42,
+		State:       ownership.Owned,
+		UncertainAt: now.Add(time.Minute),
+		Deadline:    now.Add(2 * time.Minute),
 	}}
 	b.publish(func(*ownership.Term) {})
 	b.start()
@@ -57,8 +63,12 @@ func (b *bench) start() {
 	b.journal, err = journal.Open(journal.Config{Path: b.path, Clock: clock.System(), Log: zap.NewNop(), Commit: b.commit, FlushEvery: time.Hour})
 	require.NoError(b.t, err)
 	b.effects = declared.New(declared.Config{
-		Gate: b.gate, Journal: b.journal, Clock: clock.System(), Log: zap.NewNop(), Registerer: b.metrics,
-		Intents: egress.Intents{Node: "n1", Journal: b.journal, Confirmer: refusing{}, Log: zap.NewNop(), TTL: 15 * time.Second},
+		Gate:       b.gate,
+		Journal:    b.journal,
+		Clock:      clock.System(),
+		Log:        zap.NewNop(),
+		Registerer: b.metrics,
+		Intents:    egress.Intents{Node: "n1", Journal: b.journal, Confirmer: refusing{}, Log: zap.NewNop(), TTL: 15 * time.Second},
 	})
 }
 

@@ -135,8 +135,11 @@ func (t *providerTable) addUnresolvedRefusal(readings []reading, holds []ownersh
 	for _, host := range unresolved {
 		possible := t.chooseProvider(holds, []string{host}, int(at.Port()))
 		if compareChecks(possible, chosen) < 0 {
-			chosen.refused = &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: fmt.Sprintf(
-				"%s may be the listed host %s, for which no name server has responded yet. Check the name servers of the sidecar's machine", at, host)}
+			chosen.refused = &gate.Refusal{
+				Code: gate.CodeProviderUnreachable,
+				Detail: fmt.Sprintf(
+					"%s may be the listed host %s, for which no name server has responded yet. Check the name servers of the sidecar's machine", at, host),
+			}
 			return append(readings, chosen)
 		}
 	}

@@ -156,8 +156,12 @@ func (w destination) newConnectEffect() effect.Effect {
 		operation += fmt.Sprintf(" %.200s", w.address)
 	}
 	return effect.Effect{
-		Provider: w.provider.Name, Operation: operation, Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(w.address)),
-		Stream: true, UnknownCause: effect.CauseConnection,
+		Provider:     w.provider.Name,
+		Operation:    operation,
+		Safety:       effect.ManualOnly,
+		Digest:       sha256.Sum256([]byte(w.address)),
+		Stream:       true,
+		UnknownCause: effect.CauseConnection,
 	}
 }
 

@@ -148,8 +148,11 @@ func (p *foreground) beginEffect() (isForeground bool, err error) {
 func (p *foreground) newEffect(containerName string) effect.Effect {
 	w := p.link.dest
 	e := effect.Effect{
-		Provider: w.provider.Name, Operation: fmt.Sprintf("container %.60s (%.12s)", containerName, p.before.ContainerID),
-		Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(p.process.ID)), UnknownCause: effect.CauseContainer,
+		Provider:     w.provider.Name,
+		Operation:    fmt.Sprintf("container %.60s (%.12s)", containerName, p.before.ContainerID),
+		Safety:       effect.ManualOnly,
+		Digest:       sha256.Sum256([]byte(p.process.ID)),
+		UnknownCause: effect.CauseContainer,
 	}
 	if p.process.IsExec {
 		e.Operation = "exec in " + e.Operation

@@ -95,9 +95,13 @@ type holdListeners struct {
 // New checks the configuration and removes the sockets of a former process.
 func New(cfg Config) (*Forwarder, error) {
 	f := &Forwarder{
-		cfg: cfg, listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
+		cfg:       cfg,
+		listeners: map[ownership.Key]holdListeners{},
+		effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
-			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer), Stale: cfg.Stale,
+			Clock:   cfg.Clock,
+			Metrics: newMetrics(cfg.Registerer),
+			Stale:   cfg.Stale,
 		},
 	}
 	if cfg.Listen == nil {

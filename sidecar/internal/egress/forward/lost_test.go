@@ -17,10 +17,13 @@ import (
 
 // taking is a provider whose connections are greeted and closed, in place of package proxy.
 func taking() forward.Provider {
-	return forward.Provider{Name: "console", Take: func(_ ownership.Key, c net.Conn) {
-		io.WriteString(c, "taken")
-		c.Close()
-	}}
+	return forward.Provider{
+		Name: "console",
+		Take: func(_ ownership.Key, c net.Conn) {
+			io.WriteString(c, "taken")
+			c.Close()
+		},
+	}
 }
 
 func TestAnOwnAddressStaysOpenUntilTheLostHoldIsForgotten(t *testing.T) {

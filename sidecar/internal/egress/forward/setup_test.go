@@ -69,8 +69,14 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	require.NoError(t, err)
 	now := clock.System().Boot()
 	b.hold = node.Entry{Term: ownership.Term{
-		Key: ownership.NewKey(), Scope: sc, UID: uint32(os.Getuid()), Lease: "L1", Epoch: 42, State: ownership.Owned,
-		UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
+		Key:         ownership.NewKey(),
+		Scope:       sc,
+		UID:         uint32(os.Getuid()),
+		Lease:       "L1",
+		Epoch:       42,
+		State:       ownership.Owned,
+		UncertainAt: now.Add(time.Minute),
+		Deadline:    now.Add(2 * time.Minute),
 	}}
 	b.publish(func(*ownership.Term) {})
 	b.start(p)
@@ -108,10 +114,18 @@ func (b *bench) start(p forward.Provider) {
 	b.stale = stale.NewCounter()
 	b.pending = &egress.Pending{}
 	b.forward, err = forward.New(forward.Config{
-		Pending: b.pending,
-		Stale:   b.stale, Interrupted: b.journal.ListInterrupted(),
-		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: skippingClock{b.clock, b.skipped},
-		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
+		Pending:     b.pending,
+		Stale:       b.stale,
+		Interrupted: b.journal.ListInterrupted(),
+		Node:        "n1",
+		Providers:   []forward.Provider{p},
+		Gate:        b.gate,
+		Journal:     b.journal,
+		Clock:       skippingClock{b.clock, b.skipped},
+		Log:         zaptest.NewLogger(b.t),
+		Registerer:  prometheus.NewRegistry(),
+		TTL:         15 * time.Second,
+		Dir:         filepath.Join(b.dir, "sockets"),
 	})
 	require.NoError(b.t, err)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -79,8 +79,11 @@ func (f *Forwarder) checkFurtherLease(w destination) *gate.Refusal {
 	if own == w.tables || own.allowsAddress(w.hold, w.network, w.address) {
 		return nil
 	}
-	return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf(
-		"the providers were reloaded while this job ran, and %s is not for its lease on %s. Start the job again", w.address, w.hold.Scope)}
+	return &gate.Refusal{
+		Code: gate.CodeWrongScope,
+		Detail: fmt.Sprintf(
+			"the providers were reloaded while this job ran, and %s is not for its lease on %s. Start the job again", w.address, w.hold.Scope),
+	}
 }
 
 func (t *Tables) allowsAddress(hold ownership.Term, network, address string) bool {

@@ -37,14 +37,18 @@ func (p *Proxy) RouteFixed(w http.ResponseWriter, r *http.Request, to FixedTarge
 	binding := connBinding{provider: to.Provider, intercepted: to.Intercepted, table: p.first}
 	r = r.WithContext(context.WithValue(r.Context(), bindingKey{}, binding))
 	belowPrefix := strings.TrimPrefix(r.URL.EscapedPath(), to.Prefix)
-	f := &FixedCall{p: p, r: r, call: call{
-		table:            p.first,
-		upstream:         p.first.byName[to.Provider],
-		base:             to.Prefix,
-		path:             "/" + strings.TrimPrefix(belowPrefix, "/"),
-		fixedScope:       to.Scope,
-		isFromController: to.IsAPIServer,
-	}}
+	f := &FixedCall{
+		p: p,
+		r: r,
+		call: call{
+			table:            p.first,
+			upstream:         p.first.byName[to.Provider],
+			base:             to.Prefix,
+			path:             "/" + strings.TrimPrefix(belowPrefix, "/"),
+			fixedScope:       to.Scope,
+			isFromController: to.IsAPIServer,
+		},
+	}
 	if refused := f.checkAndRoute(to); refused != nil {
 		f.Reject(w, refused)
 		return nil

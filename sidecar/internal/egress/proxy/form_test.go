@@ -13,7 +13,10 @@ func TestAPreconditionCanBeAFieldOfAForm(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
 	b := setup(t, up.addr, options{routes: []route.Route{{
-		Name: "merge", Path: "/merge", Kind: route.Mutation, Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfForm, Name: "sha"}}},
+		Name:         "merge",
+		Path:         "/merge",
+		Kind:         route.Mutation,
+		Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfForm, Name: "sha"}}},
 	}}})
 	const (
 		encoded = "application/x-www-form-urlencoded; charset=utf-8"

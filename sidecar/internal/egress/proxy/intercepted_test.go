@@ -133,10 +133,13 @@ func TestAnInterceptedRequestHasTheProviderWithTheLongestPath(t *testing.T) {
 	require.NoError(t, err)
 	at := func(path string) []*url.URL { return []*url.URL{{Scheme: "https", Host: "a.store.test", Path: path}} }
 	server := &url.URL{Scheme: "http", Host: up.addr}
-	b := setup(t, up.addr, options{aliases: at("/shop"), more: []proxy.Provider{
-		{Name: "billing", URL: server, Aliases: at("/billing"), Routes: routes},
-		{Name: "theirs", URL: server, Aliases: at("/shop/theirs"), Routes: routes, Scopes: scope.Patterns{otherTenant}},
-	}})
+	b := setup(t, up.addr, options{
+		aliases: at("/shop"),
+		more: []proxy.Provider{
+			{Name: "billing", URL: server, Aliases: at("/billing"), Routes: routes},
+			{Name: "theirs", URL: server, Aliases: at("/shop/theirs"), Routes: routes, Scopes: scope.Patterns{otherTenant}},
+		},
+	})
 	client := b.dialIntercepted()
 	require.Equal(t, http.StatusOK, client.sendRequest("PUT", "a.store.test", "/billing/plan", "").StatusCode)
 	require.Equal(t, "billing", b.awaitOutcome().Provider)

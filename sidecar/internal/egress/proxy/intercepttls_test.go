@@ -34,8 +34,15 @@ func (b *bench) newInterceptedClient(provider string, http2 bool) *http.Client {
 	ca, err := intercept.Open(filepath.Join(b.t.TempDir(), "ca.pem"), []string{"127.0.0.1"}, clock.System())
 	require.NoError(b.t, err)
 	f, err := forward.New(forward.Config{
-		Node: "n1", Providers: []forward.Provider{{Name: "p", URL: "connect://" + provider, Take: b.proxy.InterceptHandler("p", ca.TLS("127.0.0.1"))}},
-		Gate: b.gate, Journal: b.journal, Clock: clock.System(), Log: zap.NewNop(), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: b.t.TempDir(),
+		Node:       "n1",
+		Providers:  []forward.Provider{{Name: "p", URL: "connect://" + provider, Take: b.proxy.InterceptHandler("p", ca.TLS("127.0.0.1"))}},
+		Gate:       b.gate,
+		Journal:    b.journal,
+		Clock:      clock.System(),
+		Log:        zap.NewNop(),
+		Registerer: prometheus.NewRegistry(),
+		TTL:        15 * time.Second,
+		Dir:        b.t.TempDir(),
 	})
 	require.NoError(b.t, err)
 	go f.Serve(b.t.Context())
@@ -43,7 +50,9 @@ func (b *bench) newInterceptedClient(provider string, http2 bool) *http.Client {
 	roots := x509.NewCertPool()
 	require.True(b.t, roots.AppendCertsFromPEM(ca.Certificate()))
 	t := &http.Transport{
-		Proxy: func(*http.Request) (*url.URL, error) { return own, nil }, TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: http2,
+		Proxy:             func(*http.Request) (*url.URL, error) { return own, nil },
+		TLSClientConfig:   &tls.Config{RootCAs: roots},
+		ForceAttemptHTTP2: http2,
 	}
 	b.t.Cleanup(t.CloseIdleConnections)
 	return &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}

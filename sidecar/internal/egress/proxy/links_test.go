@@ -48,10 +48,13 @@ func TestAddressesInAnswersLeadBackHere(t *testing.T) {
 		w.Header().Set("Link", "<"+at+`>; rel="next", <https://else.where/>; rel=">"`)
 		w.WriteHeader(http.StatusCreated)
 	})
-	b := setup(t, up.addr, options{aliases: []*url.URL{parseURL(t, "https://Registry.example.com/hub")}, more: []proxy.Provider{
-		{Name: "uploads", URL: parseURL(t, "https://uploads.example.com")},
-		{Name: "theirs", URL: parseURL(t, "https://theirs.example.com"), Scopes: scope.Patterns{elsewhere}},
-	}})
+	b := setup(t, up.addr, options{
+		aliases: []*url.URL{parseURL(t, "https://Registry.example.com/hub")},
+		more: []proxy.Provider{
+			{Name: "uploads", URL: parseURL(t, "https://uploads.example.com")},
+			{Name: "theirs", URL: parseURL(t, "https://theirs.example.com"), Scopes: scope.Patterns{elsewhere}},
+		},
+	})
 	own, other := b.proxyURL(""), strings.TrimSuffix(b.proxyURL(""), "/p")+"/uploads"
 	for at, want := range map[string]string{
 		"http://UP/v2/x?_state=a%2Fb&c==#d": own + "/v2/x?_state=a%2Fb&c==#d",
@@ -286,8 +289,15 @@ func (b *bench) listenForHold(socket bool) string {
 	b.t.Helper()
 	b.publishHold(func(x *ownership.Term) { x.UID = uint32(os.Getuid()) })
 	f, err := forward.New(forward.Config{
-		Node: "n1", Providers: []forward.Provider{{Name: "p", Take: b.proxy.ConnHandler("p"), Socket: socket}}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
-		Log: zap.NewNop(), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: b.t.TempDir(),
+		Node:       "n1",
+		Providers:  []forward.Provider{{Name: "p", Take: b.proxy.ConnHandler("p"), Socket: socket}},
+		Gate:       b.gate,
+		Journal:    b.journal,
+		Clock:      clock.System(),
+		Log:        zap.NewNop(),
+		Registerer: prometheus.NewRegistry(),
+		TTL:        15 * time.Second,
+		Dir:        b.t.TempDir(),
 	})
 	require.NoError(b.t, err)
 	go f.Serve(b.t.Context())

@@ -25,16 +25,20 @@ const (
 func newMetrics(reg prometheus.Registerer) metrics {
 	m := metrics{
 		proven: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_proven_effects_total", Help: "Unknown effects that a probe settled, by outcome.",
+			Name: "forgeyard_sidecar_proven_effects_total",
+			Help: "Unknown effects that a probe settled, by outcome.",
 		}, []string{"outcome"}),
 		unprobed: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_unprobed_effects_total", Help: "Unknown effects that got no probe because too many waited for one.",
+			Name: "forgeyard_sidecar_unprobed_effects_total",
+			Help: "Unknown effects that got no probe because too many waited for one.",
 		}),
 		repeats: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_repeated_calls_total", Help: "Calls that repeated an earlier one, by what became of them.",
+			Name: "forgeyard_sidecar_repeated_calls_total",
+			Help: "Calls that repeated an earlier one, by what became of them.",
 		}, []string{"result"}),
 		reads: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_reads_total", Help: "Reads that were passed on.",
+			Name: "forgeyard_sidecar_reads_total",
+			Help: "Reads that were passed on.",
 		}),
 	}
 	m.proven.WithLabelValues(string(effect.Succeeded))

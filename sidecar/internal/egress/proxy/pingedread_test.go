@@ -113,10 +113,15 @@ func (b *bench) connectIntercepted(server net.Addr) apiClient {
 	ca, err := intercept.Open(filepath.Join(b.t.TempDir(), "ca.pem"), []string{"127.0.0.1"}, clock.System())
 	require.NoError(b.t, err)
 	front := startTCPProvider(b.t, func(_ int64, c *net.TCPConn) { b.proxy.InterceptHandler("p", ca.TLS("127.0.0.1"))(b.hold.Term.Key, c) })
-	return apiClient{t: b.t, url: "https://" + server.String(), conn: &http.Transport{
-		ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // the certificate has its own tests
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", front.addr) },
-	}}
+	return apiClient{
+		t:   b.t,
+		url: "https://" + server.String(),
+		conn: &http.Transport{
+			ForceAttemptHTTP2: true,
+			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // the certificate has its own tests
+			DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", front.addr) },
+		},
+	}
 }
 
 // startRequest returns the head of the response. The request ends after a minute, with context.DeadlineExceeded.

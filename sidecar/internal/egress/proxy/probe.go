@@ -110,7 +110,12 @@ func (s *mutation) startProbing(request *http.Request) {
 
 func newProber(p *Proxy, c call, e effect.Effect) *prober {
 	return &prober{
-		p: p, upstream: c.upstream, effect: e, ended: p.cfg.Clock.Boot(), op: c.op, host: c.hostHeader(),
+		p:             p,
+		upstream:      c.upstream,
+		effect:        e,
+		ended:         p.cfg.Clock.Boot(),
+		op:            c.op,
+		host:          c.hostHeader(),
 		requestValues: map[route.Place]string{},
 	}
 }
@@ -281,8 +286,13 @@ func (q *prober) sendProbe() (effect.Sight, error) {
 	ctx, cancel := context.WithTimeout(q.p.stopCtx, probeTimeout)
 	defer cancel()
 	req := (&http.Request{
-		Method: cmp.Or(q.op.Probe.Method, http.MethodGet), URL: q.target, Host: q.host, Header: q.header.Clone(),
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Method:     cmp.Or(q.op.Probe.Method, http.MethodGet),
+		URL:        q.target,
+		Host:       q.host,
+		Header:     q.header.Clone(),
+		Proto:      "HTTP/1.1",
+		ProtoMajor: 1,
+		ProtoMinor: 1,
 	}).WithContext(ctx)
 	conn, resp, err := q.upstream.roundTripRead(ownership.NewKey(), req, nil) // it has the login of its write
 	if err != nil {

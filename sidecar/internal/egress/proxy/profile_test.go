@@ -57,7 +57,9 @@ func TestAMissingPreconditionIsRefusedBeforeAnythingIsSent(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
 	b := setup(t, up.addr, options{routes: []route.Route{{
-		Name: "update", Path: "/**", Kind: route.Mutation,
+		Name:         "update",
+		Path:         "/**",
+		Kind:         route.Mutation,
 		Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfJSON, Name: "/metadata/resourceVersion"}}, None: []string{"0"}},
 	}}})
 	const path = "/api/v1/namespaces/x/configmaps/y"
@@ -242,8 +244,11 @@ func TestAProviderGetsItsTokenWhereItLooksForIt(t *testing.T) {
 	t.Parallel()
 	up := startRecorder(t, nil)
 	b := setup(t, up.addr, options{routes: []route.Route{{
-		Name: "run", Path: "/**", Kind: route.Mutation, Safety: effect.ProviderIdempotent,
-		Token: route.Token{Header: "X-Client-Token", MaxLength: 32, Lifetime: time.Hour},
+		Name:   "run",
+		Path:   "/**",
+		Kind:   route.Mutation,
+		Safety: effect.ProviderIdempotent,
+		Token:  route.Token{Header: "X-Client-Token", MaxLength: 32, Lifetime: time.Hour},
 	}}})
 	resp, _ := b.sendRequest("POST", "/tasks", "run")
 	require.Equal(t, effect.Token(resp.Header.Get(proxy.HeaderEffect), 32), (<-up.got).header.Get("X-Client-Token"))

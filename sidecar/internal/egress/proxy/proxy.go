@@ -71,7 +71,12 @@ func New(cfg Config) (*Proxy, error) {
 		handedOver: egress.NewQueueListener(),
 		effects: egress.Effects{
 			Intents: egress.Intents{
-				Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL,
+				Node:      cfg.Node,
+				Journal:   cfg.Journal,
+				Confirmer: cfg.Confirmer,
+				Log:       cfg.Log,
+				Tracer:    cfg.Tracer,
+				TTL:       cfg.TTL,
 			},
 			Clock:   cfg.Clock,
 			Keys:    egress.NewKeys(cfg.Journal, cfg.Clock),
@@ -370,8 +375,13 @@ func (c call) targetURL(r *http.Request) *url.URL {
 // newUpstreamRequest sets no body.
 func (c call) newUpstreamRequest(ctx context.Context, r *http.Request, header http.Header) *http.Request {
 	req := http.Request{
-		Method: r.Method, URL: c.targetURL(r), Host: c.hostHeader(), Header: header,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Method:     r.Method,
+		URL:        c.targetURL(r),
+		Host:       c.hostHeader(),
+		Header:     header,
+		Proto:      "HTTP/1.1",
+		ProtoMajor: 1,
+		ProtoMinor: 1,
 	}
 	return req.WithContext(ctx)
 }

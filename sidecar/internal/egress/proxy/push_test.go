@@ -32,9 +32,14 @@ func startGitServer(t *testing.T, dir string) string {
 	exectest.SkipIfShort(t)
 	git, err := exec.LookPath("git")
 	require.NoError(t, err)
-	backend := &cgi.Handler{Path: git, Args: []string{"http-backend"}, Stderr: io.Discard, Env: []string{
-		"GIT_PROJECT_ROOT=" + dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=ci", "GIT_CONFIG_NOSYSTEM=1",
-	}}
+	backend := &cgi.Handler{
+		Path:   git,
+		Args:   []string{"http-backend"},
+		Stderr: io.Discard,
+		Env: []string{
+			"GIT_PROJECT_ROOT=" + dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=ci", "GIT_CONFIG_NOSYSTEM=1",
+		},
+	}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // package cgi takes no chunked body
 		r.Body = io.NopCloser(bytes.NewReader(body))

@@ -285,9 +285,12 @@ func setResendableBody(req, from *http.Request) error {
 // newPingedTransport falls back to HTTP/1.1, as client-go does. Then both have only TCP keepalive.
 func (u *upstream) newPingedTransport(limits SilenceLimits) *http.Transport {
 	t := &http.Transport{
-		ForceAttemptHTTP2: true, DisableCompression: true,
-		MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.readTimeout,
-		DialContext: limitDial(u.readDialer.connect),
+		ForceAttemptHTTP2:     true,
+		DisableCompression:    true,
+		MaxIdleConnsPerHost:   maxIdle,
+		IdleConnTimeout:       maxIdleAge,
+		ResponseHeaderTimeout: u.readTimeout,
+		DialContext:           limitDial(u.readDialer.connect),
 		HTTP2: &http.HTTP2Config{
 			SendPingTimeout:           cmp.Or(limits.PingAfter, defaultPingAfter),
 			PingTimeout:               cmp.Or(limits.PingTimeout, defaultPingTimeout),

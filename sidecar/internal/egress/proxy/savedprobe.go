@@ -53,8 +53,14 @@ func (q *prober) buildSavedProbe(c call, request *http.Request) *savedProbe {
 		header.Del(name)
 	}
 	return &savedProbe{
-		URLDigest: c.digestURL(), Route: c.op.Name, Method: request.Method, Path: path, InterceptedHost: c.interceptedHost,
-		Header: header, RequestValues: values, Ended: q.ended,
+		URLDigest:       c.digestURL(),
+		Route:           c.op.Name,
+		Method:          request.Method,
+		Path:            path,
+		InterceptedHost: c.interceptedHost,
+		Header:          header,
+		RequestValues:   values,
+		Ended:           q.ended,
 	}
 }
 

@@ -114,9 +114,20 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	b := &bench{t: t, journal: j, file: path, logs: logs, gateWaits: make(chan struct{}, 1)}
 	b.gate = gate.New(sidecartest.ReportingClock(b.gateWaits))
 	provider := proxy.Provider{
-		Name: "p", URL: u, Aliases: o.aliases, Routes: table, OwnRoutes: o.own, Scopes: o.scopes,
-		Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form,
-		Roots: o.roots, CAFile: o.caFile, ReuseWithin: o.reuseWithin, FencingSignature: o.signer != nil,
+		Name:             "p",
+		URL:              u,
+		Aliases:          o.aliases,
+		Routes:           table,
+		OwnRoutes:        o.own,
+		Scopes:           o.scopes,
+		Signed:           o.signed,
+		Limits:           o.limits,
+		Outcomes:         o.rules,
+		Refusals:         o.form,
+		Roots:            o.roots,
+		CAFile:           o.caFile,
+		ReuseWithin:      o.reuseWithin,
+		FencingSignature: o.signer != nil,
 	}
 	b.proxy, err = proxy.New(proxy.Config{
 		Node:       "n1",
@@ -156,9 +167,15 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	require.NoError(t, err)
 	now := clock.System().Boot()
 	b.hold = node.Entry{Term: ownership.Term{
-		Key: ownership.NewKey(), UID: uint32(os.Getuid()), Scope: sc, Lease: "L1", Epoch: 42,
-		State: ownership.Owned, Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"},
-		UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
+		Key:         ownership.NewKey(),
+		UID:         uint32(os.Getuid()),
+		Scope:       sc,
+		Lease:       "L1",
+		Epoch:       42,
+		State:       ownership.Owned,
+		Holder:      lease.Holder{Kind: lease.HolderRun, ID: "r"},
+		UncertainAt: now.Add(time.Minute),
+		Deadline:    now.Add(2 * time.Minute),
 	}}
 	b.publishHold(func(*ownership.Term) {})
 	b.client = &http.Client{

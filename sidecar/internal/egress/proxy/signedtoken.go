@@ -34,8 +34,10 @@ func (p *Proxy) signedToken(c call, t ownership.Term) (string, *gate.Refusal) {
 	p.cfg.Log.Warn("no signed token",
 		zap.Stringer("scope", t.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", t.Epoch), zap.Error(err))
 	return "", &gate.Refusal{
-		Code: gate.CodeUncertain, Term: t, Unanswered: egress.IsUnanswered(err),
-		Detail: "the provider requires a signed token, and the authority signed none; nothing was sent",
+		Code:       gate.CodeUncertain,
+		Term:       t,
+		Unanswered: egress.IsUnanswered(err),
+		Detail:     "the provider requires a signed token, and the authority signed none; nothing was sent",
 	}
 }
 

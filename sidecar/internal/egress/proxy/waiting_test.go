@@ -180,17 +180,23 @@ func TestWrite_WaitsIfALaterCheckRefusesIt(t *testing.T) {
 		},
 		"after the dial": func(suspend func()) options {
 			confirm := func(context.Context, ownership.Term, effect.Effect) error { return nil }
-			return options{confirm: confirm, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-				suspend()
-				return new(net.Dialer).DialContext(ctx, network, address)
-			}}
+			return options{
+				confirm: confirm,
+				dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+					suspend()
+					return new(net.Dialer).DialContext(ctx, network, address)
+				},
+			}
 		},
 		"before the intent is checked": func(suspend func()) options {
 			confirm := func(context.Context, ownership.Term, effect.Effect) error { return nil }
-			return options{confirm: confirm, signer: func(ownership.Term) (string, time.Duration, error) {
-				suspend()
-				return "token", time.Hour, nil
-			}}
+			return options{
+				confirm: confirm,
+				signer: func(ownership.Term) (string, time.Duration, error) {
+					suspend()
+					return "token", time.Hour, nil
+				},
+			}
 		},
 	} {
 		up := startRecorder(t, nil)

@@ -30,16 +30,24 @@ func TestConditionsSelectARoute(t *testing.T) {
 		{"/c/run", "", nil, "run"},
 		{"/c/run", "try", route.ErrAmbiguous, "run"},
 	} {
-		op, err := table.Classify(route.Request{Method: "POST", Path: tc.path, Value: func(route.Place) (string, bool, error) {
-			return tc.mode, tc.mode != "", tc.err
-		}})
+		op, err := table.Classify(route.Request{
+			Method: "POST",
+			Path:   tc.path,
+			Value: func(route.Place) (string, bool, error) {
+				return tc.mode, tc.mode != "", tc.err
+			},
+		})
 		require.NoError(t, err)
 		require.Equal(t, tc.want, op.Name, "%+v", tc)
 	}
-	_, err = table.Classify(route.Request{Method: "POST", Path: "/other", Value: func(route.Place) (string, bool, error) {
-		t.Error("the body was read for a route that does not match")
-		return "", false, nil
-	}})
+	_, err = table.Classify(route.Request{
+		Method: "POST",
+		Path:   "/other",
+		Value: func(route.Place) (string, bool, error) {
+			t.Error("the body was read for a route that does not match")
+			return "", false, nil
+		},
+	})
 	require.NoError(t, err)
 }
 

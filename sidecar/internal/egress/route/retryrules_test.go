@@ -23,11 +23,15 @@ func template(t testing.TB, text string) route.Template {
 func publish(t testing.TB) route.Route {
 	t.Helper()
 	return route.Route{
-		Name: "publish", Path: "/{package...}", Kind: route.Mutation, Safety: effect.InspectBeforeRetry,
+		Name:         "publish",
+		Path:         "/{package...}",
+		Kind:         route.Mutation,
+		Safety:       effect.InspectBeforeRetry,
 		Token:        route.Token{Header: "Idempotency-Key", MaxLength: 255, Lifetime: time.Hour},
 		Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfHeader, Name: "If-Match"}}, Missing: "manual-only"},
 		Probe: route.Probe{
-			Path: template(t, "/{package}"), Window: time.Minute,
+			Path:   template(t, "/{package}"),
+			Window: time.Minute,
 			Answers: []route.Answer{
 				{Status: 404, Says: effect.Absent},
 				{At: template(t, "json:/versions/{key:/versions}/integrity"), Is: template(t, "{json:/versions/*/integrity}"), Says: effect.Applied},

@@ -193,8 +193,11 @@ func (t Table) ClassifyReadings(req Request, readings [][]string) (Operation, er
 			return Operation{}, err
 		}
 		if other := t.operationAt(i, req); i != found && (op.Fenced() || other.Fenced()) {
-			return Operation{}, &PathError{Path: req.Path, Problem: fmt.Sprintf(
-				"is %s for some servers and %s for others, because they differ about encoded characters, //, ; and \\", op.describe(), other.describe())}
+			return Operation{}, &PathError{
+				Path: req.Path,
+				Problem: fmt.Sprintf(
+					"is %s for some servers and %s for others, because they differ about encoded characters, //, ; and \\", op.describe(), other.describe()),
+			}
 		}
 	}
 	if op.Probe.isSet() {

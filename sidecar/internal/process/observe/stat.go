@@ -55,9 +55,16 @@ func parseStat(text []byte, dir string, id int) (Stat, error) {
 		return n
 	}
 	return Stat{
-		PID: id, Parent: int(number(parentField)), Group: int(number(groupField)), Session: int(number(sessionField)),
-		Name: string(text[from+1 : to]), StartTime: number(startTimeField),
-		dir: dir, state: fields[0], flags: number(flagsField), threads: number(threadsField),
+		PID:       id,
+		Parent:    int(number(parentField)),
+		Group:     int(number(groupField)),
+		Session:   int(number(sessionField)),
+		Name:      string(text[from+1 : to]),
+		StartTime: number(startTimeField),
+		dir:       dir,
+		state:     fields[0],
+		flags:     number(flagsField),
+		threads:   number(threadsField),
 	}, nil
 }
 

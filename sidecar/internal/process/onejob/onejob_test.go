@@ -30,9 +30,14 @@ func await(t *testing.T) *bench {
 	b := &bench{t: t, clock: clocktest.New(time.Unix(0, 0)), file: filepath.Join(t.TempDir(), "job.pid"), stop: make(chan struct{}), over: make(chan error, 1)}
 	b.runs.Store(true)
 	job := onejob.Job{
-		PIDFile: b.file, StartTimeout: 10 * time.Minute, StopTimeout: 25 * time.Second, Busy: b.busy.Load, Clock: b.clock, Log: zap.NewNop(),
-		IsOutage: b.outage.Load,
-		Follow:   func(pid int) func() bool { return func() bool { return pid == 42 && b.runs.Load() } },
+		PIDFile:      b.file,
+		StartTimeout: 10 * time.Minute,
+		StopTimeout:  25 * time.Second,
+		Busy:         b.busy.Load,
+		Clock:        b.clock,
+		Log:          zap.NewNop(),
+		IsOutage:     b.outage.Load,
+		Follow:       func(pid int) func() bool { return func() bool { return pid == 42 && b.runs.Load() } },
 	}
 	go func() { b.over <- job.Await(t.Context(), b.stop) }()
 	b.clock.WaitForTimers(1)

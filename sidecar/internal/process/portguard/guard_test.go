@@ -98,10 +98,15 @@ func TestListMissing_AsksOnceAMinuteAndWritesOnlyAChange(t *testing.T) {
 	queries := 0
 	now := clocktest.New(time.Now())
 	now.Advance(time.Second)
-	g := New(Config{Dir: t.TempDir(), Clock: now, Log: zap.NewNop(), ListDevicePaths: func(context.Context) (map[string][]string, error) {
-		queries++
-		return listed, nil
-	}})
+	g := New(Config{
+		Dir:   t.TempDir(),
+		Clock: now,
+		Log:   zap.NewNop(),
+		ListDevicePaths: func(context.Context) (map[string][]string, error) {
+			queries++
+			return listed, nil
+		},
+	})
 	require.Empty(t, g.ListMissing(t.Context()))
 	require.Empty(t, g.ListMissing(t.Context()))
 	require.Equal(t, 1, queries)

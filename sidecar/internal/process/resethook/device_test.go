@@ -76,7 +76,8 @@ func TestFC82_ADelayedCommandDuringTheResetIsRefused(t *testing.T) {
 	t.Parallel()
 	url, args, conns := device(t)
 	s := sidecartest.Start(t, sidecartest.Options{
-		Providers: []sidecar.ProviderConfig{{Name: "console", URL: url}}, Cleaning: configureReset(t, args),
+		Providers: []sidecar.ProviderConfig{{Name: "console", URL: url}},
+		Cleaning:  configureReset(t, args),
 	})
 	c, err := client.Dial(s.Socket)
 	require.NoError(t, err)

@@ -39,8 +39,10 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 		c := resethook.New(resethook.Config{
-			Hooks: []resethook.Hook{{Match: match, Command: os.Args[1:], Timeout: time.Hour}},
-			Clock: clock.System(), Log: zap.NewNop(), Registerer: prometheus.NewRegistry(),
+			Hooks:      []resethook.Hook{{Match: match, Command: os.Args[1:], Timeout: time.Hour}},
+			Clock:      clock.System(),
+			Log:        zap.NewNop(),
+			Registerer: prometheus.NewRegistry(),
 		})
 		c.Clean(context.Background(), ownership.Term{Scope: s})
 		os.Exit(0)

@@ -53,9 +53,14 @@ var _ keeper.Cleaner = (*Runner)(nil)
 
 // New returns a Runner. Its hooks must be valid.
 func New(cfg Config) *Runner {
-	c := &Runner{cfg: cfg, wake: make(chan struct{}, 1), runs: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "forgeyard_sidecar_reset_hooks_total", Help: "Reset hooks that were run, by result.",
-	}, []string{"result"})}
+	c := &Runner{
+		cfg:  cfg,
+		wake: make(chan struct{}, 1),
+		runs: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "forgeyard_sidecar_reset_hooks_total",
+			Help: "Reset hooks that were run, by result.",
+		}, []string{"result"}),
+	}
 	for _, result := range []node.ResetResult{node.ResetDone, node.ResetFailed, node.ResetTimedOut, node.ResetInterrupted} {
 		c.runs.WithLabelValues(string(result))
 	}

@@ -44,7 +44,11 @@ func hooked(t *testing.T, timeout time.Duration, script string, args ...string) 
 	h := resethook.Hook{Match: match, Command: append([]string{"/bin/bash", "-c", script, "hook"}, args...), Timeout: timeout}
 	require.NoError(t, h.Validate())
 	return resethook.New(resethook.Config{
-		Node: "node-a", Hooks: []resethook.Hook{h}, Clock: clock.System(), Log: zaptest.NewLogger(t), Registerer: prometheus.NewRegistry(),
+		Node:       "node-a",
+		Hooks:      []resethook.Hook{h},
+		Clock:      clock.System(),
+		Log:        zaptest.NewLogger(t),
+		Registerer: prometheus.NewRegistry(),
 	})
 }
 
@@ -77,8 +81,10 @@ func TestI5_AHookRunsOnALeash(t *testing.T) {
 	require.NoError(t, err)
 	term, watchdog := ownership.Term{Key: ownership.NewKey(), Scope: pixel(t)}, t.TempDir()+"/leash"
 	c := resethook.New(resethook.Config{
-		Hooks: []resethook.Hook{{Match: match, Command: []string{"/usr/bin/test", "-e", watchdog}, Timeout: patience}},
-		Clock: clock.System(), Log: zaptest.NewLogger(t), Registerer: prometheus.NewRegistry(),
+		Hooks:      []resethook.Hook{{Match: match, Command: []string{"/usr/bin/test", "-e", watchdog}, Timeout: patience}},
+		Clock:      clock.System(),
+		Log:        zaptest.NewLogger(t),
+		Registerer: prometheus.NewRegistry(),
 		ArmWatchdog: func(key ownership.Key) func() {
 			require.Equal(t, term.Key, key)
 			require.NoError(t, os.WriteFile(watchdog, nil, 0o600))

@@ -41,7 +41,10 @@ func Supervise(args, environ []string) (int, error) {
 		return 0, errors.Join(errUsage, err)
 	}
 	g, err := supervise.Start(supervise.Spec{
-		Args: args[1:], Env: environ, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Watcher: []string{selfExe, SuperviseCommand, watchArgument},
+		Args:    args[1:],
+		Env:     environ,
+		Files:   []*os.File{os.Stdin, os.Stdout, os.Stderr},
+		Watcher: []string{selfExe, SuperviseCommand, watchArgument},
 	})
 	if err != nil {
 		return 0, err

@@ -116,7 +116,11 @@ func (c *Runner) listDirtyScopes(ctx context.Context, authority Authority) []sco
 // scope. It returns the epoch of its lease, or 0 if it got none.
 func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, ask node.Ask) epoch.Epoch {
 	t, err := k.Acquire(ctx, node.Request{
-		Ask: ask, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: node.ResetHookHolder(),
+		Ask:     ask,
+		Purpose: lease.Clean,
+		UID:     uint32(os.Getuid()),
+		Binding: c.cfg.Self,
+		Holder:  node.ResetHookHolder(),
 	})
 	if err != nil {
 		c.logNotCleaned(ask.Scope, err)

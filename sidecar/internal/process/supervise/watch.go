@@ -59,7 +59,10 @@ func startWatcher(s Spec, dir string) (pid int, err error) {
 		files = append(files, s.Keep)
 	}
 	return syscall.ForkExec(cmp.Or(s.WatcherPath, s.Path, s.Watcher[0]), append(slices.Clone(s.Watcher), dir), &syscall.ProcAttr{
-		Dir: "/", Env: s.Env, Files: files, Sys: &syscall.SysProcAttr{Setsid: true},
+		Dir:   "/",
+		Env:   s.Env,
+		Files: files,
+		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})
 }
 

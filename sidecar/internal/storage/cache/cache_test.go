@@ -29,8 +29,11 @@ func open(t *testing.T, dir string) (*cache.Cache, cache.Damage) {
 
 // attempt is what runs while the file is closed.
 var attempt = cache.Attempt{
-	ID: "A", Name: idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "web", Key: "k"}, Digest: idempotency.Request{Method: "POST"}.Digest(),
-	Binding: node.Binding{PID: 7, StartTime: 8}, Told: true,
+	ID:      "A",
+	Name:    idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "web", Key: "k"},
+	Digest:  idempotency.Request{Method: "POST"}.Digest(),
+	Binding: node.Binding{PID: 7, StartTime: 8},
+	Told:    true,
 }
 
 func fill(t *testing.T, dir string) {

@@ -13,12 +13,15 @@ import (
 func TestOpen_GoesOnWithItsLogOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	isFull := false
-	cfg := Config{Dir: t.TempDir(), commit: func(db *bbolt.DB, f func(*bbolt.Tx) error) error {
-		if isFull {
-			return syscall.ENOSPC
-		}
-		return db.Update(f)
-	}}
+	cfg := Config{
+		Dir: t.TempDir(),
+		commit: func(db *bbolt.DB, f func(*bbolt.Tx) error) error {
+			if isFull {
+				return syscall.ENOSPC
+			}
+			return db.Update(f)
+		},
+	}
 	c, _, err := Open(cfg)
 	require.NoError(t, err)
 	write := func(changes ...node.Change) {

@@ -14,10 +14,13 @@ import (
 func TestWrite_CommitsNothingForAnIdleNode(t *testing.T) {
 	t.Parallel()
 	commits := 0
-	cfg := Config{Dir: t.TempDir(), commit: func(db *bbolt.DB, f func(*bbolt.Tx) error) error {
-		commits++
-		return db.Update(f)
-	}}
+	cfg := Config{
+		Dir: t.TempDir(),
+		commit: func(db *bbolt.DB, f func(*bbolt.Tx) error) error {
+			commits++
+			return db.Update(f)
+		},
+	}
 	c, _, err := Open(cfg)
 	require.NoError(t, err)
 	defer c.Close()

@@ -53,15 +53,20 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 		out.Action = &pb.Command_Cleaned{Cleaned: &pb.Cleaned{Release: toRelease(c.Cleaned.ReleaseCommand, nodeName), Failed: c.Cleaned.Failed}}
 	case c.Account != nil:
 		out.Action = &pb.Command_Account{Account: &pb.Account{
-			Lease: ToRef(c.Account.LeaseRef), UnknownEffects: int32(c.Account.Unknown), Left: wire.ToEffects(c.Account.Left, nodeName),
-			Interrupted: c.Account.Interrupted,
+			Lease:          ToRef(c.Account.LeaseRef),
+			UnknownEffects: int32(c.Account.Unknown),
+			Left:           wire.ToEffects(c.Account.Left, nodeName),
+			Interrupted:    c.Account.Interrupted,
 		}}
 	case c.Result != nil:
 		out.Action = &pb.Command_Result{Result: toLeaseResult(*c.Result)}
 	case c.Resolve != nil:
 		out.Action = &pb.Command_Resolve{Resolve: &pb.Resolve{
-			Lease: ToRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
-			Reopen: c.Resolve.Reopen, Seen: c.Resolve.Seen, User: c.Resolve.User,
+			Lease:       ToRef(c.Resolve.LeaseRef),
+			Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
+			Reopen:      c.Resolve.Reopen,
+			Seen:        c.Resolve.Seen,
+			User:        c.Resolve.User,
 		}}
 	case c.GiveBack != nil:
 		out.Action = &pb.Command_GiveBack{GiveBack: &pb.GiveBack{Scope: c.GiveBack.Scope.String(), Lineage: c.GiveBack.Lineage}}
@@ -81,12 +86,22 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 
 func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 	out := &pb.Release{
-		Lease: ToRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
-		Left: wire.ToEffects(r.Left, nodeName), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
-		KeepFor: optionalDuration(r.KeepFor), Unfenced: r.Unfenced, Delegation: r.Delegation.LeaseID, DelegatedUses: uint32(r.Delegation.Uses),
-		Result: string(r.Result.Status), ExitCode: int32(r.Result.ExitCode), Interruption: string(r.Result.Interruption),
-		Interrupted: r.Interrupted,
-		SentNoWrite: r.SentNoWrite,
+		Lease:          ToRef(r.LeaseRef),
+		Why:            string(r.Why),
+		UnknownEffects: int32(r.Unknown),
+		Left:           wire.ToEffects(r.Left, nodeName),
+		Partial:        r.Partial,
+		Succeeded:      r.Succeeded,
+		HandOnTo:       r.HandOnTo,
+		KeepFor:        optionalDuration(r.KeepFor),
+		Unfenced:       r.Unfenced,
+		Delegation:     r.Delegation.LeaseID,
+		DelegatedUses:  uint32(r.Delegation.Uses),
+		Result:         string(r.Result.Status),
+		ExitCode:       int32(r.Result.ExitCode),
+		Interruption:   string(r.Result.Interruption),
+		Interrupted:    r.Interrupted,
+		SentNoWrite:    r.SentNoWrite,
 	}
 	if r.SentWrites.Known {
 		out.SentWrites = new(r.SentWrites.N)
@@ -113,15 +128,37 @@ func toReportUses(uses []lease.Use) *pb.ReportUses {
 func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	first := c.Asks[0]
 	out := &pb.Acquire{
-		Request: c.Request, Scope: first.Scope.String(), Units: int32(first.Units), LeaseId: first.Lease, ExpectedVersion: (*uint64)(first.Expected),
-		Holder: wire.ToHolder(c.Holder), Purpose: string(cmp.Or(c.Purpose, lease.Work)),
-		Patient: c.Patient, Mode: string(c.Mode), Priority: int32(c.Priority), Ordinal: c.Ordinal,
-		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live, Covered: c.Covered,
-		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
-		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept, Confined: c.Confined,
-		OneJob:        c.OneJob,
-		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(), Enclosed: c.Enclosed,
-		CheckFor: toCheckedJob(c.CheckFor), Options: wire.ToRequestOptions(c.Options),
+		Request:         c.Request,
+		Scope:           first.Scope.String(),
+		Units:           int32(first.Units),
+		LeaseId:         first.Lease,
+		ExpectedVersion: (*uint64)(first.Expected),
+		Holder:          wire.ToHolder(c.Holder),
+		Purpose:         string(cmp.Or(c.Purpose, lease.Work)),
+		Patient:         c.Patient,
+		Mode:            string(c.Mode),
+		Priority:        int32(c.Priority),
+		Ordinal:         c.Ordinal,
+		Lineage:         c.Lineage,
+		Operation:       string(c.Operation),
+		Heir:            c.Heir,
+		Live:            c.Live,
+		Covered:         c.Covered,
+		Reservation:     first.Reservation,
+		OverrideFreeze:  c.Override,
+		Link:            c.Origin.Link,
+		By:              c.Origin.By,
+		Wait:            optionalDuration(c.Wait),
+		KeepFor:         optionalDuration(c.KeepFor),
+		IfKept:          c.IfKept,
+		Confined:        c.Confined,
+		OneJob:          c.OneJob,
+		FormerRequest:   c.FormerRequest,
+		MissedTurn:      c.MissedTurn,
+		Any:             c.Selectors(),
+		Enclosed:        c.Enclosed,
+		CheckFor:        toCheckedJob(c.CheckFor),
+		Options:         wire.ToRequestOptions(c.Options),
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)
@@ -131,7 +168,11 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	}
 	for _, a := range c.Asks[1:] {
 		out.More = append(out.More, &pb.Ask{
-			Scope: a.Scope.String(), Units: int32(a.Units), LeaseId: a.Lease, ExpectedVersion: (*uint64)(a.Expected), Reservation: a.Reservation,
+			Scope:           a.Scope.String(),
+			Units:           int32(a.Units),
+			LeaseId:         a.Lease,
+			ExpectedVersion: (*uint64)(a.Expected),
+			Reservation:     a.Reservation,
 		})
 	}
 	return out

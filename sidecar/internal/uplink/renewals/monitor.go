@@ -69,13 +69,18 @@ type uncertainPeriod struct {
 func New(cfg Config, now boottime.Instant) *Monitor {
 	metrics := promauto.With(cfg.Metrics)
 	m := &Monitor{
-		cfg: cfg, started: now, trust: node.Trust{Doubt: ownership.Restarted}, urgentChanges: 1,
+		cfg:           cfg,
+		started:       now,
+		trust:         node.Trust{Doubt: ownership.Restarted},
+		urgentChanges: 1,
 		delays: metrics.NewHistogram(prometheus.HistogramOpts{
-			Name: "forgeyard_sidecar_renewal_delay_seconds", Help: "Time from when a renewal was due to its confirmation.",
+			Name:    "forgeyard_sidecar_renewal_delay_seconds",
+			Help:    "Time from when a renewal was due to its confirmation.",
 			Buckets: []float64{.005, .025, .1, .25, .5, 1, 3, 6},
 		}),
 		periods: metrics.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_sidecar_uncertain_periods_total", Help: "Periods in which the session was uncertain, by cause. They count when they end.",
+			Name: "forgeyard_sidecar_uncertain_periods_total",
+			Help: "Periods in which the session was uncertain, by cause. They count when they end.",
 		}, []string{"cause"}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.

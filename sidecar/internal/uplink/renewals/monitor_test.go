@@ -71,8 +71,11 @@ func TestAHealthyNodeFallsSilent(t *testing.T) {
 	sent := k.beats(100, 4*ms)
 	require.Len(t, sent, 2)
 	require.Equal(t, &nodehealth.Report{
-		Place: "lab", Observed: time.Minute, UncertainAfter: 9 * time.Second, ClockAhead: new(-time.Minute),
-		Renewal: nodehealth.Renewal{Usual: 4 * ms, Slowest: 4 * ms},
+		Place:          "lab",
+		Observed:       time.Minute,
+		UncertainAfter: 9 * time.Second,
+		ClockAhead:     new(-time.Minute),
+		Renewal:        nodehealth.Renewal{Usual: 4 * ms, Slowest: 4 * ms},
 	}, sent[1])
 	for i := range 1200 {
 		require.Nil(t, k.beat(time.Duration(1+i%7*i%80)*ms), "an hour of ordinary jitter")

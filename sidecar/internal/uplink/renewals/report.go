@@ -78,10 +78,15 @@ func (m *Monitor) Pending(now boottime.Instant) Delivery {
 		return Delivery{}
 	}
 	r := &nodehealth.Report{
-		Place: m.cfg.Place, Host: m.cfg.Host, Observed: now.Sub(m.started), UncertainAfter: m.cfg.Budget.UncertainAfter,
-		Renewal: renewal, ClockAhead: m.ahead, MissingPorts: m.missingPorts,
-		DiskFull:    m.disk.isFull(now),
-		DiskFailing: m.disk.isFailing(now),
+		Place:          m.cfg.Place,
+		Host:           m.cfg.Host,
+		Observed:       now.Sub(m.started),
+		UncertainAfter: m.cfg.Budget.UncertainAfter,
+		Renewal:        renewal,
+		ClockAhead:     m.ahead,
+		MissingPorts:   m.missingPorts,
+		DiskFull:       m.disk.isFull(now),
+		DiskFailing:    m.disk.isFailing(now),
 	}
 	if m.cfg.RestartCause != "" {
 		r.RestartCause = m.cfg.RestartCause

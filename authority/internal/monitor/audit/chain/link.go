@@ -137,8 +137,13 @@ func (k Key) Times(l store.AuditLink) Times {
 func (k Key) Seal(last store.AuditLink, lines []store.AuditLine, t Times) store.AuditLink {
 	h := newHasher(k[0])
 	head := header{
-		Format: format, Complete: len(lines) < MaxLines, After: last.Through, Before: last.Newest,
-		Earliest: math.MinInt64, Sealed: t.Sealed.Unix(), Lapsed: t.Lapsed.Unix(),
+		Format:   format,
+		Complete: len(lines) < MaxLines,
+		After:    last.Through,
+		Before:   last.Newest,
+		Earliest: math.MinInt64,
+		Sealed:   t.Sealed.Unix(),
+		Lapsed:   t.Lapsed.Unix(),
 	}
 	copy(head.Previous[:], last.Hash)
 	switch before, _, genuine := k.findHasher(last).verifyAndDecodeLink(last); {

@@ -71,7 +71,9 @@ type conversion struct {
 func newSystemCommand(a *cli.App, system plan.System, what, example string, read func(*plan.Plan, []plan.File) error) *cobra.Command {
 	v := &conversion{system: system, read: read, wait: cli.Period{Longest: lease.MaxWait}, keepFor: cli.Period{Longest: 24 * time.Hour}}
 	c := &cobra.Command{
-		Use: string(system) + " <file>...", Short: "Convert " + what, Args: cobra.ArbitraryArgs,
+		Use:   string(system) + " <file>...",
+		Short: "Convert " + what,
+		Args:  cobra.ArbitraryArgs,
 		Long: "Convert " + what + ".\n\n" +
 			"It prints the policy section for the authority, and below it the line of `forgeyard run` for\n" +
 			"each job. The lines have --confine, which fences the job. Standard error lists settings that change\n" +
@@ -151,7 +153,9 @@ func (v *conversion) writeResult(a *cli.App, r plan.Result) error {
 // time.
 func newScopeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
-		Use: "scope <tenant> <system> <type> <part>...", Short: "Print the scope for a name of a CI system", Args: cobra.MinimumNArgs(4),
+		Use:   "scope <tenant> <system> <type> <part>...",
+		Short: "Print the scope for a name of a CI system",
+		Args:  cobra.MinimumNArgs(4),
 		Long: "Print the scope for a group, a resource or an environment of a CI system. The converted jobs\n" +
 			"call it for names that are only known in a run. Any text gives a valid scope.",
 		Example: `  forgeyard convert scope acme github group "$GITHUB_REPOSITORY" "ci-$GITHUB_REF"`,

@@ -52,7 +52,11 @@ const lockFile = "dev.lock"
 func NewCommand(a *cli.App) *cobra.Command {
 	var providers []string
 	cmd := &cobra.Command{
-		Use: "dev", Short: "Run an authority and a sidecar on this machine, to try Forgeyard", Long: long, Example: example, Args: cmdline.NoArgs,
+		Use:     "dev",
+		Short:   "Run an authority and a sidecar on this machine, to try Forgeyard",
+		Long:    long,
+		Example: example,
+		Args:    cmdline.NoArgs,
 		// In place of App.Prepare, which would put the socket of another sidecar into the environment.
 		PersistentPreRunE: checkNoGlobalFlag,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return runDev(cmd.Context(), a, providers) },

@@ -22,8 +22,10 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 func newGuardSQLCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "sql", Short: "Print the SQL that installs fencing in a Postgres database", Args: cmdline.NoArgs,
-		Long: "Print the script that installs fencing in a database of Postgres 13 or newer. It\nis safe to run it again.",
+		Use:   "sql",
+		Short: "Print the SQL that installs fencing in a Postgres database",
+		Args:  cmdline.NoArgs,
+		Long:  "Print the script that installs fencing in a database of Postgres 13 or newer. It\nis safe to run it again.",
 		Example: `  forgeyard guard sql | psql -1 -v ON_ERROR_STOP=1 "$DATABASE_URL"` + "\n" +
 			`  psql -c "SELECT forgeyard.fence_table('orders', 'acme/migration:orders')" "$DATABASE_URL"`,
 		RunE: func(*cobra.Command, []string) error {
@@ -36,7 +38,9 @@ func newGuardSQLCommand(a *cli.App) *cobra.Command {
 func newPreReceiveCommand(a *cli.App) *cobra.Command {
 	var marks string
 	cmd := &cobra.Command{
-		Use: "pre-receive <ref>=<scope>...", Short: "Check a push; for the pre-receive hook of a git repository", Args: cobra.MinimumNArgs(1),
+		Use:   "pre-receive <ref>=<scope>...",
+		Short: "Check a push; for the pre-receive hook of a git repository",
+		Args:  cobra.MinimumNArgs(1),
 		Long: "Reject pushes whose fencing token is stale. Each argument maps a ref to its scope; * on\n" +
 			"both sides stands for one name. Refs that no argument matches need no token.\n\n" +
 			"The token comes from the sidecar that forwards the push, from the push option\n" +

@@ -29,7 +29,10 @@ func NewCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("sidecar", "Inspect the sidecar of this machine")
 	wait := cli.Period{Longest: time.Hour}
 	var pid int
-	shown := &cobra.Command{Use: "status", Short: "Show the session of the sidecar with the authority, and the holds of this machine", Args: cmdline.NoArgs,
+	shown := &cobra.Command{
+		Use:   "status",
+		Short: "Show the session of the sidecar with the authority, and the holds of this machine",
+		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if pid < 0 || pid > 0 && wait.Time == 0 {
 				return cmdline.Usagef("--pid %d: must be the id of a process, and needs --wait", pid)
@@ -44,7 +47,8 @@ func NewCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			return redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}.PrintStatus(cmd.Flags(), text.Bytes())
-		}}
+		},
+	}
 	shown.Flags().Var(&wait, "wait", "how long to wait for a sidecar that starts, until the authority has confirmed its session (default: not at all)")
 	shown.Flags().IntVar(&pid, "pid", 0, "process `id` of the sidecar; --wait ends at once if that process exits")
 	redact.AddFlag(shown.Flags())

@@ -34,7 +34,8 @@ type auditFlags struct {
 func newAuditCommand(a *cli.App) *cobra.Command {
 	f := &auditFlags{pages: cli.Pages{Limit: 100}}
 	cmd := &cobra.Command{
-		Use: "audit [scope]", Short: "Show the audit log, newest first",
+		Use:   "audit [scope]",
+		Short: "Show the audit log, newest first",
 		Long: "The argument is a scope, a pattern such as 'acme/*', or the attempt id of a request with an idempotency key.\n" +
 			"With only a filter, the list covers everything that you may read.\n" +
 			"With neither, it has the entries about nodes, join tokens and sites.",
@@ -147,7 +148,9 @@ const (
 func newVerifyAuditCommand(a *cli.App) *cobra.Command {
 	r := &pb.VerifyAuditRequest{}
 	cmd := &cobra.Command{
-		Use: "verify", Short: "Verify the hash chain of the audit log", Args: cmdline.NoArgs,
+		Use:   "verify",
+		Short: "Verify the hash chain of the audit log",
+		Args:  cmdline.NoArgs,
 		Long: "Compare each line of the audit log with its hash chain. The exit code is 1 if a line was\n" +
 			"changed, deleted, inserted or moved. Keep the head that it prints outside the database:\n" +
 			"with --head, a later run also finds that the end of the log was removed.",

@@ -25,7 +25,9 @@ const maxAdvisedScopes = 10
 func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
-		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cmdline.NoArgs,
+		Use:   "blocked",
+		Short: "List the blocked and quarantined scopes",
+		Args:  cmdline.NoArgs,
 		Long: "List the scopes that are closed after an unclean end or a data loss, the most urgent first.\n" +
 			"CALLS are requests with an unknown outcome. The commands that reopen the scopes follow on\n" +
 			"standard error.\n\n" +
@@ -297,7 +299,10 @@ const maxNamedNodes = 5
 
 func newEffectsCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListEffectsRequest{}
-	cmd := &cobra.Command{Use: "effects", Short: "List effects: the writes to providers that the sidecars have recorded", Args: cmdline.NoArgs,
+	cmd := &cobra.Command{
+		Use:   "effects",
+		Short: "List effects: the writes to providers that the sidecars have recorded",
+		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				list, err := cli.ReadPages(cmd.Context(), cli.Pages{SizeField: "page_size"}, r, c.ListEffects)
@@ -310,7 +315,8 @@ func newEffectsCommand(a *cli.App) *cobra.Command {
 				jobs := newJobFinder(cmd.Context(), c, &pb.ListLeasesRequest{Scope: r.GetScope(), Node: r.GetNode(), Ended: true})
 				return printEffects(a, list, jobs)
 			})
-		}}
+		},
+	}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "only this scope")
 	cmd.Flags().StringVar(&r.Node, "node", "", "only this node")
 	cmd.Flags().StringVar(&r.State, "state", "", "only this state: planned, started, succeeded, failed, unknown or reconciled")

@@ -74,7 +74,10 @@ func findSubcommand(parent *cobra.Command, path string) *cobra.Command {
 }
 
 func newStatusCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "Show the status of the authority", Args: cmdline.NoArgs,
+	return &cobra.Command{
+		Use:   "status",
+		Short: "Show the status of the authority",
+		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.GetStatus(cmd.Context(), &pb.GetStatusRequest{})
@@ -97,14 +100,17 @@ func newStatusCommand(a *cli.App) *cobra.Command {
 					g.Row("expiry pause", show.Yes(r.GetTimePause(), "yes, for "+show.Span(r.GetTimePauseRemaining()), "no"))
 				})
 			})
-		}}
+		},
+	}
 }
 
 // newGroupCommand makes the scope from its arguments. It needs neither the authority nor
 // the sidecar.
 func newGroupCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "group <tenant> <type>=<value>...", Short: "Print the scope of a workflow group", Args: cobra.MinimumNArgs(2),
+		Use:   "group <tenant> <type>=<value>...",
+		Short: "Print the scope of a workflow group",
+		Args:  cobra.MinimumNArgs(2),
 		Long: "Print the scope of the workflow group for a project, environment, component or\n" +
 			"branch, or for types of your own. The order of the arguments does not matter.",
 		Example: `  forgeyard run --scope "$(forgeyard group acme project=shop branch=$BRANCH)" -- make test`,

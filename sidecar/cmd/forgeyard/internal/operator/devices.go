@@ -22,8 +22,10 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListDevicesRequest{}
 	var pages cli.Pages
 	cmd := &cobra.Command{
-		Use: "devices", Short: "List the devices with their labels, state and holder", Args: cmdline.NoArgs,
-		Long: "List the devices of the inventory. HOST is the node of the holder, or else the nodes that\ncan reach the device.",
+		Use:   "devices",
+		Short: "List the devices with their labels, state and holder",
+		Args:  cmdline.NoArgs,
+		Long:  "List the devices of the inventory. HOST is the node of the holder, or else the nodes that\ncan reach the device.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewDeviceServiceClient(conn).ListDevices)

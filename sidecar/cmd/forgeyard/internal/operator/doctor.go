@@ -31,7 +31,9 @@ const doctorExits = `Exit codes:
 
 func newDoctorCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor", Short: "Run the health checks, and show the next step for each problem", Args: cmdline.NoArgs,
+		Use:         "doctor",
+		Short:       "Run the health checks, and show the next step for each problem",
+		Args:        cmdline.NoArgs,
 		Annotations: map[string]string{cli.EndAnnotation: doctorExits},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
@@ -44,7 +46,8 @@ func newDoctorCommand(a *cli.App) *cobra.Command {
 				}
 				return exitErrorForSeverity(r.GetSeverity())
 			})
-		}}
+		},
+	}
 }
 
 // exitErrorForSeverity counts a severity that this version does not know as unknown.

@@ -24,7 +24,10 @@ import (
 )
 
 func newExplainCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope and what you can do, or what has become of a request", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:   "explain <scope>",
+		Short: "Show the holder of a scope and what you can do, or what has become of a request",
+		Args:  cobra.ExactArgs(1),
 		Long: "For a scope, shows its holder, whether that is alive, its queue, and what you can do.\n" +
 			"A terminal gets a summary that ends with the next command. A pipe also gets the history.\n" +
 			"The argument can also be the id of a request or a lease. For a request that was refused or\n" +
@@ -42,7 +45,8 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 				func(conn grpc.ClientConnInterface) error {
 					return explainScopeAtSidecar(cmd.Context(), a, newSidecarClient(conn), args[0])
 				})
-		}}
+		},
+	}
 }
 
 func explainScope(cmd *cobra.Command, a *cli.App, c pb.ConcurrencyServiceClient, name string) error {
@@ -141,7 +145,10 @@ func formatHolderSummary(h *pb.Summary) string {
 
 func newForceReleaseCommand(a *cli.App) *cobra.Command {
 	r := &pb.ForceReleaseRequest{}
-	cmd := &cobra.Command{Use: "force-release <scope>", Short: "End the current lease of a scope by force", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{
+		Use:   "force-release <scope>",
+		Short: "End the current lease of a scope by force",
+		Args:  cobra.ExactArgs(1),
 		Long: "End the current lease of a scope by force.\n\n" +
 			"If the policy requires two operators, the first call records a request, releases nothing\n" +
 			"and exits with 119. A second operator completes it with the same command.",
@@ -154,7 +161,8 @@ func newForceReleaseCommand(a *cli.App) *cobra.Command {
 				}
 				return printForceReleaseResult(a, answer)
 			})
-		}}
+		},
+	}
 	cmd.Flags().Func("epoch", "epoch of the lease to end, as forgeyard explain shows it: the long `number` or its short form (required)", func(text string) (err error) {
 		r.Epoch, err = cli.ParseEpoch(text)
 		return err
@@ -202,7 +210,10 @@ func printForceReleaseResult(a *cli.App, r *pb.ForceReleaseResponse) error {
 
 func newPreviewCommand(a *cli.App) *cobra.Command {
 	r := &pb.PreviewRequest{}
-	cmd := &cobra.Command{Use: "preview <scope>...", Short: "Show the policy that a request would get, and the rules that set it", Args: cobra.MinimumNArgs(1),
+	cmd := &cobra.Command{
+		Use:     "preview <scope>...",
+		Short:   "Show the policy that a request would get, and the rules that set it",
+		Args:    cobra.MinimumNArgs(1),
 		Example: "  forgeyard preview acme/environment:prod --operation rollback",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Scopes = args
@@ -213,7 +224,8 @@ func newPreviewCommand(a *cli.App) *cobra.Command {
 				}
 				return a.Print(answer, func(g *show.Grid) { writePreview(g, answer) })
 			})
-		}}
+		},
+	}
 	cmd.Flags().StringVar(&r.Operation, "operation", "", "kind of operation, for example rollback")
 	cmd.Flags().StringVar(&r.Mode, "mode", "", lease.ModeNames()+"; empty: the mode of the policy")
 	cmd.Flags().Int32Var(&r.Priority, "priority", 0, "higher priorities are served earlier")
@@ -258,7 +270,8 @@ func writePreview(g *show.Grid, r *pb.PreviewResponse) {
 func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 	r := &pb.LowerOrdinalRequest{}
 	cmd := &cobra.Command{
-		Use: "lower-ordinal <scope>", Short: "Correct the highest successful ordinal (build number) of a scope",
+		Use:   "lower-ordinal <scope>",
+		Short: "Correct the highest successful ordinal (build number) of a scope",
 		Long: "After a run with --ordinal has succeeded, runs with a lower ordinal are rejected as\n" +
 			"outdated, except rollbacks. This command lowers that number after a mistyped\n" +
 			"--ordinal, so that runs with smaller ordinals are accepted again. The current\n" +

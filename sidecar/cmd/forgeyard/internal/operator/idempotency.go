@@ -13,7 +13,8 @@ import (
 func newIdempotencyCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListIdempotencyRequest{}
 	cmd := &cobra.Command{
-		Use: "idempotency", Short: "List requests with an idempotency key and their outcomes",
+		Use:   "idempotency",
+		Short: "List requests with an idempotency key and their outcomes",
 		Long: "List requests with an idempotency key. Requests without an outcome come first.\n" +
 			"A request is unknown when the job or the node that executed it was lost. It is not\n" +
 			"executed again until an operator records its outcome with\n" +
@@ -58,7 +59,8 @@ func newResolveKeyCommand(a *cli.App) *cobra.Command {
 	r := &pb.ResolveIdempotencyRequest{}
 	outcome := ""
 	cmd := &cobra.Command{
-		Use: "resolve <attempt>", Short: "Record the outcome of a request whose outcome is unknown",
+		Use:   "resolve <attempt>",
+		Short: "Record the outcome of a request whose outcome is unknown",
 		Long: "Record the outcome of a request. With succeeded or failed, every retry gets this\n" +
 			"outcome as its response. With not-executed, the next retry executes the request.",
 		Example: "  forgeyard idempotency resolve 01J.. --outcome succeeded --ref web-42 --seen 'web-42 runs everywhere'",

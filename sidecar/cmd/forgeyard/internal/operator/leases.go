@@ -21,7 +21,8 @@ import (
 func newLeasesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListLeasesRequest{}
 	cmd := &cobra.Command{
-		Use: "leases", Short: "List the leases with their holders",
+		Use:   "leases",
+		Short: "List the leases with their holders",
 		Long: "List the leases with their holders, newest first. EXPIRES IN is how long a lease would\n" +
 			"last if its node stopped renewing it now. It includes the grace. UNTIL is the planned end of\n" +
 			"a lease that has one, such as the loan of a device.\n" +
@@ -151,7 +152,9 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListScopesRequest{}
 	pages := cli.Pages{Limit: 1000}
 	cmd := &cobra.Command{
-		Use: "scopes [scope or pattern]", Short: "List all scopes with their state, holder and last grant", Args: cobra.MaximumNArgs(1),
+		Use:   "scopes [scope or pattern]",
+		Short: "List all scopes with their state, holder and last grant",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "List the scopes that were ever granted, by name. The dashboard has the same list, with\n" +
 			"charts of waiting, holding and blocked time. Both say held where explain says owned, and\n" +
 			"blocked where it says blocked-for-reconciliation.",

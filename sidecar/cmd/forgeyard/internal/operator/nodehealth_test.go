@@ -18,8 +18,13 @@ func TestTheHealthOfNodesIsListedWorstFirst(t *testing.T) {
 	writeHealthRows(g, []*pb.Node{
 		{Name: "a", Health: &pb.NodeHealth{Condition: "stopped"}},
 		{Name: "b", Leases: 2, Health: &pb.NodeHealth{
-			Condition: "recovered", Place: "lab", RenewedAgo: d(time.Second), RenewalUsual: d(100 * time.Microsecond), RenewalSlowest: d(1500 * time.Millisecond),
-			ClockAhead: d(-time.Minute), Uncertain: []*pb.UncertainPeriod{{Lasted: d(7 * time.Second), Cause: "stood-still", Lost: true}},
+			Condition:      "recovered",
+			Place:          "lab",
+			RenewedAgo:     d(time.Second),
+			RenewalUsual:   d(100 * time.Microsecond),
+			RenewalSlowest: d(1500 * time.Millisecond),
+			ClockAhead:     d(-time.Minute),
+			Uncertain:      []*pb.UncertainPeriod{{Lasted: d(7 * time.Second), Cause: "stood-still", Lost: true}},
 		}},
 		{Name: "c", Health: &pb.NodeHealth{Condition: "silent", RenewedAgo: d(time.Hour), ClockAhead: d(time.Millisecond)}},
 	})

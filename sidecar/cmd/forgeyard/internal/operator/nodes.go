@@ -196,11 +196,16 @@ type nodeAction struct {
 // newNodeDecisionCommand is a command on a node or a pattern that takes a reason.
 func newNodeDecisionCommand(a *cli.App, use, short, long string, action nodeAction) *cobra.Command {
 	var d nodeDecision
-	cmd := &cobra.Command{Use: use + " <node>", Short: short, Long: long, Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{
+		Use:   use + " <node>",
+		Short: short,
+		Long:  long,
+		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d.node = args[0]
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error { return action.applyDecision(cmd.Context(), a, c, d) })
-		}}
+		},
+	}
 	cmd.Flags().StringVar(&d.reason, "reason", "", "reason, shown to the node and in the audit log (required)")
 	cmd.Flags().StringSliceVar(&d.tenants, "tenant", nil, "`tenants` of the node; needed when several tenants have a node of that name")
 	_ = cmd.MarkFlagRequired("reason")

@@ -19,8 +19,11 @@ import (
 )
 
 func newEvidenceCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "evidence <scope>", Short: "Show the requests that former holders of a blocked scope sent", Args: cobra.ExactArgs(1),
-		Long: "Show the requests that former holders of a blocked scope sent.\n\n" + sidecarHelp,
+	return &cobra.Command{
+		Use:   "evidence <scope>",
+		Short: "Show the requests that former holders of a blocked scope sent",
+		Args:  cobra.ExactArgs(1),
+		Long:  "Show the requests that former holders of a blocked scope sent.\n\n" + sidecarHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withBlockedScopes(a, func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.GetEvidence(cmd.Context(), &pb.GetEvidenceRequest{Scope: args[0]})
@@ -32,7 +35,8 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 					writeVerdict(g, readEvidenceVerdict(r.GetEvidence()))
 				})
 			})
-		}}
+		},
+	}
 }
 
 // pauseLeft returns for how long every node still counts as silent after a data loss, also a connected one.
@@ -44,7 +48,8 @@ func newReconcileCommand(a *cli.App) *cobra.Command {
 	r := &pb.ReconcileScopeRequest{}
 	var keep time.Duration
 	cmd := &cobra.Command{
-		Use: "reconcile <scope>", Short: "Claim a blocked scope while you check it, and show the evidence",
+		Use:   "reconcile <scope>",
+		Short: "Claim a blocked scope while you check it, and show the evidence",
 		Long: "`forgeyard reopen` needs no claim. Use this command to keep other operators\n" +
 			"from reopening the scope during a long check, or to stop the time of reopen_after\n" +
 			"while remote work still runs. That time does not begin again when the claim ends.\n\n" +
@@ -84,7 +89,8 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 	var reopen, reason string
 	var without []string
 	cmd := &cobra.Command{
-		Use: "resolve <scope>", Short: "Record outcomes and reopen a scope that you claimed with reconcile",
+		Use:   "resolve <scope>",
+		Short: "Record outcomes and reopen a scope that you claimed with reconcile",
 		Long: "First claim the scope with `forgeyard reconcile`. Then give --effect ID,\n" +
 			"--outcome succeeded|failed and --seen TEXT once for each effect, in this order.\n" +
 			"--reopen TEXT describes the state that you found, and opens the scope. It is\n" +
@@ -100,7 +106,11 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			r := &pb.ResolveScopeRequest{
-				CommandId: ulid.Make().String(), Scope: args[0], Resolutions: resolutions, Reopen: reopen != "", Seen: reopen,
+				CommandId:     ulid.Make().String(),
+				Scope:         args[0],
+				Resolutions:   resolutions,
+				Reopen:        reopen != "",
+				Seen:          reopen,
 				WithoutReason: reason,
 			}
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {

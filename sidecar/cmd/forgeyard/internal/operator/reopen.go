@@ -47,7 +47,8 @@ type reopenRun struct {
 func newReopenCommand(a *cli.App) *cobra.Command {
 	r := &reopenRun{skipped: map[string]bool{}}
 	cmd := &cobra.Command{
-		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked",
+		Use:   "reopen <scope or pattern>...",
+		Short: "Reopen blocked scopes that you have checked",
 		Long: "Record what you have checked, and reopen blocked scopes.\n\n" +
 			"`forgeyard explain` prints the command that a scope needs. Its --epoch keeps it from opening a\n" +
 			"later block. Give --outcome for a write with an idempotency key, and for a killed command with an\n" +

@@ -155,7 +155,9 @@ func formatBlocker(b *pb.Blocker) string {
 func newPrioritizeCommand(a *cli.App) *cobra.Command {
 	r := &pb.PrioritizeRequest{Priority: new(int32)}
 	cmd := &cobra.Command{
-		Use: "prioritize <request>", Short: "Change the priority of a waiting request", Args: cobra.ExactArgs(1),
+		Use:   "prioritize <request>",
+		Short: "Change the priority of a waiting request",
+		Args:  cobra.ExactArgs(1),
 		Long: "The request moves to the position that it would have had with this priority, in all of\n" +
 			"its queues. No holder is affected. `forgeyard waiters` lists the requests.",
 		Example: "  forgeyard prioritize 01JFX3T6Z8Q5N2M7K4B9D0C1EA --priority 63 --reason 'the login is broken'",
@@ -186,7 +188,8 @@ func newPrioritizeCommand(a *cli.App) *cobra.Command {
 func newWaitersCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListWaitersRequest{}
 	cmd := &cobra.Command{
-		Use: "waiters", Short: "List the waiting requests in the order of the queue",
+		Use:   "waiters",
+		Short: "List the waiting requests in the order of the queue",
 		Long: "List the waiting requests in the order in which they are served. POS is the position in\n" +
 			"the queue of --scope. Without that flag it is the position in the queue in which the\n" +
 			"request is furthest back. A parked request keeps its position, and lets others pass.",

@@ -110,7 +110,8 @@ func (m periodFlags) applyToRequest(a *cli.App, r *pb.CreateReservationRequest, 
 func newReserveCommand(a *cli.App) *cobra.Command {
 	r, m := &pb.CreateReservationRequest{Kind: "units"}, &periodFlags{}
 	cmd := &cobra.Command{
-		Use: "reserve <scope>", Short: "Reserve a scope, or units of it, for a time",
+		Use:   "reserve <scope>",
+		Short: "Reserve a scope, or units of it, for a time",
 		Long: "Reserve a scope, or units of it, from --from until the reservation is used,\n" +
 			"released or expired. Use it with `forgeyard run --reservation ID --scope ...`. With\n" +
 			"the policy `reservations: hard`, leases that are granted after this command end\n" +
@@ -119,7 +120,8 @@ func newReserveCommand(a *cli.App) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return createReservation(a, cmd.Context(), r, args[0], *m)
-		}}
+		},
+	}
 	m.addFlags(cmd)
 	cmd.Flags().Int32Var(&r.Units, "units", 1, "number of units, for a scope with a capacity")
 	cmd.Flags().StringVar(&r.Owner, "owner", "", "name of the owner, shown to others (default: you)")
@@ -130,7 +132,8 @@ func newReserveCommand(a *cli.App) *cobra.Command {
 func newFreezeCommand(a *cli.App) *cobra.Command {
 	r, m := &pb.CreateReservationRequest{Kind: "freeze"}, &periodFlags{}
 	cmd := &cobra.Command{
-		Use: "freeze <pattern>", Short: "Reject new runs on matching scopes until a given time",
+		Use:   "freeze <pattern>",
+		Short: "Reject new runs on matching scopes until a given time",
 		Long: "Reject new runs on every scope that matches the pattern, until the freeze ends or\n" +
 			"`forgeyard unfreeze` lifts it. Current holders keep their leases. In the\n" +
 			"pattern, * stands for any characters. The tenant must be written out.",
@@ -149,7 +152,8 @@ func newFreezeCommand(a *cli.App) *cobra.Command {
 func newDrainCommand(a *cli.App) *cobra.Command {
 	r := &pb.CreateReservationRequest{Kind: "drain"}
 	cmd := &cobra.Command{
-		Use: "drain <scope>", Short: "Reject new runs until the scope is undrained",
+		Use:     "drain <scope>",
+		Short:   "Reject new runs until the scope is undrained",
 		Long:    "Reject new runs on the scope until `forgeyard undrain`. The current\nholder keeps its lease.",
 		Example: "  forgeyard drain acme/device:board-1 --cause unhealthy --reason 'no console since noon'",
 		Args:    cobra.ExactArgs(1),
@@ -184,7 +188,10 @@ func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationR
 func newRenewReservationCommand(a *cli.App) *cobra.Command {
 	r := &pb.RenewReservationRequest{}
 	until := ""
-	cmd := &cobra.Command{Use: "renew <id>", Short: "Extend a reservation or freeze", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{
+		Use:   "renew <id>",
+		Short: "Extend a reservation or freeze",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			end, err := parsePlannedTime(a, until, time.Now())
 			if err != nil {
@@ -197,7 +204,8 @@ func newRenewReservationCommand(a *cli.App) *cobra.Command {
 				longer, err := c.RenewReservation(cmd.Context(), r)
 				return longer, longer.GetReservation(), err
 			})
-		}}
+		},
+	}
 	cmd.Flags().StringVar(&until, "until", "", "its new end: "+moment.NextHelp)
 	_ = cmd.MarkFlagRequired("until")
 	return cmd
@@ -207,14 +215,18 @@ func newRenewReservationCommand(a *cli.App) *cobra.Command {
 // reason.
 func newEndReservationCommand(a *cli.App, use, short string, reasoned bool) *cobra.Command {
 	r := &pb.ReleaseReservationRequest{}
-	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{
+		Use:   use,
+		Short: short,
+		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.CommandId, r.Reservation = ulid.Make().String(), args[0]
 			return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
 				over, err := c.ReleaseReservation(cmd.Context(), r)
 				return over, over.GetReservation(), err
 			})
-		}}
+		},
+	}
 	cmd.Flags().StringVar(&r.Why, "reason", "", "reason for the audit log"+show.Yes(reasoned, " (required)", ""))
 	if reasoned {
 		_ = cmd.MarkFlagRequired("reason")

@@ -116,8 +116,11 @@ func checkNamedEffects(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 // acquireToReconcile returns the event that grants or refuses the scope. The hold ends with ctx.
 func (c sidecarClient) acquireToReconcile(ctx context.Context, checked *pb.CheckedScope) (*pb.HoldEvent, error) {
 	stream, err := c.local.Hold(ctx, &pb.HoldRequest{
-		Scope: checked.GetScope(), Purpose: string(lease.Reconcile), Mode: string(lease.ModeQueue),
-		Holder: &pb.Holder{Kind: string(lease.HolderRun), Id: "reopen"}, ExpectedVersion: new(checked.GetEpoch()),
+		Scope:           checked.GetScope(),
+		Purpose:         string(lease.Reconcile),
+		Mode:            string(lease.ModeQueue),
+		Holder:          &pb.Holder{Kind: string(lease.HolderRun), Id: "reopen"},
+		ExpectedVersion: new(checked.GetEpoch()),
 	})
 	if err != nil {
 		return nil, err

@@ -29,7 +29,9 @@ func newCreateTokenCommand(a *cli.App) *cobra.Command {
 	var valid time.Duration
 	var joinLine bool
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a join token, with which a new sidecar enrols", Args: cmdline.NoArgs,
+		Use:   "create",
+		Short: "Create a join token, with which a new sidecar enrols",
+		Args:  cmdline.NoArgs,
 		Long: "Create a join token and print it. It is a secret, and is not shown again.\n\n" +
 			"With --join-line, print a shell line that joins a runner. Run it there as root, and add\n" +
 			"--user with the user of your jobs.",
@@ -112,7 +114,10 @@ func writeTokenRows(g *show.Grid, list *pb.ListJoinTokensResponse) {
 }
 
 func newRevokeTokenCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "revoke <fingerprint>", Short: "Revoke a join token; nodes that joined with it stay", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:   "revoke <fingerprint>",
+		Short: "Revoke a join token; nodes that joined with it stay",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.RevokeJoinToken(cmd.Context(), &pb.RevokeJoinTokenRequest{Fingerprint: args[0]})
@@ -121,5 +126,6 @@ func newRevokeTokenCommand(a *cli.App) *cobra.Command {
 				}
 				return a.Print(r, func(g *show.Grid) { g.Line("%s is revoked", args[0]) })
 			})
-		}}
+		},
+	}
 }

@@ -108,7 +108,8 @@ func newStandbyCommand(a *cli.App) *cobra.Command {
 	var none bool
 	r := &pb.NameStandbyRequest{}
 	cmd := &cobra.Command{
-		Use: "standby <pattern>", Short: "Set or remove the standby: the site that may take over a domain",
+		Use:   "standby <pattern>",
+		Short: "Set or remove the standby: the site that may take over a domain",
 		Long: "The pattern becomes a domain if it is not one yet. After an outage, the owner checks with its\n" +
 			"standby before it grants leases. So remove the standby before you disconnect a site for long: the\n" +
 			"owner then needs no check, and no site can take over the domain.",
@@ -156,7 +157,8 @@ func writeStandbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
 func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 	r := &pb.OpenDomainsRequest{}
 	cmd := &cobra.Command{
-		Use: "open <pattern>", Short: "Reopen all scopes that a takeover has closed, after you have checked them",
+		Use:   "open <pattern>",
+		Short: "Reopen all scopes that a takeover has closed, after you have checked them",
 		Long: "After a takeover, this site does not know the other one's requests in flight. So scopes\n" +
 			"stay closed unless their policy says on_unclean_end: free. This opens them in all domains inside the\n" +
 			"pattern, except those that were blocked or quarantined at the other site. `forgeyard reopen` opens single ones.\n\n" +
@@ -190,7 +192,8 @@ func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 func newOverlapCommand(a *cli.App) *cobra.Command {
 	var since string
 	cmd := &cobra.Command{
-		Use: "overlap <pattern>", Short: "List what this site did after another one had taken its domain over",
+		Use:   "overlap <pattern>",
+		Short: "List what this site did after another one had taken its domain over",
 		Long: "Use it at the site that was declared down, when it is back. It lists each lease of this site that\n" +
 			"had not ended by then, with the requests that its node has reported. Nothing is merged: check each.",
 		Example: "  forgeyard domains overlap 'acme/*'",

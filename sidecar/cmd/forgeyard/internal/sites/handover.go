@@ -43,7 +43,8 @@ type handover struct {
 func newHandoverCommand(a *cli.App) *cobra.Command {
 	h := &handover{App: a}
 	cmd := &cobra.Command{
-		Use: "handover <pattern>", Short: "Move scopes to another site, when their holders have finished",
+		Use:   "handover <pattern>",
+		Short: "Move scopes to another site, when their holders have finished",
 		Long: "The owner grants nothing new in the pattern, lets holders finish, and then gives the domain to the\n" +
 			"other site. It becomes the standby itself. Freezes, ordinals and keys move too. Waiters are redirected to\n" +
 			"the new site.\n\n" +

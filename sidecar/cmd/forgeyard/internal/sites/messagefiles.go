@@ -28,8 +28,11 @@ const (
 
 func newQuestionCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "ask <site>", Short: "Print a sync request for another site", Long: messageFilesHelp, Example: messageFilesExample,
-		Args: requireArguments("the name of the other site"),
+		Use:     "ask <site>",
+		Short:   "Print a sync request for another site",
+		Long:    messageFilesHelp,
+		Example: messageFilesExample,
+		Args:    requireArguments("the name of the other site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withSiteClient(a, func(c client) error {
 				message, err := c.WriteQuestion(cmd.Context(), &pb.WriteQuestionRequest{Site: typed.Word(args[0])})
@@ -65,7 +68,11 @@ func newLearnCommand(a *cli.App) *cobra.Command {
 // newMessageFileCommand returns a command whose argument is a file with a message of another site.
 func newMessageFileCommand(a *cli.App, use, short string, send func(*cobra.Command, client, *pb.ReadLetterRequest) error) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: messageFilesHelp, Example: messageFilesExample, Args: requireArguments("the file"),
+		Use:     use,
+		Short:   short,
+		Long:    messageFilesHelp,
+		Example: messageFilesExample,
+		Args:    requireArguments("the file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text, err := readMessageFile(a, args[0])
 			if err != nil {

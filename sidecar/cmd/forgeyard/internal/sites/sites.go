@@ -75,7 +75,8 @@ func writeSiteRows(g *show.Grid, list *pb.ListSitesResponse) {
 func newAddSiteCommand(a *cli.App) *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
-		Use: "add <name> <url>", Short: "Add another site, or store its new address or key",
+		Use:   "add <name> <url>",
+		Short: "Add another site, or store its new address or key",
 		Long: "The URL is that of the other site's operator API. Its code is the fingerprint of its key:\n" +
 			"`forgeyard sites` shows it there. Without --code, this shows the code of the server at the\n" +
 			"URL, and stores nothing. On a terminal it asks you instead.\n\n" +
@@ -146,7 +147,8 @@ func promptYesNo(a *cli.App, question string, args ...any) bool {
 
 func newJoinSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "join <name> <url> <code>", Short: "Join the site that has added this one",
+		Use:   "join <name> <url> <code>",
+		Short: "Join the site that has added this one",
 		Long: "`forgeyard sites add` at the other site prints this command. From then on this site owns only the\n" +
 			"domains that it was given. It is rejected while this site has leases, freezes, reservations,\n" +
 			"ordinals or idempotency keys elsewhere: hand those scopes over to this site first.",
@@ -171,9 +173,10 @@ func newJoinSiteCommand(a *cli.App) *cobra.Command {
 
 func newRemoveSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove <name>", Short: "Remove a site that is neither owner nor standby of a domain",
-		Long: "It is rejected while that site owns a domain or is the standby of one. The other site is not told.",
-		Args: requireArguments("the name of the other site"),
+		Use:   "remove <name>",
+		Short: "Remove a site that is neither owner nor standby of a domain",
+		Long:  "It is rejected while that site owns a domain or is the standby of one. The other site is not told.",
+		Args:  requireArguments("the name of the other site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := typed.Word(args[0])
 			return withSiteClient(a, func(c client) error {

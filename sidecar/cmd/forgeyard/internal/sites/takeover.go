@@ -17,7 +17,8 @@ func newTakeOverCommand(a *cli.App) *cobra.Command {
 	var since string
 	r := &pb.TakeOverRequest{}
 	cmd := &cobra.Command{
-		Use: "take-over <pattern>", Short: "Take over the domains of a site that is down",
+		Use:   "take-over <pattern>",
+		Short: "Take over the domains of a site that is down",
 		Long: "Run it at the standby. It is safe only if no authority of the other site has reached its\n" +
 			"database since --down-since. A partitioned site is not down: it keeps granting. Stop it first.\n\n" +
 			"This site takes all domains inside the pattern whose standby it is, and grants when the leases of\n" +

@@ -180,7 +180,10 @@ func FindAcquiredKey(holds []*pb.HoldEvent, scope, lease string) (string, error)
 
 // AcquiredEnded returns the error of a step that was to work under a lease of `forgeyard acquire`.
 func AcquiredEnded(scope, lease string) *cli.ExitError {
-	return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
-		"%s: lease %s of `forgeyard acquire` has ended, or is not on this machine; the command was not started. "+
-			"See `forgeyard explain %[2]s`. To continue under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable)}
+	return &cli.ExitError{
+		Code: cli.ExitLost,
+		Text: fmt.Sprintf(
+			"%s: lease %s of `forgeyard acquire` has ended, or is not on this machine; the command was not started. "+
+				"See `forgeyard explain %[2]s`. To continue under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable),
+	}
 }

@@ -172,19 +172,25 @@ func (w *GraceWait) Call(ctx context.Context, call GraceCall) error {
 // client.ErrUnreachable, ctx's.
 func (w *GraceWait) AwaitConfirmation(ctx context.Context, c *client.Client, h *pb.HoldEvent) (bool, error) {
 	verdict := make(chan ownership.State, 1)
-	err := w.Call(ctx, GraceCall{Client: c, Key: h.GetHoldKey(), Timeout: restartTimeout, Listed: h, Send: func(ctx context.Context) error {
-		following, stop := context.WithCancel(ctx)
-		defer stop()
-		state := ownership.Uncertain
-		_ = c.Follow(following, h.GetHoldKey(), func(e client.Event) { // it fails only with its context
-			state = e.State
-			if state != ownership.Uncertain {
-				stop()
-			}
-		})
-		verdict <- state
-		return ctx.Err()
-	}})
+	err := w.Call(ctx, GraceCall{
+		Client:  c,
+		Key:     h.GetHoldKey(),
+		Timeout: restartTimeout,
+		Listed:  h,
+		Send: func(ctx context.Context) error {
+			following, stop := context.WithCancel(ctx)
+			defer stop()
+			state := ownership.Uncertain
+			_ = c.Follow(following, h.GetHoldKey(), func(e client.Event) { // it fails only with its context
+				state = e.State
+				if state != ownership.Uncertain {
+					stop()
+				}
+			})
+			verdict <- state
+			return ctx.Err()
+		},
+	})
 	return err == nil && <-verdict == ownership.Owned, err
 }
 

@@ -100,8 +100,14 @@ func (s Supervisor) Start(args, env []string, keep uintptr, options ...func(*sup
 		return nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
 	spec := supervise.Spec{
-		Path: string(s), Args: runsupervisor.InnerArguments(keep, args), Env: addSidecarToNoProxy(env),
-		Files: runsupervisor.StandardFiles(), Keep: keep, Inner: true, Terminal: true, Watcher: []string{runsupervisor.ProcessName, runsupervisor.WatchCommand},
+		Path:     string(s),
+		Args:     runsupervisor.InnerArguments(keep, args),
+		Env:      addSidecarToNoProxy(env),
+		Files:    runsupervisor.StandardFiles(),
+		Keep:     keep,
+		Inner:    true,
+		Terminal: true,
+		Watcher:  []string{runsupervisor.ProcessName, runsupervisor.WatchCommand},
 	}
 	for _, apply := range options {
 		apply(&spec)
@@ -112,7 +118,9 @@ func (s Supervisor) Start(args, env []string, keep uintptr, options ...func(*sup
 // NewSuperviseCommand is the parent of the command. Only a run starts it, hence it is hidden.
 func NewSuperviseCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: runsupervisor.InnerCommand + " PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		Use:                runsupervisor.InnerCommand + " PID DESCRIPTOR COMMAND [ARG ...]",
+		Hidden:             true,
+		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && confine.IsArgument(args[0]) {
 				return enterNetwork(cmd.Context(), a, args)
@@ -125,7 +133,9 @@ func NewSuperviseCommand(a *cli.App) *cobra.Command {
 // NewSuperviseConfinedCommand is NewSuperviseCommand for a confined command.
 func NewSuperviseConfinedCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: runsupervisor.ConfinedCommand + " DESCRIPTOR DESCRIPTOR DESCRIPTOR PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		Use:                runsupervisor.ConfinedCommand + " DESCRIPTOR DESCRIPTOR DESCRIPTOR PID DESCRIPTOR COMMAND [ARG ...]",
+		Hidden:             true,
+		DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return toExitError(runsupervisor.RunConfined(args, a.Environ))
 		},
@@ -147,8 +157,10 @@ func toExitError(code int, err error) error {
 // NewWatchCommand ends what is left in a cgroup after the death of its run.
 func NewWatchCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: runsupervisor.WatchCommand + " DIRECTORY", Hidden: true, Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error { return runsupervisor.RunWatcher(args[0]) },
+		Use:    runsupervisor.WatchCommand + " DIRECTORY",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
+		RunE:   func(_ *cobra.Command, args []string) error { return runsupervisor.RunWatcher(args[0]) },
 	}
 }
 

@@ -16,8 +16,10 @@ func TestOnlyASupervisorOfTheSameBuildFits(t *testing.T) {
 	t.Parallel()
 	newBuild := func(version string, more ...debug.BuildSetting) *debug.BuildInfo {
 		return &debug.BuildInfo{
-			GoVersion: runtime.Version(), Path: "example.com/cmd/" + smallSupervisor, Main: debug.Module{Version: version},
-			Settings: append([]debug.BuildSetting{{Key: "GOARCH", Value: runtime.GOARCH}}, more...),
+			GoVersion: runtime.Version(),
+			Path:      "example.com/cmd/" + smallSupervisor,
+			Main:      debug.Module{Version: version},
+			Settings:  append([]debug.BuildSetting{{Key: "GOARCH", Value: runtime.GOARCH}}, more...),
 		}
 	}
 	released := buildinfo.From(newBuild("v1.4.0"))

@@ -27,10 +27,13 @@ func envelopeSchema() messageSchema {
 
 // schemaForKind returns the fields of a kind. Every stored object has its metadata in field 1.
 func schemaForKind(kind string) messageSchema {
-	metadata := field{name: "metadata", of: messageSchema{
-		1: {name: "name"}, 2: {name: "generateName"}, 3: {name: "namespace"}, 5: {name: "uid"}, 6: {name: "resourceVersion"},
-		13: {name: "ownerReferences", list: true, of: messageSchema{4: {name: "uid"}}},
-	}}
+	metadata := field{
+		name: "metadata",
+		of: messageSchema{
+			1: {name: "name"}, 2: {name: "generateName"}, 3: {name: "namespace"}, 5: {name: "uid"}, 6: {name: "resourceVersion"},
+			13: {name: "ownerReferences", list: true, of: messageSchema{4: {name: "uid"}}},
+		},
+	}
 	deleteOptions := messageSchema{
 		1: {name: "gracePeriodSeconds", number: true},
 		2: {name: "preconditions", of: messageSchema{1: {name: "uid"}, 2: {name: "resourceVersion"}}},

@@ -170,7 +170,8 @@ func (a *Authority) newCertTemplate(name string, life time.Duration) *x509.Certi
 // TLS returns the server configuration that intercepts connections to host.
 func (a *Authority) TLS(host string) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
+		MinVersion:     tls.VersionTLS12,
+		NextProtos:     []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return a.getOrIssueLeaf(host) },
 	}
 }

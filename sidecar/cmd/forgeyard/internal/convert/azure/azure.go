@@ -122,8 +122,12 @@ func (r reader) addStage(s stage) error {
 	r.noteLockedStage(s, shared)
 	title := strings.TrimSpace(fmt.Sprintf("the stage %.100s", s.name.Text()))
 	r.plan.AddSpan(plan.Span{
-		At: s.at, Title: title, Locks: locks, Lineage: plan.Value{Word: `"azure-$BUILD_BUILDID-$SYSTEM_STAGENAME"`},
-		First: "a new job on which all jobs of " + title + " depend", Last: "a new job that depends on all jobs of " + title + ", with `condition: always()`",
+		At:      s.at,
+		Title:   title,
+		Locks:   locks,
+		Lineage: plan.Value{Word: `"azure-$BUILD_BUILDID-$SYSTEM_STAGENAME"`},
+		First:   "a new job on which all jobs of " + title + " depend",
+		Last:    "a new job that depends on all jobs of " + title + ", with `condition: always()`",
 	}, s.members)
 	return nil
 }

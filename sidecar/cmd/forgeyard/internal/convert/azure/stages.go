@@ -88,7 +88,9 @@ func (r reader) readJobs(s *stage, n, pool *yamltree.Node) {
 		id := cmp.Or(job.Get("job"), job.Get("deployment"), job.Get("template")).Text()
 		strategy, environment := job.Get("strategy"), job.Get("environment")
 		s.members = append(s.members, plan.Member{
-			Job: plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", id), Work: readWork(job.Node, pool)}, ID: id, Needs: job.Get("dependsOn").Texts(),
+			Job:      plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", id), Work: readWork(job.Node, pool)},
+			ID:       id,
+			Needs:    job.Get("dependsOn").Texts(),
 			Repeats:  job.repeats || len(strategy.UnknownKeys([]string{"runOnce"})) > 0 || environment.Get("resourceType") != nil,
 			Optional: job.optional || job.Get("condition").Exists() || job.Get("continueOnError").Exists(),
 			Opaque:   job.Get("template").Exists() || cmp.Or(job.Get("pool"), pool).Text() == "server",

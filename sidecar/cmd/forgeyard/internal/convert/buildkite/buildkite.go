@@ -196,8 +196,12 @@ func addConcurrencyGate(p *plan.Plan, steps []lockedStep) {
 		members = append(members, m)
 	}
 	p.AddSpan(plan.Span{
-		At: steps[0].lock.Wants[0].At, Title: "the gate", Locks: []plan.Lock{steps[0].lock}, Lineage: plan.Value{Word: `"buildkite-$BUILDKITE_BUILD_ID"`},
-		First: "a new step on which " + steps[0].title() + " depends", Last: "a new step that depends on " + steps[len(steps)-1].title() + ", with `allow_dependency_failure: true`",
+		At:      steps[0].lock.Wants[0].At,
+		Title:   "the gate",
+		Locks:   []plan.Lock{steps[0].lock},
+		Lineage: plan.Value{Word: `"buildkite-$BUILDKITE_BUILD_ID"`},
+		First:   "a new step on which " + steps[0].title() + " depends",
+		Last:    "a new step that depends on " + steps[len(steps)-1].title() + ", with `allow_dependency_failure: true`",
 	}, members)
 }
 

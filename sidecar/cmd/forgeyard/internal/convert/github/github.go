@@ -76,8 +76,12 @@ func hasTrigger(workflow *yamltree.Node, event string) bool {
 
 func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
 	m := plan.Member{
-		Job: plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", job.Key), Work: readWork(workflow, job)}, ID: job.Key, Needs: job.Get("needs").Texts(),
-		Repeats: job.Get("strategy").Exists(), Optional: job.Get("if").Exists() || job.Get("continue-on-error").Exists(), Opaque: job.Get("uses").Exists(),
+		Job:      plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", job.Key), Work: readWork(workflow, job)},
+		ID:       job.Key,
+		Needs:    job.Get("needs").Texts(),
+		Repeats:  job.Get("strategy").Exists(),
+		Optional: job.Get("if").Exists() || job.Get("continue-on-error").Exists(),
+		Opaque:   job.Get("uses").Exists(),
 	}
 	if failureStatusFunction.MatchString(job.Get("if").Text()) {
 		m.FailureGuard = "let it need that job, and add `needs.THAT_JOB.result == 'success'` to its `if`"
@@ -152,7 +156,9 @@ func readConcurrencyLock(p *plan.Plan, workflow, setting *yamltree.Node) ([]plan
 		p.Notef(group.At, "%s has another value in a step than in `concurrency`, so the line gets another group", property)
 	}
 	l := plan.Lock{Wants: []plan.Want{{
-		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), parseValue(name)}}, At: setting.At, Setting: "concurrency",
+		Name:    plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), parseValue(name)}},
+		At:      setting.At,
+		Setting: "concurrency",
 	}}}
 	// A called workflow has the event of its caller, which can be workflow_run.
 	if hasTrigger(workflow, "workflow_run") || hasTrigger(workflow, "workflow_call") {

@@ -112,9 +112,14 @@ func (r *reader) readJob(name string, stop []plan.Lock) error {
 	if variable := lateVariable.FindString(text); variable != "" {
 		r.plan.Notef(group.At, "GitLab does not expand %s in resource_group, and the line does, so it gets another group", variable)
 	}
-	l := plan.Lock{Mode: r.leaseModeForGroup(group), Wants: []plan.Want{{
-		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), parseValue(text)}}, At: group.At, Setting: "resource_group",
-	}}}
+	l := plan.Lock{
+		Mode: r.leaseModeForGroup(group),
+		Wants: []plan.Want{{
+			Name:    plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), parseValue(text)}},
+			At:      group.At,
+			Setting: "resource_group",
+		}},
+	}
 	if r.resolveValue(name, "trigger").Exists() {
 		r.addTriggerJob(name, j, l)
 		return r.err
@@ -141,9 +146,12 @@ func (r *reader) addTriggerJob(name string, j plan.Job, l plan.Lock) {
 		r.plan.Notef(j.At, "not converted: with on_job_failure, a failure cancels the job that would give the scope of %s back; move resource_group into the jobs of the triggered pipeline", j.Title)
 	default:
 		r.plan.AddSpan(plan.Span{
-			At: j.At, Title: j.Title, Locks: []plan.Lock{l}, Lineage: plan.Value{Word: fmt.Sprintf(`"gitlab-$CI_PIPELINE_ID-%d"`, j.At.Line)},
-			First: "a new job that " + j.Title + " needs, with the same `stage`, `needs`, `rules` and `variables`",
-			Last:  "a new job that needs " + j.Title + ", with the same `stage`, `rules` and `variables`, and `when: always`",
+			At:      j.At,
+			Title:   j.Title,
+			Locks:   []plan.Lock{l},
+			Lineage: plan.Value{Word: fmt.Sprintf(`"gitlab-$CI_PIPELINE_ID-%d"`, j.At.Line)},
+			First:   "a new job that " + j.Title + " needs, with the same `stage`, `needs`, `rules` and `variables`",
+			Last:    "a new job that needs " + j.Title + ", with the same `stage`, `rules` and `variables`, and `when: always`",
 		}, []plan.Member{{Job: j, Opaque: true}})
 	}
 }

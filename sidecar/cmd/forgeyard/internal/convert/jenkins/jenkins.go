@@ -179,8 +179,12 @@ func (r *reader) readDisableConcurrentBuilds(c call) {
 
 func newBuildSpan(at plan.Place, title string, locks ...plan.Lock) plan.Span {
 	return plan.Span{
-		At: at, Title: title, Locks: locks, Lineage: plan.Variable("BUILD_TAG"),
-		First: "a new first step of " + title, Last: "a new last step of " + title + ", in `post { always }` or `finally`",
+		At:      at,
+		Title:   title,
+		Locks:   locks,
+		Lineage: plan.Variable("BUILD_TAG"),
+		First:   "a new first step of " + title,
+		Last:    "a new last step of " + title + ", in `post { always }` or `finally`",
 	}
 }
 

@@ -42,8 +42,12 @@ type effectFlags struct {
 func NewCommand(a *cli.App) *cobra.Command {
 	var f effectFlags
 	cmd := &cobra.Command{
-		Use: "effect --provider NAME --operation NAME [flags] -- COMMAND [ARG ...]", Short: "Run a command and record it as one effect",
-		Long: effectHelp, Example: effectExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: effectHelpEnd},
+		Use:                   "effect --provider NAME --operation NAME [flags] -- COMMAND [ARG ...]",
+		Short:                 "Run a command and record it as one effect",
+		Long:                  effectHelp,
+		Example:               effectExamples,
+		DisableFlagsInUseLine: true,
+		Annotations:           map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: effectHelpEnd},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			e, err := newEffectRun(a, f, args)
 			if err != nil {
@@ -255,10 +259,15 @@ const beginTimeout = 20 * time.Second
 func (u *effectRun) beginEffect(ctx context.Context, c *client.Client) (*client.Effect, error) {
 	var begun *client.Effect
 	grace := wrap.GraceWait{Say: u.app.Say, Delayed: "the effect"}
-	err := grace.Call(ctx, wrap.GraceCall{Client: c, Key: u.key, Timeout: beginTimeout, Send: func(ctx context.Context) (err error) {
-		begun, err = c.BeginUnder(ctx, u.key, u.flags.what)
-		return err
-	}})
+	err := grace.Call(ctx, wrap.GraceCall{
+		Client:  c,
+		Key:     u.key,
+		Timeout: beginTimeout,
+		Send: func(ctx context.Context) (err error) {
+			begun, err = c.BeginUnder(ctx, u.key, u.flags.what)
+			return err
+		},
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -31,8 +31,12 @@ func NewCommand(a *cli.App) *cobra.Command {
 	var names []string
 	var lineage string
 	cmd := &cobra.Command{
-		Use: "give-back <scope>... --lineage NAME", Short: "Give back the scopes that a pipeline has kept", Long: help,
-		Example: "  forgeyard give-back --scope acme/environment:prod --lineage pipeline-77", Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
+		Use:                   "give-back <scope>... --lineage NAME",
+		Short:                 "Give back the scopes that a pipeline has kept",
+		Long:                  help,
+		Example:               "  forgeyard give-back --scope acme/environment:prod --lineage pipeline-77",
+		Args:                  cmdline.NoArgs,
+		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			scopes, err := parseScopesAndCheckLineage(names, lineage)
 			if err != nil {

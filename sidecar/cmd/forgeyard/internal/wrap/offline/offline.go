@@ -30,8 +30,12 @@ sidecar or the authority did not respond, 117 if the request was refused, as aft
 func NewCommand(a *cli.App) *cobra.Command {
 	var name, reason string
 	cmd := &cobra.Command{
-		Use: "offline [scope] --reason TEXT", Short: "Take the device of this job out of service", Long: help,
-		Example: `  forgeyard offline --reason "the screen stays black"`, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
+		Use:                   "offline [scope] --reason TEXT",
+		Short:                 "Take the device of this job out of service",
+		Long:                  help,
+		Example:               `  forgeyard offline --reason "the screen stays black"`,
+		Args:                  cmdline.NoArgs,
+		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: "--reason: must say what is wrong with the device"}
@@ -78,6 +82,9 @@ func findHoldKey(ctx context.Context, a *cli.App, c *client.Client, name string)
 	if id := wrap.AcquiredLeases(a.Process)[name]; id != "" {
 		return wrap.AcquiredKey(ctx, a, c, name, id)
 	}
-	return "", &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf(
-		"--scope %q: must be a device that this job holds; an operator can use `forgeyard drain`", name)}
+	return "", &cli.ExitError{
+		Code: cli.ExitUsage,
+		Text: fmt.Sprintf(
+			"--scope %q: must be a device that this job holds; an operator can use `forgeyard drain`", name),
+	}
 }

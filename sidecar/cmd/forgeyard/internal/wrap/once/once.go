@@ -42,8 +42,12 @@ type onceFlags struct {
 func NewCommand(a *cli.App) *cobra.Command {
 	f := onceFlags{wait: cli.Period{Longest: lease.MaxWait}}
 	cmd := &cobra.Command{
-		Use: "once --operation TENANT/NAME --subject TEXT --key TEXT [flags] -- COMMAND [ARG ...]", Short: "Run a command only once across all machines",
-		Long: onceHelp, Example: onceExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: onceHelpEnd},
+		Use:                   "once --operation TENANT/NAME --subject TEXT --key TEXT [flags] -- COMMAND [ARG ...]",
+		Short:                 "Run a command only once across all machines",
+		Long:                  onceHelp,
+		Example:               onceExamples,
+		DisableFlagsInUseLine: true,
+		Annotations:           map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: onceHelpEnd},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o, err := newOnceRun(a, f, args)
 			if err != nil {
@@ -122,7 +126,10 @@ func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Sig
 	}()
 	var e *client.Execution
 	follower := wrap.SiteFollower{
-		Route: o.app.SidecarRoute(string(domain.OfTenant(o.flags.key.Tenant))), Say: o.app.Say, Clock: o.clock, Wait: o.flags.wait.Time,
+		Route:      o.app.SidecarRoute(string(domain.OfTenant(o.flags.key.Tenant))),
+		Say:        o.app.Say,
+		Clock:      o.clock,
+		Wait:       o.flags.wait.Time,
 		FindSocket: o.app.FindSocketAgain,
 	}
 	err := follower.Do(ctx, o.app.Socket, func(ctx context.Context, socket string) (err error) {

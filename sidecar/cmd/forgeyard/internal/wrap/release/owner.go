@@ -61,8 +61,11 @@ func (r *releaseRun) selectOnlyJob(holds []*pb.HoldEvent) ([]*pb.HoldEvent, erro
 		return slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return rootJobOf(h) != jobs[0] }), nil
 	}
 	r.sayHoldsOfOtherJobs(holds)
-	return nil, &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf(
-		"--lineage %s: %d jobs have acquired scopes with it, so nothing is released. Run the release with the variables of `forgeyard acquire`, or as shown above", r.lineage, len(jobs))}
+	return nil, &cli.ExitError{
+		Code: cli.ExitRefused,
+		Text: fmt.Sprintf(
+			"--lineage %s: %d jobs have acquired scopes with it, so nothing is released. Run the release with the variables of `forgeyard acquire`, or as shown above", r.lineage, len(jobs)),
+	}
 }
 
 // checkAllAreNamed rejects a release that names some of the job's scopes, and would end others too. It
@@ -73,9 +76,12 @@ func (r *releaseRun) checkAllAreNamed(own []*pb.HoldEvent) error {
 	}
 	for _, h := range own {
 		if wrap.IsHeld(h) && !slices.Contains(r.scopes, h.GetScope()) {
-			return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf(
-				"this job has acquired %s, which is not among %q, so nothing is released. The scopes of a lineage are released together: name all of them, or none",
-				h.GetScope(), r.scopes)}
+			return &cli.ExitError{
+				Code: cli.ExitUsage,
+				Text: fmt.Sprintf(
+					"this job has acquired %s, which is not among %q, so nothing is released. The scopes of a lineage are released together: name all of them, or none",
+					h.GetScope(), r.scopes),
+			}
 		}
 	}
 	return nil

@@ -75,9 +75,14 @@ type releaseRun struct {
 func NewCommand(a *cli.App) *cobra.Command {
 	r := &releaseRun{app: a, reported: map[string]bool{}, repeats: map[string]bool{}}
 	cmd := &cobra.Command{
-		Use: "release [scope]... [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
-		Example: "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded", Annotations: map[string]string{cli.EndAnnotation: helpEnd},
-		RunE: func(cmd *cobra.Command, _ []string) error { return r.dialAndRelease(cmd.Context()) },
+		Use:                   "release [scope]... [flags]",
+		Short:                 "Release what `forgeyard acquire` holds",
+		Long:                  help,
+		Args:                  cmdline.NoArgs,
+		DisableFlagsInUseLine: true,
+		Example:               "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded",
+		Annotations:           map[string]string{cli.EndAnnotation: helpEnd},
+		RunE:                  func(cmd *cobra.Command, _ []string) error { return r.dialAndRelease(cmd.Context()) },
 	}
 	cmd.Flags().StringArrayVar(&r.scopes, "scope", nil, "release nothing if the job has acquired more than this `scope`; can be repeated")
 	cmd.Flags().StringVar(&r.lineage, "lineage", "", "`name` that was given to forgeyard acquire (default: $"+wrap.LineageVariable+", which it prints)")
@@ -156,9 +161,12 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	case unreachable != nil:
 		r.app.Say("the sidecar at %s does not respond, so nothing is released there", r.app.Socket)
 	case len(own) == 0 && r.succeeded:
-		return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
-			"--succeeded: nothing is acquired for %s by this job on this machine, so no ordinal is recorded and no scope is kept. "+
-				"The lease has ended, was released already, or belongs to another job", r.lineage)}
+		return &cli.ExitError{
+			Code: cli.ExitLost,
+			Text: fmt.Sprintf(
+				"--succeeded: nothing is acquired for %s by this job on this machine, so no ordinal is recorded and no scope is kept. "+
+					"The lease has ended, was released already, or belongs to another job", r.lineage),
+		}
 	case len(own) == 0 && lost == nil:
 		r.app.Say("nothing is acquired for %s by this job on this machine", r.lineage)
 	}
@@ -215,8 +223,11 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 	leases := wrap.UnendedLeases(r.app.Process)
 	for _, scope := range slices.Sorted(maps.Keys(leases)) {
 		if !wrap.StillAcquired(all, leases[scope]) {
-			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
-				"%s: lease %s of `forgeyard acquire` had ended before: its --for expired, it was lost, or it was released already", scope, leases[scope])}
+			return &cli.ExitError{
+				Code: cli.ExitLost,
+				Text: fmt.Sprintf(
+					"%s: lease %s of `forgeyard acquire` had ended before: its --for expired, it was lost, or it was released already", scope, leases[scope]),
+			}
 		}
 	}
 	return nil
@@ -236,8 +247,11 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 		return err
 	}
 	err := r.grace.Call(ctx, wrap.GraceCall{
-		Client: c, Key: h.GetHoldKey(), Timeout: wrap.OutcomeTimeout, Listed: h,
-		Send: func(ctx context.Context) error { return wrap.RetryDuringRestart(ctx, send) },
+		Client:  c,
+		Key:     h.GetHoldKey(),
+		Timeout: wrap.OutcomeTimeout,
+		Listed:  h,
+		Send:    func(ctx context.Context) error { return wrap.RetryDuringRestart(ctx, send) },
 	})
 	if err != nil || !wrap.IsHeld(h) {
 		return err

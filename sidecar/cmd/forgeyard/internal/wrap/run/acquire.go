@@ -46,8 +46,12 @@ type acquireFlags struct {
 func NewAcquireCommand(a *cli.App) *cobra.Command {
 	f := acquireFlags{limit: cli.Period{Longest: maxDetach}}
 	cmd := &cobra.Command{
-		Use: "acquire <scope>... --for DURATION [flags]", Short: "Acquire a scope for the following steps of a job", Long: acquireHelp, Example: acquireExamples,
-		DisableFlagsInUseLine: true, Annotations: map[string]string{cli.EndAnnotation: acquireHelpEnd},
+		Use:                   "acquire <scope>... --for DURATION [flags]",
+		Short:                 "Acquire a scope for the following steps of a job",
+		Long:                  acquireHelp,
+		Example:               acquireExamples,
+		DisableFlagsInUseLine: true,
+		Annotations:           map[string]string{cli.EndAnnotation: acquireHelpEnd},
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			return f.out.printShellFailure(a, cmd.OutOrStdout(), cmd.Root().PersistentPreRunE(cmd, args))
 		},

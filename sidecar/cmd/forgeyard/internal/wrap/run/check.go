@@ -280,10 +280,14 @@ func (q checkRequest) newCheckRun(s scope.Scope) *scopeRun {
 	}
 	options = append(options, r.flags.commandOptions()...)
 	return &scopeRun{
-		app: r.app, outerSocket: r.outerSocket, clock: r.clock, secrets: r.secrets, args: []string{"/bin/sh", "-c", r.flags.check},
-		grace:   wrap.GraceWait{Say: r.app.Say, Delayed: "the check"},
-		flags:   runFlags{from: r.flags.from, killGrace: r.flags.killGrace, freeze: r.flags.freeze, noGrace: r.flags.noGrace, confine: r.flags.confine},
-		request: scopeRequest{scopes: []scope.Scope{s}, wait: q.asked.wait, lineage: lineage, options: options},
+		app:         r.app,
+		outerSocket: r.outerSocket,
+		clock:       r.clock,
+		secrets:     r.secrets,
+		args:        []string{"/bin/sh", "-c", r.flags.check},
+		grace:       wrap.GraceWait{Say: r.app.Say, Delayed: "the check"},
+		flags:       runFlags{from: r.flags.from, killGrace: r.flags.killGrace, freeze: r.flags.freeze, noGrace: r.flags.noGrace, confine: r.flags.confine},
+		request:     scopeRequest{scopes: []scope.Scope{s}, wait: q.asked.wait, lineage: lineage, options: options},
 	}
 }
 

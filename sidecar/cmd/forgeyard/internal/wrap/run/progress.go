@@ -70,8 +70,14 @@ func (r *scopeRun) newProgress() *waitProgress {
 		out, log = io.Discard, joblog.Log{}
 	}
 	return &waitProgress{
-		out: out, log: log, request: r.request, live: r.app.Env("TERM", "dumb") != "dumb" && !cijob.IsJob(r.app.Process) && isForegroundTerminal(out),
-		clock: r.clock, timer: r.clock.NewTimer(redrawInterval), began: began, repeatAt: began.Add(wrap.MaxSilence),
+		out:      out,
+		log:      log,
+		request:  r.request,
+		live:     r.app.Env("TERM", "dumb") != "dumb" && !cijob.IsJob(r.app.Process) && isForegroundTerminal(out),
+		clock:    r.clock,
+		timer:    r.clock.NewTimer(redrawInterval),
+		began:    began,
+		repeatAt: began.Add(wrap.MaxSilence),
 	}
 }
 

@@ -78,8 +78,13 @@ func (c stoppedClock) Now() time.Time { return c.now }
 func TestAWaitingRunSaysWhoHoldsTheScopeAndForHowLong(t *testing.T) {
 	t.Parallel()
 	holder := &lease.Summary{
-		Scope: parse(t, prod), Holder: lease.Holder{Kind: lease.HolderRun, ID: "7"}, Node: "node-b", Epoch: 4, Alive: true,
-		Since: time.Date(2030, 1, 1, 9, 0, 0, 0, time.UTC), Origin: lease.Origin{Link: "https://ci.example.com/7", By: "dev-1"},
+		Scope:  parse(t, prod),
+		Holder: lease.Holder{Kind: lease.HolderRun, ID: "7"},
+		Node:   "node-b",
+		Epoch:  4,
+		Alive:  true,
+		Since:  time.Date(2030, 1, 1, 9, 0, 0, 0, time.UTC),
+		Origin: lease.Origin{Link: "https://ci.example.com/7", By: "dev-1"},
 	}
 	for usual, want := range map[time.Duration]string{0: "held for 3m", 5 * time.Minute: "held for 3m, usually 5m", time.Millisecond: "held for 3m, usually 1s"} {
 		var out bytes.Buffer

@@ -39,8 +39,12 @@ import (
 func NewCommand(a *cli.App) *cobra.Command {
 	var f runFlags
 	cmd := &cobra.Command{
-		Use: "run --scope SCOPE [flags] -- COMMAND [ARG ...]", Short: "Run a command while holding a scope", Long: runHelp, Example: runExamples,
-		DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: fmt.Sprintf(runHelpEnd, cli.ExitTable())},
+		Use:                   "run --scope SCOPE [flags] -- COMMAND [ARG ...]",
+		Short:                 "Run a command while holding a scope",
+		Long:                  runHelp,
+		Example:               runExamples,
+		DisableFlagsInUseLine: true,
+		Annotations:           map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: fmt.Sprintf(runHelpEnd, cli.ExitTable())},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := newRun(a, f, args)
 			if err != nil {
@@ -134,8 +138,14 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	}
 	asked.options = append(asked.options, client.Origin(origin), client.Job(job))
 	r := &scopeRun{
-		app: a, outerSocket: wrap.OuterSocket(a), flags: f, request: asked, job: job, args: args, clock: clock.System(),
-		secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err},
+		app:         a,
+		outerSocket: wrap.OuterSocket(a),
+		flags:       f,
+		request:     asked,
+		job:         job,
+		args:        args,
+		clock:       clock.System(),
+		secrets:     redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err},
 	}
 	r.grace = wrap.GraceWait{Say: a.Say, Delayed: "the command"}
 	r.status = Status{Scope: asked.firstName(), Reason: "waiting"}
@@ -249,7 +259,10 @@ func (r *scopeRun) releaseUnstarted(ctx context.Context, hold *client.Hold, sign
 // watchCommand blocks until no process of the command is left. It returns the verdict of the watcher.
 func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, at *sidecarConn) error {
 	w := &wrap.Watcher{
-		Group: g, Clock: r.clock, Say: r.app.Say, Signals: signals,
+		Group:    g,
+		Clock:    r.clock,
+		Say:      r.app.Say,
+		Signals:  signals,
 		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: at.events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
