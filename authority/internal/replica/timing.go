@@ -35,7 +35,7 @@ func (t Timing) Live() time.Duration { return 10 * t.Sweep }
 // Retention says how long rows are kept.
 type Retention struct {
 	Commands time.Duration `config:"commands"` // retention of the responses that retries get, at least 1h
-	Ended    time.Duration `config:"ended"`    // retention of ended leases, requests and reservations, at least `retention.commands`
+	Ended    time.Duration `config:"ended"`    // retention of ended leases, requests, reservations and sessions, of effects, and of expired join tokens. At least `retention.commands`
 	Audit    time.Duration `config:"audit"`    // retention of the audit log, at least `retention.ended`, the same on all replicas
 }
 

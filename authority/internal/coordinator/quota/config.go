@@ -23,7 +23,7 @@ type Rule struct {
 	Match      string   `config:"match"`       // name of a tenant or node, with `*` for any characters; required
 	MaxLeases  *int     `config:"max_leases"`  // maximum number of leases, held or waited for; default: no limit
 	MaxWaiting *int     `config:"max_waiting"` // maximum number of waiting requests; default: no limit
-	Rate       *float64 `config:"rate"`        // requests per second, at each replica; default: no limit
+	Rate       *float64 `config:"rate"`        // requests for scopes per second, at each replica; default: no limit
 	Burst      *int     `config:"burst"`       // requests that may arrive at once; default: `rate`, rounded up
 }
 
