@@ -173,6 +173,7 @@ type Term struct {
 	OnUncleanEnd lease.OnUncleanEnd
 
 	// RetryAt is set when a quota or a rate limit has rejected the request. An earlier retry is useless.
+	// It is also set when the node retries a request for a check, which the authority does not queue.
 	RetryAt boottime.Instant
 	// Site is the site to ask instead, if Reason is OtherSite.
 	Site string

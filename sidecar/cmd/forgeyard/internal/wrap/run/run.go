@@ -89,7 +89,8 @@ type scopeRun struct {
 	parent string
 	// outerSocket leads to the sidecar of the holds around this process.
 	outerSocket string
-	// killed is true if the run killed the command because the hold had ended.
+	// killed is true if the run killed the command because the hold had ended. It is also true if a check was
+	// killed, and the sidecar has not recorded its unknown outcome.
 	killed bool
 	// cancelled is true if the last command was told to end while it ran.
 	cancelled bool
