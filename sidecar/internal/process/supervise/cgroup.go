@@ -22,6 +22,9 @@ type cgroup struct {
 const (
 	cgroupPattern = "forgeyard-run-*"
 	cgroupTries   = 3
+	// cgroupMode lets a process of the job that changes its user reach the files of its cgroup, and the
+	// cgroups below it. Other users cannot open the directory, so they cannot take its lock.
+	cgroupMode = 0o711
 )
 
 // newCgroup creates a cgroup below that of this process. The error says why this is not possible: no
@@ -49,6 +52,10 @@ func newCgroupIn(parent string) (*cgroup, error) {
 	c, err := openCgroup(dir, unix.LOCK_EX|unix.LOCK_NB)
 	if err != nil { // another run took it for an abandoned one
 		return nil, errors.Join(err, os.Remove(dir))
+	}
+	if err := c.locked.Chmod(cgroupMode); err != nil {
+		c.remove()
+		return nil, err
 	}
 	for _, needed := range []string{c.filePath("cgroup.kill"), filepath.Join(parent, "cgroup.procs")} {
 		if err := unix.Access(needed, unix.W_OK); err != nil {

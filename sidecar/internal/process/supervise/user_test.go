@@ -66,6 +66,22 @@ func TestFC25_PersonWithADelegatedCgroupEndsWhatSudoStarted(t *testing.T) {
 	require.Empty(t, s.marked())
 }
 
+func TestCgroup_StaysReadableAfterAChangeOfUser(t *testing.T) {
+	t.Parallel()
+	exectest.SkipIfShort(t)
+	exectest.NeedCgroups(t)
+	parent, err := supervise.OwnCgroup()
+	require.NoError(t, err)
+	const script = `dir=$0/$(sed -n 's|^0::.*/||p' /proc/self/cgroup)
+cat "$dir/cgroup.type" 2>&1
+flock --nonblock "$dir" true 2>&1 | grep -o 'Permission denied'`
+	user := fmt.Sprint(nobody)
+	cmd := exec.Command(program(t, 0o755), "setpriv", "--reuid", user, "--regid", user, "--clear-groups", "sh", "-c", script, parent)
+	s := startAs(t, cmd, byCgroup)
+	require.Equal(t, "domain", s.hear())
+	require.Equal(t, "Permission denied", s.hear(), "another user must not take the lock")
+}
+
 func TestPersonWithoutADelegatedCgroupDoesWithout(t *testing.T) {
 	t.Parallel()
 	args := family(t)
