@@ -155,7 +155,7 @@ func TestConfineKeepsTheProcessAsItIs(t *testing.T) {
 		file := filepath.Join(dir, "of-the-group")
 		require.NoError(t, os.WriteFile(file, []byte("read\n"), 0o040))
 		require.NoError(t, os.Chown(file, 4713, 4712))
-		job := `id -u; id -g; cat ` + file + `; ls /proc/$$/fd; sed s/run-[0-9]*// /proc/self/cgroup; [ $UID = 0 ] || grep -E '^Cap(Inh|Prm|Eff|Amb)' /proc/self/status; exit 3`
+		job := `id -u; id -g; cat ` + file + `; ls /proc/$$/fd; sed s/run-[0-9]*//g /proc/self/cgroup; [ $UID = 0 ] || grep -E '^Cap(Inh|Prm|Eff|Amb)' /proc/self/status; exit 3`
 		s := sidecartest.Start(t, slow())
 		plain := r.startScript(s, `$run `+prod+` bash -c "$1"; echo $?`, job).output()
 		require.Regexp(t, `(?s)\nread\n.*\n3$`, plain)
