@@ -16,10 +16,11 @@ import (
 
 const root = "../../.."
 
-// fakeMake records its arguments, and fails for the target in BROKEN.
+// fakeMake records its arguments. It fails for the target in BROKEN, and stops its caller at the one in STOP_AT.
 const fakeMake = `#!/bin/sh
 echo "$*" >>"$CALLS"
 case " $* " in *" $BROKEN "*) exit 1 ;; esac
+case " $* " in *" $STOP_AT "*) kill "$PPID" ;; esac
 `
 
 // result is what one call of .ci/run did.
@@ -48,7 +49,7 @@ func runChecks(t *testing.T, env string, steps ...string) result {
 
 	cmd := exec.CommandContext(t.Context(), root+"/.ci/run", steps...)
 	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "GO=true", "CALLS="+calls)
-	cmd.Env = append(cmd.Env, "CI_LEVEL=", "CI_PART=", "BROKEN=nothing")
+	cmd.Env = append(cmd.Env, "CI_LEVEL=", "CI_PART=", "BROKEN=nothing", "STOP_AT=nothing")
 	cmd.Env = append(cmd.Env, strings.Fields(env)...)
 	out, err := cmd.CombinedOutput()
 
@@ -83,6 +84,14 @@ func TestRun_OnlyTheGateStopsAtAFailure(t *testing.T) {
 	require.NotContains(t, runChecks(t, "CI_LEVEL=gate BROKEN=verify").passedSteps(), "lint")
 	require.Contains(t, runChecks(t, "CI_LEVEL=full BROKEN=verify").passedSteps(), "lint")
 	require.NotContains(t, runChecks(t, "CI_LEVEL=full BROKEN=build").passedSteps(), "lint")
+}
+
+func TestRun_DoesNotPassWhenItIsStopped(t *testing.T) {
+	t.Parallel()
+	r := runChecks(t, "CI_LEVEL=full STOP_AT=verify")
+	require.False(t, r.passed)
+	require.Contains(t, r.output, "==> STOPPED")
+	require.NotContains(t, r.output, "all passed")
 }
 
 func TestRun_RunsOnlyTheNamedSteps(t *testing.T) {
