@@ -10,7 +10,8 @@ endif
 
 GO      ?= go
 # The compiler and the linker collect no garbage until they have 1 GiB, which few packages need.
-BUILD   := GOGC=off GOMEMLIMIT=1GiB $(GO) build
+export COMPILER_ENV := GOGC=off GOMEMLIMIT=1GiB
+BUILD   := $(COMPILER_ENV) $(GO) build
 # `go test` would analyse every dependency again for a few of the checks of `make lint`.
 GO_TEST := $(GO) test -vet=off
 # `go tool` ignores the build flags of GOFLAGS, so it would compile the standard library again.
