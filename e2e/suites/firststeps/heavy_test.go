@@ -18,7 +18,7 @@ test -e "$HOME/.local/state/forgeyard/sidecar.sock" || echo "the gate finds no s
 deploy/jobs/heavy echo "a build runs inside the gate"
 deploy/jobs/heavy --alone true || echo "a benchmark inside the gate exits with $?"
 ln -s /bin os=linux
-HEAVY_UNITS= name=kept deploy/jobs/heavy os=linux/sh -c 'echo "a command with = in its path runs, and name is $name"'
+HEAVY_UNITS= name=kept units=metric deploy/jobs/heavy os=linux/sh -c 'echo "a command with = in its path runs, name is $name, and units is $units"'
 `
 
 func TestSharingAMachineRunsAsPrinted(t *testing.T) {
@@ -41,6 +41,6 @@ func TestSharingAMachineRunsAsPrinted(t *testing.T) {
 	require.Contains(t, screen, "the gate finds no sidecar\n")
 	require.Contains(t, screen, "a build runs inside the gate\n")
 	require.Contains(t, screen, "a benchmark inside the gate exits with 117\n")
-	require.Contains(t, screen, "a command with = in its path runs, and name is kept\n")
+	require.Contains(t, screen, "a command with = in its path runs, name is kept, and units is metric\n")
 	require.Contains(t, screen, "deploy/jobs/heavy --alone ")
 }
