@@ -115,9 +115,9 @@ func alternateBuilds(ctx context.Context, own, other *lab, rows []row) (ofOwn, o
 	return got[own], got[other], nil
 }
 
-// judge applies the sign test to the ratios of the rounds. It ignores their size, so one disturbed turn weighs no
+// judgeRatios applies the sign test to the ratios of the rounds. It ignores their size, so one disturbed turn weighs no
 // more than any other.
-func (f comparedFigure) judge(ratios []float64) verdict {
+func (f comparedFigure) judgeRatios(ratios []float64) verdict {
 	var betterRounds, worseRounds int
 	for _, ratio := range ratios {
 		switch {
@@ -175,7 +175,7 @@ func compareTurn(own, other []result) (cells []string, isWorse bool) {
 	cells = []string{measure.Number(median(own, p50)), measure.Number(median(other, p50))}
 	for _, f := range listComparedFigures() {
 		ratios := ratiosByRound(own, other, f.read)
-		v := f.judge(ratios)
+		v := f.judgeRatios(ratios)
 		cells = append(cells, strings.TrimSpace(formatMedianAndRange(ratios)+" "+string(v)))
 		if v == worse {
 			isWorse = true

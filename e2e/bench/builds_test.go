@@ -29,7 +29,7 @@ func TestJudge_NeedsMoreRoundsOnOneSideThanChanceExplains(t *testing.T) {
 		ratios := slices.Repeat([]float64{1.1}, c.above)
 		ratios = append(ratios, slices.Repeat([]float64{0.9}, c.below)...)
 		ratios = append(ratios, slices.Repeat([]float64{1}, c.equal)...)
-		require.Equal(t, c.want, comparedFigure{}.judge(ratios), "%+v", c)
+		require.Equal(t, c.want, comparedFigure{}.judgeRatios(ratios), "%+v", c)
 	}
 }
 
