@@ -53,8 +53,9 @@ func (s *testSite) moveAcme(to *testSite) {
 	to.awaitServing()
 }
 
+// This test is not parallel, because a site has only 3 s for a response with many scopes.
 func TestFreezesDrainsAndOrdinalsGoAlongOnEachStore(t *testing.T) {
-	onBothStores(t, func(t *testing.T, kind string) {
+	runOnEachStore(t, func(t *testing.T, kind string) {
 		const ordinal, scopes = uint64(1<<63 + 7), 250
 		east, west := pair(t, kind)
 		var b store.Batch

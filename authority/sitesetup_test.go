@@ -46,11 +46,15 @@ type testSite struct {
 
 func onBothStores(t *testing.T, test func(t *testing.T, kind string)) {
 	t.Parallel()
+	runOnEachStore(t, func(t *testing.T, kind string) {
+		t.Parallel()
+		test(t, kind)
+	})
+}
+
+func runOnEachStore(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range []string{StoreSQLite, StorePostgres} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			test(t, kind)
-		})
+		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}
 }
 
@@ -67,7 +71,8 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 	s := &testSite{t: t, cfg: DefaultConfig()}
 	require.NoError(t, conffile.Load(&s.cfg, conffile.Sources{Path: o.In(setup.ConfigFile)}))
 	s.cfg.Listen = ListenConfig{Nodes: "127.0.0.1:0", People: "127.0.0.1:0", Ops: "127.0.0.1:0"}
-	s.cfg.Timing.Sweep = 100 * time.Millisecond // so that sites talk every second
+	// Sites then talk every 5 s. With much faster sweeps, the idle sites of a few tests fill a core under -race.
+	s.cfg.Timing.Sweep = 500 * time.Millisecond
 	require.NoError(t, Migrate(t.Context(), s.cfg))
 	token, err := os.ReadFile(o.In("admin.token"))
 	require.NoError(t, err)
@@ -75,8 +80,8 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 	return s
 }
 
-// newDirInMemory keeps a store off the disk that all tests share. These sites commit ten times a second, and a
-// site that needs more than 3 s for the commits of a response counts as down.
+// newDirInMemory keeps a store off the disk that all tests share. A site that needs more than 3 s for the
+// commits of a response counts as down.
 func newDirInMemory(t *testing.T) string {
 	t.Helper()
 	dir, _ := disktest.DirInMemory(t)
