@@ -55,7 +55,7 @@ func (s *testSite) moveAcme(to *testSite) {
 
 // This test is not parallel, because a site has only 3 s for a response with many scopes.
 func TestFreezesDrainsAndOrdinalsGoAlongOnEachStore(t *testing.T) {
-	runOnEachStore(t, func(t *testing.T, kind string) {
+	onBothStoresInTurn(t, func(t *testing.T, kind string) {
 		const ordinal, scopes = uint64(1<<63 + 7), 250
 		east, west := pair(t, kind)
 		var b store.Batch

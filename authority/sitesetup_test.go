@@ -46,13 +46,13 @@ type testSite struct {
 
 func onBothStores(t *testing.T, test func(t *testing.T, kind string)) {
 	t.Parallel()
-	runOnEachStore(t, func(t *testing.T, kind string) {
+	onBothStoresInTurn(t, func(t *testing.T, kind string) {
 		t.Parallel()
 		test(t, kind)
 	})
 }
 
-func runOnEachStore(t *testing.T, test func(t *testing.T, kind string)) {
+func onBothStoresInTurn(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range []string{StoreSQLite, StorePostgres} {
 		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}
