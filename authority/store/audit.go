@@ -76,7 +76,7 @@ const (
 // What marks the lines of operators. The partial indexes of the SQL stores contain both texts.
 const (
 	PersonPrefix     = "person:"
-	FreezeOverridden = auditaction.FreezeOverridden
+	FreezeOverridden = "freeze-overridden"
 )
 
 // AuditFilter selects lines. Zero fields select everything.

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/policy"
 )
 
@@ -41,7 +42,7 @@ func TestReport_OfALostRunnerAfterTheTimeIsAuditedAndBlocksNothing(t *testing.T)
 	for range 2 {
 		require.NoError(t, b.Nodes.Report(t.Context(), b.node.Caller, []effect.Effect{write}))
 	}
-	lines, err := b.store.FindAudit(t.Context(), store.AuditFilter{Actions: []string{lease.ActionReportedLate}}, nil, 10)
+	lines, err := b.store.FindAudit(t.Context(), store.AuditFilter{Actions: []string{auditaction.ReportedLate}}, nil, 10)
 	require.NoError(t, err)
 	require.Len(t, lines, 1)
 	require.Contains(t, lines[0].Reason, "POST /rollouts at plans got no response")
