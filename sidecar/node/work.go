@@ -42,7 +42,7 @@ type Work struct {
 	Resolve []lease.Resolution
 	// Succeeded has the jobs that have succeeded. Settle their raw connections, unless the sidecar has cut them.
 	Succeeded []JobSuccess
-	// Failed has the leases whose job has failed. Make their ssh sessions unknown that an outage has stalled.
+	// Failed has the leases whose job has failed. If an outage has stalled an ssh session of one, mark it as unknown.
 	Failed []string
 	// Crashed has the leases whose command has crashed. Settle that command, if the sidecar has read all else.
 	Crashed []string
@@ -55,7 +55,7 @@ type Work struct {
 	Reset []ownership.Term
 	// Interrupt has the holds whose reset hook must end.
 	Interrupt []ownership.Key
-	// Probe asks whether processes still run. Exited is the response if none does, and otherwise there is none.
+	// Probe asks whether processes still run. It gets a response, Exited, only if all of them have ended.
 	Probe []Probe
 	// Kill has the holds whose command must be killed, because the supervising caller has not ended it in time.
 	Kill []Held

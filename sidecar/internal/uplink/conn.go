@@ -51,7 +51,7 @@ type conn struct {
 	done    chan struct{}
 	// slowness has a value when another connection should be tried, and Run has not seen that yet.
 	slowness chan error
-	// isSlow is true from then on, until a heartbeat is renewed in time.
+	// isSlow is true from a call of markSlow until a heartbeat is renewed in time.
 	isSlow atomic.Bool
 
 	// session and nonce are those that were registered on the stream, before any other request.

@@ -89,7 +89,7 @@ type Action struct {
 	freeze string
 	// allReservations asks for every reservation of the scopes.
 	allReservations bool
-	// mergesOrdinal is read by mergesOnlyOrdinals.
+	// mergesOrdinal is true if the action merges an ordinal after a data loss.
 	mergesOrdinal bool
 
 	// others has the scopes after Scope, if the action has several.

@@ -41,7 +41,7 @@ type Maintenance struct {
 	hosts         resethooks.HostWatch
 	nextHostCheck boottime.Instant
 
-	// queuesCheckedUnder is explained at recheckDeviceQueues.
+	// queuesCheckedUnder has the inventory and the generation for which the queues were last marked as due.
 	queuesCheckedUnder deviceTerms
 	// sweepsWithoutSearch counts the sweeps that breakDeadlock will still skip.
 	sweepsWithoutSearch int
