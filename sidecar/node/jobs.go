@@ -25,7 +25,11 @@ type StoredJob struct {
 // LostLease is a lease that a part of a job may still count on.
 type LostLease struct {
 	EndedTerm
-	DetachedBy ownership.Job `json:"detached_by,omitempty"` // empty: its hold was not detached
+	// DetachedBy is empty if the hold was not detached.
+	DetachedBy ownership.Job `json:"detached_by,omitempty"`
+	// Encloses is true if the lease was that of the request which remembers it, or of one in which a key has
+	// nested that request. Data 0.6: it is always false.
+	Encloses bool `json:"encloses,omitempty"`
 }
 
 // jobs knows which requests fence each other's calls: one that lies inside another, and a detached one with
@@ -86,20 +90,62 @@ func (n *jobs) addRequest(r *request) {
 			}
 		}
 	}
+	n.inheritParentLosses(r)
+	r.inheritRunLosses() // so far, all its members are around it
 	n.joinByJobID(r)
-	r.inheritLostLeases()
+	r.inheritDetachedLosses()
 }
 
-// inheritLostLeases gives a new request the losses of detached holds, of which it would have been a member.
-func (r *request) inheritLostLeases() {
+// A new request inherits only losses that it would have if it had started before them. It could not learn of the
+// end of any other loss.
+
+// inheritParentLosses gives r the losses of the request whose key it presents, and of those around that one.
+func (n *jobs) inheritParentLosses(r *request) {
+	parent := n.holds.byKey[r.Parent]
+	if parent == nil || !r.members[parent.request.holds[0]] {
+		return
+	}
+	for _, lost := range parent.request.lostLeases {
+		if lost.Encloses {
+			r.lostLeases = append(r.lostLeases, lost)
+		}
+	}
+}
+
+// inheritRunLosses gives r the losses of the own holds of each member that supervises a command.
+func (r *request) inheritRunLosses() {
 	for _, first := range r.members.oldestFirst() {
-		for _, lost := range first.request.lostLeases {
-			isOfItsJob := r.UID == first.request.UID && areOneJob(r.Job, lost.DetachedBy)
-			isKnown := slices.ContainsFunc(r.lostLeases, func(own LostLease) bool { return own.Key == lost.Key })
-			if isOfItsJob && !isKnown {
-				r.lostLeases = append(r.lostLeases, lost)
+		run := first.request
+		for _, lost := range run.lostLeases {
+			if run.Binding.Supervised && run.hasHeld(lost) {
+				r.inheritLoss(lost)
 			}
 		}
+	}
+}
+
+// hasHeld reports whether lost is the term of a hold of r.
+func (r *request) hasHeld(lost LostLease) bool {
+	return slices.ContainsFunc(r.holds, func(h *hold) bool { return h.hasEndedAs(lost) })
+}
+
+// inheritDetachedLosses gives a request the losses of detached holds, of which it would have been a member.
+func (r *request) inheritDetachedLosses() {
+	for _, first := range r.members.oldestFirst() {
+		for _, lost := range first.request.lostLeases {
+			if r.UID == first.request.UID && areOneJob(r.Job, lost.DetachedBy) {
+				r.inheritLoss(lost)
+			}
+		}
+	}
+}
+
+// inheritLoss adds a loss to which no key leads from r, so r does not pass it on as a parent.
+func (r *request) inheritLoss(lost LostLease) {
+	lost.Encloses = false
+	isKnown := slices.ContainsFunc(r.lostLeases, func(own LostLease) bool { return own.Key == lost.Key })
+	if !isKnown {
+		r.lostLeases = append(r.lostLeases, lost)
 	}
 }
 
@@ -114,7 +160,11 @@ func (n *jobs) onBindingChanged(r *request) {
 		n.publishLeases(r)
 		return
 	}
+	membersBefore := len(r.members)
 	n.joinByJobID(r)
+	if len(r.members) > membersBefore {
+		r.inheritDetachedLosses()
+	}
 	n.onHoldsOpened(r)
 }
 
@@ -211,14 +261,13 @@ func (n *jobs) onHoldsOpened(r *request) {
 	}
 }
 
-// onHoldEnding follows each step of the end of a hold.
+// onHoldEnding follows each step of the end of a hold. A request without members remembers its loss too, because
+// another one can still start inside it.
 func (n *jobs) onHoldEnding(h *hold) {
-	r := h.request
-	staysAlone := len(r.members) == 0 && len(r.holds) == 1 && !r.isDetached()
-	if staysAlone || !h.wasOwned() {
+	if !h.wasOwned() {
 		return
 	}
-	for _, member := range r.listJob() {
+	for _, member := range h.request.listJob() {
 		if h.mayStillBeUsed() {
 			n.addLostLease(member, h)
 		} else {
@@ -276,7 +325,10 @@ func (n *jobs) addLostLease(r *request, h *hold) {
 	if slices.ContainsFunc(r.lostLeases, h.hasEndedAs) {
 		return
 	}
-	lost := LostLease{EndedTerm: toEndedTerm(h.term)}
+	lost := LostLease{
+		EndedTerm: toEndedTerm(h.term),
+		Encloses:  r == h.request || slices.Contains(r.enclosing, h.term.Key),
+	}
 	if h.request.isDetached() {
 		lost.DetachedBy = h.request.Job
 	}
@@ -313,9 +365,20 @@ func (n *jobs) publishLeases(r *request) {
 	}
 }
 
+// isAlone reports whether the state of its only hold decides about all calls of r. The end of a detached hold
+// counts as a loss even if its state does not say so.
+func (r *request) isAlone() bool {
+	if len(r.members) > 0 || len(r.holds) > 1 {
+		return false
+	}
+	return !slices.ContainsFunc(r.lostLeases, func(lost LostLease) bool {
+		return r.isDetached() || !r.hasHeld(lost)
+	})
+}
+
 // listJobLeases leaves out a lost lease while the job has its scope by another hold.
 func (r *request) listJobLeases() *JobLeases {
-	if len(r.members) == 0 && len(r.holds) == 1 && len(r.lostLeases) == 0 {
+	if r.isAlone() {
 		return nil
 	}
 	leases := &JobLeases{}

@@ -151,6 +151,88 @@ func TestJob_PassesALossOnToANestedRunAfterARestart(t *testing.T) {
 	require.Equal(t, []string{"web", "prod", "lost db"}, b.describeJob(nested))
 }
 
+func TestJob_PassesALossOnToAHoldThatIsDetachedLater(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	_, own := b.acquireForCommand(withJob("ci/a"))
+	_, lost := b.acquireWith(withScope("db"), withDetach, withJob("ci/a"))
+	b.loseLease(lost, own)
+	b.restartWith(own)
+	later, its := b.acquireWith(withScope("web"), withJob("ci/a"))
+	b.applyEvent(node.Attach{Hold: later, Binding: node.Binding{Detach: time.Hour}})
+	require.Equal(t, []string{"web", "prod", "lost db"}, b.describeJob(later))
+	b.restartWith(own, its)
+	require.Equal(t, []string{"web", "prod", "lost db"}, b.describeJob(later))
+}
+
+func TestJob_PassesTheLossOfARunOnToALaterRequestInside(t *testing.T) {
+	t.Parallel()
+	for name, inside := range map[string]func(run ownership.Key) requestOption{
+		"with its key": withParent,
+		"confined by it": func(run ownership.Key) requestOption {
+			return func(r *node.Request) { r.ConfinedBy = run }
+		},
+		"started by it": func(ownership.Key) requestOption { return calledBy(12, 11, 10, 5, 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := setup(t)
+			run, own := b.acquireForCommand()
+			b.loseLease(own)
+			inner, _ := b.acquireWith(withScope("db"), inside(run))
+			require.Equal(t, []string{"db", "lost prod"}, b.describeJob(inner))
+			b.applyEvent(node.Silent{Hold: run})
+			require.Equal(t, []string{"db"}, b.describeJob(inner), "after the end of the command")
+		})
+	}
+}
+
+func TestJob_PassesTheLossOfAForgottenProgramInwards(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	program, lost := b.acquireWith(withScope("db"))
+	run, own := b.acquireForCommand(withParent(program))
+	b.loseLease(lost, own)
+	b.applyEvent(node.Abandon{Hold: program})
+	b.restartWith(own)
+	inner, _ := b.acquireWith(withScope("web"), withParent(run))
+	require.Equal(t, []string{"web", "prod", "lost db"}, b.describeJob(inner))
+}
+
+func TestJob_KeepsALossFromAProgramThatCannotSeeItsEnd(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	acquired, lost := b.acquireWith(withScope("db"), withDetach, withJob("ci/a"))
+	run, own := b.acquireForCommand(withParent(acquired), withJob("ci/a"))
+	b.loseLease(lost, own)
+	b.acquireWith(withScope("db"), withDetach, withJob("ci/a"))
+	started, _ := b.acquireWith(withScope("web"), calledBy(12, 11, 10, 5, 1))
+	confined, _ := b.acquireWith(withScope("api"), func(r *node.Request) { r.ConfinedBy = run })
+	require.Equal(t, []string{"web", "prod"}, b.describeJob(started))
+	require.Equal(t, []string{"api", "prod"}, b.describeJob(confined))
+}
+
+func TestJob_KeepsNoLossOfARunAfterItsCommandHasEnded(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, own := b.acquireForCommand()
+	b.loseLease(own)
+	middle, _ := b.acquireWith(withScope("db"), calledBy(12, 11, 10, 5, 1))
+	inner, _ := b.acquireWith(withScope("web"), withParent(middle))
+	b.applyEvent(node.Silent{Hold: run})
+	require.Equal(t, []string{"web", "db"}, b.describeJob(inner))
+}
+
+func TestJob_KeepsALossFromALaterRunBesideIt(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, own := b.acquireForCommand()
+	_, lost := b.acquireWith(withScope("us"), withParent(run))
+	b.loseLease(lost, own)
+	eu, _ := b.acquireWith(withScope("eu"), withParent(run))
+	require.Equal(t, []string{"prod", "eu", "lost us"}, b.describeJob(run))
+	require.Equal(t, []string{"eu", "prod"}, b.describeJob(eu))
+}
+
 func TestJob_RemembersTheLossOfAProgramThatMayBePaused(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

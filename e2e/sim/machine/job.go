@@ -326,7 +326,7 @@ func (j *Job) buildRequest() node.Start {
 		r.Parent, r.Lineage = ownership.Key{}, plan.Job
 	}
 	around, _ := j.host.process.node.Held(r.Parent)
-	j.hasPresentedKey = around.Term.State == ownership.Owned
+	j.hasPresentedKey = around.Term.State.IsHeld() || around.Term.State == ownership.Lost
 	return node.Start{Request: r, Keys: keys}
 }
 

@@ -21,7 +21,7 @@ type family struct {
 	ancestors   []*Job        // that have started it, the nearest first
 	descendants []*Job
 
-	hasPresentedKey bool // of a hold of its parent that had not ended
+	hasPresentedKey bool // of a hold of its parent that was held or lost
 }
 
 func (j *Job) isAcquire() bool { return j.plan.Acquire > 0 }

@@ -1,6 +1,7 @@
 package confine_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -64,4 +65,26 @@ with forgeyard.hold('$S'): print(flush=True); sys.stdin.read()" 2>/dev/null; rea
 			require.Equal(t, "refused\n", got.output, log)
 		})
 	}
+}
+
+// The script pauses its run, which would otherwise kill it a few seconds after the loss.
+func TestInnerLeases_FenceARunThatStartsAfterALoss(t *testing.T) {
+	m := enterMachine(t, nil)
+	if m == nil {
+		return
+	}
+	const script = `
+		write() { forgeyard run --confine --scope acme/environment:inner --wait 2m -- curl -sf -o /dev/null -d v41 api/$1; }
+		write before
+		kill -STOP $RUN
+		trap 'kill -CONT $RUN' EXIT
+		bash -c "$FORCE_RELEASE" $FORGEYARD_SCOPE >/dev/null
+		for try in $(seq 600); do forgeyard sidecar status | grep -q revoked && break; sleep 0.1; done
+		write after`
+	const run = `RUN=$$ exec forgeyard run --scope acme/environment:outer --wait 2m -- "$@"`
+	got, log := m.runScript(t, []string{"FORCE_RELEASE=" + forceRelease, "sh", "-c", run, "sh"}, script)
+	received := strings.Join(got.servers, "\n")
+	require.Contains(t, received, "POST api/before", log)
+	require.NotContains(t, received, "POST api/after", log)
+	require.Regexp(t, `refused a connection .* acme/environment:outer .* was lost`, got.output)
 }
