@@ -14,7 +14,7 @@ import (
 // requireSupportedSidecar makes a sidecar before 0.5 refuse r, with the reason upgrade-needed. A sidecar
 // refuses a field that it does not know, so the check costs no call.
 //
-// Peer 0.6: it has added no field that a sidecar of 0.5 refuses, so that one passes too.
+// Peer 0.7: it has added no field that a sidecar of 0.5 refuses, so that one passes too.
 func requireSupportedSidecar(r *pb.HoldRequest) {
 	r.Options = &pb.RequestOptions{}
 }

@@ -103,7 +103,7 @@ func (n *suspension) onWorkChanged(h *hold) {
 
 // notePolicy records the policy that the authority has named for the lease of h.
 //
-// Peer 0.6: its sets name no policy to a node without a grace, so the policy from the grant stays.
+// Peer 0.7: its sets name no policy to a node without a grace, so the policy from the grant stays.
 func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
 	hasGrace := n.cfg.Grace > 0
 	if !hasGrace && policy == "" {

@@ -42,7 +42,7 @@ func TestI3_Guards_RefuseTheDelayedWriteOfAJobOfAnyShape(t *testing.T) {
 		shapes         []jobShape
 	}{
 		{current, current, shapes},
-		// Peer 0.6: its guard reads only the first token, and its sidecar sends no other.
+		// Peer 0.7: its guard reads only the first token, and its sidecar sends no other.
 		{current, old, shapes[:2]},
 		{old, current, shapes[:2]},
 	} {

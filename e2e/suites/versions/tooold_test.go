@@ -9,7 +9,7 @@ import (
 )
 
 // looksLikePrevious reports whether only its version tells r from the previous release. A sidecar and the Go
-// client do not get that version. Peer 0.6: it has added no ability.
+// client do not get that version. Peer 0.7: it has added no ability.
 func (r release) looksLikePrevious() bool { return r.version == "0.5.0" }
 
 func TestTooOld_ClientsRefuseTheSidecar(t *testing.T) {

@@ -509,7 +509,7 @@ class _Sidecar:
 
 def _check_sidecar_release(status: _Message) -> None:
     """Refuse a sidecar that is more than one release behind. It rejects each request, for a field that it lacks."""
-    # Peer 0.6: it has added no ability, so only the version tells it from the release before.
+    # Peer 0.7: it has added no ability, so only the version tells it from the release before.
     is_too_old = "job-fence" not in status.get("abilities", []) or "/v0.5." in status.get("software", "")
     if status and is_too_old:
         text = "this sidecar is older than 0.6, so this client does not use it; upgrade the sidecar"
@@ -549,7 +549,7 @@ class _KeepAlive:
             try:
                 self._sidecar.call("/v1/keep-alive", {"client": self.client, "returned_ticket": ticket})
                 return
-            except RefusedError:  # Peer 0.6: it knows no tickets.
+            except RefusedError:  # Peer 0.7: it knows no tickets.
                 return
             except UnreachableError:
                 time.sleep(_TICKET_RETRY_PAUSE)
@@ -758,7 +758,7 @@ class _Acquisition:
             _check_sidecar_release(status)
             if not ticket or "silence-policy" in status.get("abilities", []):
                 raise
-            # Peer 0.6: it rejects ticket and silence_needs_free. With keep-alives it ends a hold under every policy.
+            # Peer 0.7: it rejects ticket and silence_needs_free. With keep-alives it ends a hold under every policy.
             yield from self._stream_events(request, keep_alive=bool(keep_alive), ticket="")
         finally:
             self._keep_alive.remove(self)

@@ -15,7 +15,7 @@ import (
 
 // checkAuthorityRelease refuses an authority before 0.5, whose responses this sidecar would misread.
 //
-// Peer 0.6: it registers a node exactly as an authority of 0.5 does, so that one passes too.
+// Peer 0.7: it registers a node exactly as an authority of 0.5 does, so that one passes too.
 func checkAuthorityRelease(addr string, abilities []string) error {
 	if slices.Contains(abilities, string(ability.JobFence)) {
 		return nil

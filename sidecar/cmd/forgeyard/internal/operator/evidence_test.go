@@ -35,7 +35,7 @@ func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
 	require.NotContains(t, text, "unclean")
 }
 
-// Peer 0.6: its evidence has no closure and no verdict.
+// Peer 0.7: its evidence has no closure and no verdict.
 func TestReadVerdict_GuessesFromOlderEvidence(t *testing.T) {
 	t.Parallel()
 	closed := &pb.ClosedState{Scope: prod, State: string(lease.Blocked), Epoch: 8}

@@ -252,7 +252,7 @@ func writePreview(g *show.Grid, r *pb.PreviewResponse) {
 		writeRow("supersedable", "supersedable", show.Yes(d.GetSupersedable(), "yes", "no"))
 		writeRow("max_priority", "priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()))
 		writeRow("wait_timeout", "wait", "up to "+show.Span(d.GetMaxWait()))
-		// Peer 0.6: it sends no policy values, and only these two further keys.
+		// Peer 0.7: it sends no policy values, and only these two further keys.
 		if d.GetWhy()["confine"] != "" {
 			writeRow("confine", "confine", "required")
 		}

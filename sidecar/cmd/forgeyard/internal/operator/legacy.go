@@ -20,7 +20,7 @@ func readVerdict(s *pb.ClosedState) *pb.Verdict {
 	if c == nil || c.GetVerdict() != nil {
 		return c.GetVerdict()
 	}
-	// Peer 0.6: it sends no verdict.
+	// Peer 0.7: it sends no verdict.
 	guess := &pb.Verdict{}
 	if s.GetReopensIn() != nil {
 		guess.Status = []string{lease.AdviseAtTimedBlock(s.GetReopensIn().AsDuration())}
@@ -54,7 +54,7 @@ func formatCommandLine(v *pb.Verdict) string {
 }
 
 // addGuessedClosure gives a closed scope as much of a closure as its evidence tells.
-// Peer 0.6: its evidence has none.
+// Peer 0.7: its evidence has none.
 func addGuessedClosure(e *pb.Evidence) {
 	if !isClosed(e) || e.GetScope().GetClosure() != nil {
 		return
