@@ -124,7 +124,7 @@ func formatReopensIn(s *pb.ClosedState) string {
 	if s.GetReopensIn() != nil {
 		return show.ShortDuration(s.GetReopensIn().AsDuration())
 	}
-	if step := readVerdict(s).GetStep(); step != "" {
+	if step := s.GetClosure().GetVerdict().GetStep(); step != "" {
 		return "(" + step + ")"
 	}
 	return ""
@@ -164,7 +164,7 @@ func printFailedResetAdvice(a *cli.App, scopes []*pb.ClosedState) {
 // printScopeAdvice says why s is closed, and gives the next step that `explain` gives.
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
-	verdict := readVerdict(s)
+	verdict := s.GetClosure().GetVerdict()
 	if isOnTerminal(a) {
 		g := show.NewGrid(a.Err)
 		g.Line("\n%s:", s.GetScope())
@@ -200,7 +200,7 @@ func printReopenCleanAdvice(a *cli.App, pattern string, scopes []*pb.ClosedState
 	a.Say("%d of %d had no request in flight, as far as their nodes have reported", len(clean), len(scopes))
 	mayReopenAny := slices.ContainsFunc(clean, func(s *pb.ClosedState) bool { return !s.GetReopenDenied() })
 	if !mayReopenAny {
-		a.Say("%s", cmp.Or(readVerdict(clean[0]).GetTask(), lease.AskOperator))
+		a.Say("%s", cmp.Or(clean[0].GetClosure().GetVerdict().GetTask(), lease.AskOperator))
 		return
 	}
 	a.Say("check the services, then: forgeyard reopen '%s' --closed-before %s%s --seen TEXT",

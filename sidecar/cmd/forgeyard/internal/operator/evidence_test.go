@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
@@ -33,18 +32,6 @@ func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
 	text := strings.Join(g.Lines(), "\n")
 	require.Contains(t, text, "no reset has followed run:night (epoch 8")
 	require.NotContains(t, text, "unclean")
-}
-
-// Peer 0.7: its evidence has no closure and no verdict.
-func TestReadVerdict_GuessesFromOlderEvidence(t *testing.T) {
-	t.Parallel()
-	closed := &pb.ClosedState{Scope: prod, State: string(lease.Blocked), Epoch: 8}
-	closed.Checklist = &pb.Checklist{UnreportedNodes: []string{"node-a"}}
-	addGuessedClosure(&pb.Evidence{Scope: closed, Unsettled: []*pb.Lease{{Node: "node-a"}}})
-	require.Equal(t, causeSilentNode, closed.GetClosure().GetCause())
-	require.Equal(t, "forgeyard reopen "+prod+" --epoch 8 --without node-a --seen TEXT", readVerdict(closed).GetCommand())
-	closed.ReopenDenied = true
-	require.Equal(t, []string{lease.AskOperator}, listVerdictLines(readVerdict(closed)))
 }
 
 func TestDescribeClosure_NamesTheOnlyEffectOnce(t *testing.T) {

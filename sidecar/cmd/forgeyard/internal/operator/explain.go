@@ -252,13 +252,6 @@ func writePreview(g *show.Grid, r *pb.PreviewResponse) {
 		writeRow("supersedable", "supersedable", show.Yes(d.GetSupersedable(), "yes", "no"))
 		writeRow("max_priority", "priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()))
 		writeRow("wait_timeout", "wait", "up to "+show.Span(d.GetMaxWait()))
-		// Peer 0.7: it sends no policy values, and only these two further keys.
-		if d.GetWhy()["confine"] != "" {
-			writeRow("confine", "confine", "required")
-		}
-		if d.GetWhy()["pass_for"] != "" {
-			writeRow("pass_for", "pass_for", show.Span(d.GetPassFor()))
-		}
 		for _, v := range d.GetPolicyValues() {
 			if !isShown[v.GetKey()] {
 				g.Row("  "+v.GetKey(), v.GetValue(), v.GetSource())

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -37,6 +38,12 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
+}
+
+// readEvidenceVerdict returns nil for an open scope. The operator API puts the verdict into the evidence, and a
+// sidecar puts it into the closure.
+func readEvidenceVerdict(e *pb.Evidence) *pb.Verdict {
+	return cmp.Or(e.GetVerdict(), e.GetScope().GetClosure().GetVerdict())
 }
 
 // pauseLeft returns for how long every node still counts as silent after a data loss, also a connected one.

@@ -59,7 +59,6 @@ func (c sidecarClient) readEvidence(ctx context.Context, name string) (*pb.Evide
 	ctx, cancel := context.WithTimeout(ctx, sidecarTimeout)
 	defer cancel()
 	r, err := c.local.Evidence(ctx, &pb.EvidenceRequest{Scope: name})
-	addGuessedClosure(r.GetEvidence())
 	return r.GetEvidence(), err
 }
 
@@ -163,7 +162,7 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 		x.Advice = append(x.Advice, "It was left by "+describeLeaseHolder(l))
 	}
 	unknown := listUnknownEffects(e)
-	verdict := readVerdict(s)
+	verdict := s.GetClosure().GetVerdict()
 	x.Brief = buildBrief(verdict, slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown))...)
 	for _, call := range unknown {
 		x.Advice = append(x.Advice, describeUnknownEffect(call))
