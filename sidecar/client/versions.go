@@ -14,7 +14,8 @@ import (
 // requireSupportedSidecar makes a sidecar before 0.5 refuse r, with the reason upgrade-needed. A sidecar
 // refuses a field that it does not know, so the check costs no call.
 //
-// Peer 0.7: it has added no field that a sidecar of 0.5 refuses, so that one passes too.
+// Peer 0.7: it has added no field that a sidecar of 0.5 or 0.6 refuses, so those pass too. To tell them by
+// their abilities would cost each run a call that lists all holds.
 func requireSupportedSidecar(r *pb.HoldRequest) {
 	r.Options = &pb.RequestOptions{}
 }

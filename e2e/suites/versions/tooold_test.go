@@ -8,15 +8,15 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// looksLikePrevious reports whether only its version tells r from the previous release. A sidecar and the Go
-// client do not get that version. Peer 0.7: it has added no ability.
-func (r release) looksLikePrevious() bool { return r.version == "0.5.0" }
+// passesGoClient reports whether the sidecar of r accepts every field that the Go client sends.
+// Peer 0.7: it has added no field that these releases refuse.
+func (r release) passesGoClient() bool { return r.version == "0.5.0" || r.version == "0.6.0" }
 
 func TestTooOld_ClientsRefuseTheSidecar(t *testing.T) {
 	t.Parallel()
 	withEachTooOldRelease(t, func(t *testing.T, from release) {
 		operator, node := startOldNode(t, from)
-		if !from.looksLikePrevious() {
+		if !from.passesGoClient() {
 			said := operator.startJob(node, prod, "true").requireExit(exitRefused)
 			require.Contains(t, said, "upgrade the sidecar")
 		}
@@ -24,15 +24,13 @@ func TestTooOld_ClientsRefuseTheSidecar(t *testing.T) {
 		out, err := pythonCommand(t, node, prod, "pass").CombinedOutput()
 		require.Error(t, err)
 		require.Regexp(t, `RefusedError: .*upgrade the sidecar`, string(out))
+		require.NotContains(t, string(out), "Exception in thread")
 	})
 }
 
 func TestTooOld_ASidecarRefusesTheAuthorityUntilItIsUpgraded(t *testing.T) {
 	t.Parallel()
 	withEachTooOldRelease(t, func(t *testing.T, from release) {
-		if from.looksLikePrevious() {
-			t.Skip("a sidecar cannot tell this release from the previous one")
-		}
 		m := installedWithSession(t, from, "", cluster.LongSession())
 		node, job := m.nodes[0], m.userWith(m.new)
 		require.NoError(t, node.Stop())

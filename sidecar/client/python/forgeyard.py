@@ -509,10 +509,9 @@ class _Sidecar:
 
 def _check_sidecar_release(status: _Message) -> None:
     """Refuse a sidecar that is more than one release behind. It rejects each request, for a field that it lacks."""
-    # Peer 0.7: it has added no ability, so only the version tells it from the release before.
-    is_too_old = "job-fence" not in status.get("abilities", []) or "/v0.5." in status.get("software", "")
-    if status and is_too_old:
-        text = "this sidecar is older than 0.6, so this client does not use it; upgrade the sidecar"
+    # Peer 0.7: it is the first release that announces this ability.
+    if status and "silence-policy" not in status.get("abilities", []):
+        text = "this sidecar is older than 0.7, so this client does not use it; upgrade the sidecar"
         raise RefusedError(text, "upgrade-needed") from None
 
 
@@ -549,7 +548,7 @@ class _KeepAlive:
             try:
                 self._sidecar.call("/v1/keep-alive", {"client": self.client, "returned_ticket": ticket})
                 return
-            except RefusedError:  # Peer 0.7: it knows no tickets.
+            except RefusedError:  # A sidecar that is too old for this call has rejected the request too.
                 return
             except UnreachableError:
                 time.sleep(_TICKET_RETRY_PAUSE)
@@ -722,7 +721,7 @@ class _Acquisition:
             error: Error = self._sidecar.build_unreachable_error("it closed the connection")
             listens = False  # the listeners end with their sidecar
             try:
-                for event in self._stream_events(request, self._wants_keep_alive, self._ticket):
+                for event in self._stream_events(request):
                     disconnected_at = None
                     if not listens and self._is_usable(event):
                         listens = True
@@ -737,14 +736,14 @@ class _Acquisition:
             time.sleep(_RETRY_PAUSE)
             request = self._build_reconnect_request()
 
-    def _stream_events(self, request: _Message, keep_alive: bool | None, ticket: str) -> Iterator[_Message]:
+    def _stream_events(self, request: _Message) -> Iterator[_Message]:
         """Yield the events of one connection, and send keep-alives while it lasts."""
         body = dict(request)
-        if ticket:
+        if ticket := self._ticket:
             body.update(ticket=ticket)
-        if keep_alive is None:
+        if self._wants_keep_alive is None:
             body.update(client=self._keep_alive.client, silence_needs_free=True)
-        elif keep_alive:
+        elif self._wants_keep_alive:
             body.update(client=self._keep_alive.client)
         try:
             for event in self._sidecar.stream("/v1/hold", body):
@@ -754,12 +753,8 @@ class _Acquisition:
         except _UnknownHoldError:
             raise
         except RefusedError:
-            status = self._sidecar.read_status()
-            _check_sidecar_release(status)
-            if not ticket or "silence-policy" in status.get("abilities", []):
-                raise
-            # Peer 0.7: it rejects ticket and silence_needs_free. With keep-alives it ends a hold under every policy.
-            yield from self._stream_events(request, keep_alive=bool(keep_alive), ticket="")
+            _check_sidecar_release(self._sidecar.read_status())
+            raise
         finally:
             self._keep_alive.remove(self)
 

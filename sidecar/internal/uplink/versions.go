@@ -13,14 +13,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// checkAuthorityRelease refuses an authority before 0.5, whose responses this sidecar would misread.
+// checkAuthorityRelease refuses an authority before 0.7, whose responses this sidecar would misread.
 //
-// Peer 0.7: it registers a node exactly as an authority of 0.5 does, so that one passes too.
+// Peer 0.7: it is the first release that announces the ability Interruptions.
 func checkAuthorityRelease(addr string, abilities []string) error {
-	if slices.Contains(abilities, string(ability.JobFence)) {
+	if slices.Contains(abilities, string(ability.Interruptions)) {
 		return nil
 	}
-	detail := fmt.Sprintf("the authority at %s is older than 0.5, so this sidecar does not use it; upgrade the authority", addr)
+	detail := fmt.Sprintf("the authority at %s is older than 0.7, so this sidecar does not use it; upgrade the authority", addr)
 	return &registrationRefusedError{lease.Answer{Code: lease.Rejected, Reason: lease.UpgradeNeeded, Detail: detail}}
 }
 

@@ -55,7 +55,8 @@ func TestRegister_RefusesAnAuthorityThatIsTooOld(t *testing.T) {
 	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) { c.Addresses = []string{old.addr, upgraded.addr} })
 	f.passAll()
 
-	old.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Session: "of-old", Abilities: []string{string(ability.Grace)}})
+	oldAbilities := []string{string(ability.Grace), string(ability.JobFence), string(ability.RecentWrites)}
+	old.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Session: "of-old", Abilities: oldAbilities})
 	told := receive(t, f.registrar.waiting)
 	require.Equal(t, lease.UpgradeNeeded, told.Reason)
 	require.Contains(t, told.Detail, "upgrade the authority")
