@@ -102,8 +102,7 @@ func (n *suspension) onWorkChanged(h *hold) {
 }
 
 // notePolicy records the policy that the authority has named for the lease of h.
-//
-// Peer 0.7: its sets name no policy to a node without a grace, so the policy from the grant stays.
+// Without a grace, a response that names none changes nothing.
 func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
 	hasGrace := n.cfg.Grace > 0
 	if !hasGrace && policy == "" {

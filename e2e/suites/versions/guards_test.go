@@ -37,15 +37,7 @@ func TestI3_Guards_RefuseTheDelayedWriteOfAJobOfAnyShape(t *testing.T) {
 		{name: "inner-run", outer: []string{"other"}, inner: "own"},
 		{name: "outer-run", outer: []string{"own"}, inner: "other", usesInnerAddress: true},
 	}
-	for _, c := range []struct {
-		sidecar, guard version
-		shapes         []jobShape
-	}{
-		{current, current, shapes},
-		// Peer 0.7: its guard reads only the first token, and its sidecar sends no other.
-		{current, old, shapes[:2]},
-		{old, current, shapes[:2]},
-	} {
+	for _, c := range []struct{ sidecar, guard version }{{current, current}, {current, old}, {old, current}} {
 		for _, isSigned := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s sidecar, %s guard, signed %t", c.sidecar.name, c.guard.name, isSigned), func(t *testing.T) {
 				t.Parallel()
@@ -55,7 +47,7 @@ func TestI3_Guards_RefuseTheDelayedWriteOfAJobOfAnyShape(t *testing.T) {
 				s.former = s.startNode(t, c.sidecar, "former")
 				s.next = s.startNode(t, c.sidecar, "next")
 				for _, service := range s.services {
-					for _, shape := range c.shapes {
+					for _, shape := range shapes {
 						t.Run(service.profile+", "+shape.name, func(t *testing.T) { s.checkDelayedWrite(t, service, shape) })
 					}
 				}

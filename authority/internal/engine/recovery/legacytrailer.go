@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Peer 0.7: it rejects a check-in with a field that it does not know. So a trailer follows the check-in, with up to
-// three JSON values: the listings of devices, an empty list, and laterFields. It writes the same trailer.
+// Peer 0.7: it writes a trailer after its check-in, with up to three JSON values: the listings of devices, an empty
+// list, and laterFields. It rejects a check-in with a field that it does not know, so we write the same trailer.
 
 // detachTrailer returns l without the fields of the trailer, and the trailer.
 func (l Lost) detachTrailer() (_ Lost, trailer []byte) {

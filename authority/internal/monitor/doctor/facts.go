@@ -180,7 +180,7 @@ type replicaNote struct {
 	Doubtful  []hold `json:"doubtful"`  // holds with calls whose outcome is unknown
 
 	Transactions transactionNote `json:"transactions,omitzero"`
-	// IsRunning is true until a clean stop. Peer 0.7: it never sets this, so its silence is no finding.
+	// IsRunning is true until a clean stop. Data 0.6: its notes lack this, so their age is no finding.
 	IsRunning bool `json:"running,omitempty"`
 }
 
