@@ -179,7 +179,7 @@ func HandOnTo(request string) Ending {
 // that the job would wait for.
 func CheckFor(s scope.Scope, job ...Option) Option {
 	return func(o *options) {
-		checked := options{request: &pb.HoldRequest{Scope: s.String(), Confined: o.request.GetConfined()}}
+		checked := options{request: &pb.HoldRequest{Scope: s.String(), Confined: o.request.GetConfined(), Job: jobFromEnv()}}
 		for _, opt := range job {
 			opt(&checked)
 		}
