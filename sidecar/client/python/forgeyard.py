@@ -52,6 +52,7 @@ __tracebackhide__ = True  # pytest prints the arguments of each frame, and some 
 
 _POD_SOCKET = "/run/forgeyard/sidecar.sock"
 _UNIT_SOCKET = "/run/forgeyard-sidecar/local.sock"
+_RELAY_ADDRESS = "\0forgeyard-confine"
 _UNIT_FILES = [
     "/run/forgeyard-sidecar/local.sock",
     "/etc/forgeyard/join.token",
@@ -332,16 +333,30 @@ def _read_network_namespace() -> int:
         return 0
 
 
-def _ask_for_run_key() -> str:
-    """Return a hold key of the `forgeyard run --confine` around this process, or "" if there is none."""
+def _ask_for_run_key(relay: socket.socket) -> str:
+    """Return a hold key of the confining run, or "" if it names none. Raise RefusedError if it does not respond."""
+    response = b""
+    with contextlib.suppress(OSError):  # the response stays empty
+        relay.send(b"key")
+        response = relay.recv(4096)
+    if not response:
+        text = "the run that confines this job does not respond, so a lease could not fence its connections"
+        raise RefusedError(text, "refused")
+    word, _, key = response.decode().partition(" ")
+    return key if word == "ok" else ""
+
+
+def _describe_job() -> _Message:
+    """Return the fields that tie a new request to the other leases of its job. The Go client sends the same ones."""
+    fields: _Message = {}
+    if job := os.environb.get(b"FORGEYARD_JOB_ID"):
+        fields["job"] = job.decode(errors="replace")
     with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as relay:
-        relay.connect("\0forgeyard-confine")
+        relay.connect(_RELAY_ADDRESS)  # This fails outside `forgeyard run --confine`.
         _, uid, _ = struct.unpack("iII", relay.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
         if uid in (0, os.geteuid()):  # every user can take that name
-            relay.send(b"key")
-            word, _, key = relay.recv(4096).decode().partition(" ")
-            return key if word == "ok" else ""
-    return ""
+            fields.update(confined=True, confined_by=_ask_for_run_key(relay))
+    return fields
 
 
 class _ProcessSockets:
@@ -1245,6 +1260,9 @@ def hold(
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
 
+    In a step after `forgeyard acquire`, the hold belongs to the job in FORGEYARD_JOB_ID. A write through the
+    sidecar then passes only while the leases of that job are valid too.
+
     mode is queue, latest, cancel-previous, reject-new or allow-parallel. By default the scope's policy chooses it.
 
     keep_alive says whether the hold ends when this process is frozen, so that a standby takes over. Native code
@@ -1266,8 +1284,7 @@ def hold(
         request["grace"] = grace
         if mode is not None:
             request["mode"] = mode
-        if run_key := _ask_for_run_key():
-            request.update(confined=True, confined_by=run_key)
+        request.update(_describe_job())
         if holder is not None:
             kind, _, name = holder.partition(":")
             request["holder"] = {"kind": kind, "id": name}

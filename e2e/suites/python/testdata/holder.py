@@ -11,6 +11,7 @@ import os
 import signal
 import socket
 import sys
+import urllib.error
 import urllib.request
 
 import forgeyard
@@ -57,6 +58,9 @@ def run_command(held: forgeyard.Hold, command: str) -> None:
                 sys.exit()  # through the end of the with block
         held.check()
         say(f"{command} ok")
+    except urllib.error.HTTPError as response:
+        with response:
+            say(f"{command} status {response.status}")
     except forgeyard.Error as error:
         say(f"{command} {describe(error)}")
 
