@@ -33,6 +33,7 @@ func (closing) ListBlocked(_ context.Context, r *pb.ListBlockedRequest) (*pb.Lis
 		list.Total++
 		if list.Total <= r.GetLimit() {
 			closure := &pb.Closure{Clean: i < 2, Since: timestamppb.New(since.Add(time.Duration(i) * 100 * time.Millisecond))}
+			closure.Verdict = &pb.Verdict{Task: "Check the provider, then:", Command: "forgeyard reopen " + name + " --epoch 8 --seen TEXT"}
 			list.Scopes = append(list.Scopes, &pb.ClosedState{Scope: name, Epoch: 8, Closure: closure})
 		}
 	}
