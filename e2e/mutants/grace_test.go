@@ -16,7 +16,7 @@ func graceGuards() []mutant {
 		{"a lease stays within its grace", "shared/lease/settle.go", " && !f.IsInGrace(p, l, s)", "", story("grace-nobody-waits")},
 		{"a lease in its grace ends for a grant", rule, "if !slices.ContainsFunc(c.Leases, inGrace) {", "if true {", story("grace-successor")},
 		{"an expired session is resumed within its grace", "shared/lease/session.go", "f.isWithinGrace(s) &&", "false &&", story("grace-sidecar-restarts")},
-		{"only a set resumes a suspended hold", "sidecar/node/trust.go", "n.suspension.isActive() && !p.isSet", "false", node + " -run=TestOnlyASetResumes"},
+		{"only a set resumes a suspended hold", "sidecar/node/trust.go", "n.suspension.isActive() || ", "", node + " -run=TestOnlyASetResumes"},
 		{"a lost part ends the paused command around it", "sidecar/node/suspension.go", "n.tieToAncestors(r, r.Binding.processChain())", "", node + " -run=TestALostNestedHold"},
 	}
 }
@@ -40,7 +40,7 @@ func gatedGuards() []mutant {
 		{"an effect pauses with its run", wrap + "effect/effect.go", "hold.ReportPaused = func(int64) {}", "", command + " -run=TestEffect_PausesAndContinuesWithTheRunAroundIt"},
 		{"a step waits for the verdict", "sidecar/node/turns.go", "n.timers.cancel(r.holds[0], waitTimeout)", "", story("grace-gated-step-waits")},
 		{"a watcher that has not asked sees no grace", "sidecar/internal/localapi/service.go", "if !r.GetGrace() {", "if false {", "./sidecar/internal/localapi -run=TestWatch_ShowsTheGrace"},
-		{"a write waits only with a grace", "sidecar/gate/refusal.go", "t.GraceUntil != 0 && ", "", gate + " -run=TestAdmitOrDefer"},
+		{"a write waits only with a grace", "sidecar/gate/refusal.go", "t.GraceUntil != 0 || ", "true || ", gate + " -run=TestAdmitOrDefer"},
 		{"a waiting write ends with its caller", waiting, "final == nil && hasCallerLeft(r)", "false", proxy + " -run=TestWaitingWrite_NeverLeavesAfterAClose"},
 		{"a response is kept only under reconcile", gateFile, "p.Term().OnUncleanEnd == lease.ReconcileAfter", "p.Term().OnUncleanEnd != lease.CleanAfter", storyBreaks("grace-cuts-response-under-free", "I5")},
 		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.namesPolicy = true", "", story("grace-keeps-response-after-a-claim")},

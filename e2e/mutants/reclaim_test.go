@@ -23,7 +23,7 @@ func reclaimRules() []mutant {
 		{"a lost grant replaces no later lease", lostGrant, "l.Epoch > held.Epoch || ", "", rules + " -run=TestALostGrantThatMustEnd"},
 		{"a late retry does not reclaim a lease that has ended", "authority/internal/coordinator/nodes/lease.go", "if len(known) > 0 {", "if len(known) < 0 {", inMemory + " -run=TestALostGrantIsReclaimed"},
 		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", storyBreaks("reclaim-not-from-a-cut-off-replica", "I5")},
-		{"a provisional renewal bridges no gap", "sidecar/node/trust.go", "return !n.hasPassed(n.Deadline) && n.versions", "return n.versions", node + " -run=TestAProvisionalRenewalBridgesNoGap"},
+		{"a provisional renewal bridges no gap", "sidecar/node/trust.go", "hasGap := n.hasPassed(n.Deadline) || ", "hasGap := ", node + " -run=TestAProvisionalRenewalBridgesNoGap"},
 		{"an unused grant is not reclaimed", reclaims, "h.isRenewed() && !released", "!released", node + " -run=TestAnUnusedGrantIsNotReclaimed"},
 		{"a force release prevents a reclaim", "shared/lease/force.go", "!r.AcceptUnreconciled && l.IsEnding()", "!r.AcceptUnreconciled", rules + " -run=TestALeaseThatMustEnd"},
 		{"a start waits for a joining replica", "authority/internal/engine/recovery/wait.go", "isAwaited(row) && row.ID != r.Ended", "isMember(row) && row.ID != r.Ended", story("reclaim-through-a-joining-replica")},

@@ -45,7 +45,8 @@ func TestAFewSeeds(t *testing.T) {
 func TestSeeds(t *testing.T) {
 	exectest.SkipIfShort(t)
 	unlisted := append(story.InventoryChanges(), story.ResetSkipped, story.SkippedResetRan)
-	tally := sim.Tally{Rows: slices.Concat(story.Names(story.Faults()), story.Failovers(), story.Actions(), unlisted)}
+	guests := append(story.Names(story.GuestFaults()), story.AlarmRaised)
+	tally := sim.Tally{Rows: slices.Concat(story.Names(story.Faults()), guests, story.Failovers(), story.Actions(), unlisted)}
 	judgeSeeds(t, draw.Story, *seeds, &tally, func(seed uint64, h sim.History) {
 		require.GreaterOrEqual(t, h.Length, draw.Length, "length of seed %d", seed)
 		require.GreaterOrEqual(t, h.Nodes, draw.Nodes, "nodes of seed %d", seed)

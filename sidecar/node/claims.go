@@ -154,7 +154,7 @@ func (n *claims) onHoldStored(id string, err error) {
 func (n *claims) openLiveGrant(h *hold) {
 	n.markClaimed(h)
 	n.suspension.notePolicy(h, h.live.policy)
-	if !n.trust.isCertain() || n.limits.pending[h] {
+	if !n.trust.mayStartWork() || n.limits.pending[h] {
 		n.heartbeat.sendSoon()
 		return
 	}
@@ -233,7 +233,7 @@ func (n *claims) tryOpenGates(h *hold) {
 	isNotReady := func(h *hold) bool {
 		return h.stage != ready || n.limits.isReached(h) || n.survivors.isPortInUse(h)
 	}
-	if h.stage == ready && n.trust.isCertain() && !slices.ContainsFunc(h.request.sent, isNotReady) {
+	if h.stage == ready && n.trust.mayStartWork() && !slices.ContainsFunc(h.request.sent, isNotReady) {
 		n.openGates(h.request)
 	}
 }

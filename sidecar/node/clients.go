@@ -108,7 +108,7 @@ func (n *clients) checkSilence() {
 		return
 	}
 	n.timers.set(nil, checkClients, n.fromNow(n.keepAliveInterval()))
-	if !n.trust.isCertain() { // a run pauses its command meanwhile, and the client may be a part of that
+	if !n.trust.isCertain() || n.alarms.mayBePaused() { // a run pauses its command meanwhile, and the client may be a part of that
 		return
 	}
 	silent := holdSet{}

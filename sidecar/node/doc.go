@@ -18,6 +18,7 @@
 //	claims.go                   a grant is stored and claimed, and its gate opens
 //	session.go, heartbeat.go    the session is registered and renewed
 //	trust.go                    and relied on for a time
+//	alarms.go                   unless the machine may have been paused
 //	leaseset.go                 the holds follow the authority's set
 //	losses.go                   a lease counts as lost
 //	clients.go                  a frozen client loses its holds

@@ -67,6 +67,7 @@ type Node struct {
 	session       session
 	heartbeat     heartbeat
 	trust         trust
+	alarms        alarms
 	versions      versions
 	sets          sets
 	requests      requests
@@ -103,11 +104,12 @@ type Node struct {
 func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n := &Node{cfg: cfg, now: m, timers: timers{byKey: map[timerKey]*timer{}}}
 	n.random.Seed(cfg.Seed)
-	n.holds = holds{Node: n, byKey: map[ownership.Key]*hold{}, byLease: map[string][]*hold{}}
+	n.holds = holds{Node: n, byKey: map[ownership.Key]*hold{}, byLease: map[string][]*hold{}, remembered: holdSet{}}
 	n.records = records{Node: n}
 	n.session = session{Node: n}
 	n.heartbeat = heartbeat{Node: n}
 	n.trust = trust{Node: n}
+	n.alarms = alarms{Node: n}
 	n.versions = versions{Node: n, own: map[lease.SetVersion]bool{}, early: map[lease.SetVersion]*lease.Answer{}}
 	n.sets = sets{Node: n}
 	n.requests = requests{
@@ -155,9 +157,13 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 // Step lets time pass until m, and then applies e. Boottime must not go back.
 func (n *Node) Step(m Moment, e Event) Work {
 	jump := m.Jump(n.now)
+	missed := m.Missed - n.now.Missed
 	n.now = m
 	if jump != "" {
 		n.trust.onClockJump(jump)
+	}
+	if missed > 0 {
+		n.alarms.onAlarm(missed)
 	}
 	n.trust.expireIfDue()
 	n.fireTimers()
@@ -279,7 +285,8 @@ type Status struct {
 	Working    int // holds that have ended, and whose command or reset hook may still act
 	Unrecorded int // results of leases that the authority may lack
 
-	LostCache bool // the record of a command that ran under an earlier lease may be gone
+	LostCache      bool // the record of a command that ran under an earlier lease may be gone
+	IgnoresWitness bool // as in Trust
 }
 
 // KnowsWhatIsLeft reports whether the journal has all that the leases from before a data loss have left.
@@ -292,10 +299,11 @@ func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
 }
 
 func (n *Node) Status() Status {
+	detail := cmp.Or(n.session.detail, n.records.describeDiskProblem(), n.session.siteWaitReason, n.session.currentStoreFailure())
 	return Status{
 		Session:    n.session.id,
 		Nonce:      n.session.nonce,
-		Detail:     cmp.Or(n.session.detail, n.records.describeDiskProblem(), n.session.siteWaitReason, n.session.currentStoreFailure()),
+		Detail:     cmp.Or(detail, n.alarms.describe()),
 		Confirmed:  n.trust.confirmed,
 		Version:    n.versions.Applied,
 		Holds:      len(n.holds.byKey),
@@ -303,7 +311,9 @@ func (n *Node) Status() Status {
 		Uncovered:  n.accounts.uncovered,
 		Working:    len(n.quiescence.active),
 		Unrecorded: len(n.results.unrecorded),
-		LostCache:  n.accounts.hasLostCache(),
+
+		LostCache:      n.accounts.hasLostCache(),
+		IgnoresWitness: n.alarms.isIgnored,
 	}
 }
 

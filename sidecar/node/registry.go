@@ -19,6 +19,9 @@ const lostRetention = time.Hour
 // holds finds the holds of a node, and publishes their changes.
 type holds struct {
 	*Node
+	// remembered has the holds of byKey that are only kept so that their callers learn of the loss.
+	remembered holdSet
+
 	lastNumber uint64
 	byKey      map[ownership.Key]*hold
 	byLease    map[string][]*hold // while the authority may count the lease
@@ -88,6 +91,7 @@ func (n *holds) finishHold(h *hold) {
 	n.reportEnd(h)
 	if h.term.State == ownership.Lost && !h.callerLeft {
 		h.setStage(remembered)
+		n.remembered[h] = true
 		n.timers.set(h, forgetLoss, n.fromNow(lostRetention))
 		return
 	}
@@ -107,6 +111,7 @@ func (n *holds) removeHold(h *hold) {
 	h.setStage(gone)
 	n.timers.cancel(h, forgetLoss)
 	delete(n.byKey, h.term.Key)
+	delete(n.remembered, h)
 	n.requests.onHoldRemoved(h)
 	n.markChanged(h)
 	n.cutInFlight(h)
@@ -176,7 +181,7 @@ func (n *holds) publishChanges() {
 
 func (n *holds) buildNotice(h *hold) Notice {
 	out := Notice{
-		Term:           n.currentTerm(h),
+		Term:           h.showPause(n.currentTerm(h)),
 		Final:          h.isFinal(),
 		Offer:          h.stage == offered,
 		Sent:           h.stage >= returning,
@@ -193,7 +198,7 @@ func (n *holds) buildNotice(h *hold) Notice {
 	out.OutlastsSilence = h.stage.isHeld() && n.clients.outlastsSilence(h.request)
 	out.More = slices.Grow(out.More, len(h.request.holds)-1)
 	for _, other := range h.request.holds[1:] {
-		out.More = append(out.More, n.currentTerm(other))
+		out.More = append(out.More, other.showPause(n.currentTerm(other)))
 		out.Final = out.Final && other.isFinal()
 		out.Offer = out.Offer || other.stage == offered
 		out.Sent = out.Sent && other.stage >= returning

@@ -66,7 +66,7 @@ func (n *resetHooks) onLeaseListed(h *hold, message uint64) {
 
 // startDueHooks starts the hooks that are due, if the session is certain.
 func (n *resetHooks) startDueHooks() {
-	if !n.trust.isCertain() {
+	if !n.trust.mayStartWork() {
 		return
 	}
 	for _, h := range n.due.oldestFirst() {

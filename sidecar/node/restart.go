@@ -26,7 +26,7 @@ type restart struct {
 func (n restart) restoreState() {
 	n.chooseNonce()
 	n.session.record = n.stored.Session
-	if n.isSameBoot() && n.cfg.Grace > 0 {
+	if n.isSameBoot() {
 		n.suspension.history = n.stored.Session.History
 	}
 	n.trust.setTrust(Trust{Deadline: n.previousDeadline(), Doubt: ownership.Restarted, Detail: restarted})

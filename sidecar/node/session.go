@@ -257,8 +257,8 @@ func (n *session) endSession(why ownership.Reason, detail string) {
 	n.delegations.onSessionEnded()
 	n.losses.orphanAllHolds(why, detail)
 	for _, part := range []interface{ onSessionEnded() }{
-		&n.heartbeat, &n.reclaims, &n.suspension, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.survivors,
-		&n.strays, &n.accounts, &n.results, &n.plannedEnds, &n.useReports,
+		&n.heartbeat, &n.reclaims, &n.suspension, &n.alarms, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence,
+		&n.survivors, &n.strays, &n.accounts, &n.results, &n.plannedEnds, &n.useReports,
 	} {
 		part.onSessionEnded()
 	}

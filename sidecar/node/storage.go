@@ -88,7 +88,7 @@ type SessionRecord struct {
 	Margin      time.Duration    `json:"margin,omitempty"` // the lock delay was checked against it. Data 0.1: it is 0
 	AuthorityID string           `json:"authority_id"`
 	ConfirmedAt boottime.Instant `json:"confirmed_at"`      // when the last answered heartbeat was sent
-	History     string           `json:"history,omitempty"` // token of the last applied set, if a grace is configured
+	History     string           `json:"history,omitempty"` // token of the last applied set
 }
 
 // HoldRecord is one hold as it survives a restart of the sidecar.

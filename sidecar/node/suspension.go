@@ -76,9 +76,9 @@ func (n *suspension) usableGrace() time.Duration {
 	return n.cfg.Grace
 }
 
-// awaitsVerdict reports whether h is not confirmed, and can wait for that beyond its hard deadline.
+// awaitsVerdict reports whether h is not confirmed, and can wait for that. It can after an alarm, and with a grace.
 func (n *suspension) awaitsVerdict(h *hold) bool {
-	if h.isSuspended() {
+	if h.isSuspended() || n.alarms.mayBePaused() {
 		return true
 	}
 	return !n.trust.isCertain() && n.holds.currentTerm(h).GraceUntil != 0
@@ -228,10 +228,11 @@ func (n *suspension) removeHold(h *hold) {
 // compareHistory loses the suspended holds if the store may have lost data since their last
 // confirmation: it may have forgotten a successor.
 func (n *suspension) compareHistory(set *Set) {
-	if n.cfg.Grace == 0 || set.History == n.history || set.Version.Before(n.versions.Applied) {
+	if set.History == n.history || set.Version.Before(n.versions.Applied) {
 		return
 	}
 	n.loseAllHolds(historyGap)
+	n.alarms.onHistoryChanged()
 	n.history = set.History
 	n.trust.setTrust(n.trust.Trust)
 }

@@ -61,7 +61,7 @@ func (n *uses) tryGrant(r *request) bool {
 	switch {
 	case isUnavailable || !n.isEligible(r):
 		return false
-	case !n.trust.isCertain() || n.hasPassed(r.startedAt.Add(autoClaimWindow)) || n.useReports.isFull():
+	case !n.trust.mayStartWork() || n.hasPassed(r.startedAt.Add(autoClaimWindow)) || n.useReports.isFull():
 		return false
 	case d.state == requested:
 		d.waiter = r.holds[0]

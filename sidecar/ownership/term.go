@@ -42,7 +42,7 @@ const (
 	AuthorityUnreachable Reason = "authority-unreachable" // the authority does not respond
 	StoodStill           Reason = "stood-still"           // the sidecar was paused, and could not renew in time
 	SlowDisk             Reason = "slow-disk"             // no write to the data directory has succeeded for the ttl plus the grace
-	ClockEvent           Reason = "clock-event"           // the clock jumped, or the machine was suspended
+	ClockEvent           Reason = "clock-event"           // the clock jumped, or the machine was suspended or paused
 	CacheDamaged         Reason = "cache-damaged"         // reserved
 	Restarted            Reason = "restarted"             // the sidecar restarted, and has not confirmed the lease since or no longer knows it
 	CallerGone           Reason = "caller-gone"           // the process or connection that owned the hold ended, or the process was frozen
@@ -145,7 +145,10 @@ type Term struct {
 	SupersededBy string
 	// MayCleanUp is true if the policy lets a superseded holder start effects until it releases.
 	MayCleanUp bool
-	Grant      Grant
+	// MayBePaused is true if a hypervisor may have paused the machine since the last heartbeat. Nothing is sent until
+	// the next one has succeeded, also while the state is Owned or Releasing.
+	MayBePaused bool
+	Grant       Grant
 	// Trace is the W3C traceparent of the acquisition. It is empty if that is not traced.
 	Trace string
 

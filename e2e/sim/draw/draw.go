@@ -52,6 +52,7 @@ func Story(seed uint64) story.Story {
 	a.drawFeature("new device", 25, a.useNewDevice)
 	a.drawFeature("forgotten node", 10, a.loseNode)
 	a.drawFeature("early end of recoveries", 40, a.endRecoveriesEarly)
+	a.drawFeature("paused machines", 35, a.pauseGuests)
 	a.addLine(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines

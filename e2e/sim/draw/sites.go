@@ -48,6 +48,7 @@ func Sites(seed uint64) story.Story {
 	a.drawFeature("calm handover", 25, func() { a.handoverDuringJob(settled) }) // a fault excuses a deadlock
 	a.drawFeature("lowered ordinals", 25, func() { a.drawMistypedOrdinal("acme/environment:*") })
 	a.drawFeature("copied block", 20, a.blockBeforeTakeover)
+	a.drawFeature("paused machines", 25, a.pauseGuests)
 	a.lines = a.lines.Until(settled + SiteLength)
 	a.addLine(settled+SiteLength, story.WayBack{Domain: "*"})
 	a.drawFeature("work alone", 25, a.drawWorkBeforeJoin)

@@ -22,6 +22,8 @@ type call struct {
 	slept  bool          // the machine has slept since it began
 	isKept bool          // it has outlasted a suspension
 	uncut  func()
+
+	wasPaused bool // a hypervisor has paused the machine since it began
 }
 
 // waitingCall is a request that waits in the proxy until its hold is confirmed or has ended.
@@ -105,7 +107,9 @@ func (c *call) send(err error) {
 		c.grant.Began(c.id)
 	}
 	takes := c.job.plan.Each + time.Millisecond
-	c.sentAt, c.slept = c.agenda.Now()+takes, false
+	c.sentAt = c.agenda.Now() + takes
+	c.slept = false
+	c.wasPaused = false
 	if c.job.plan.Short {
 		c.sentAt = c.agenda.Now() + time.Millisecond
 	}
@@ -134,12 +138,20 @@ func (c *call) cutWithHold() {
 }
 
 // isSending reports whether bytes of the call still leave. The kernel sends until the connection is cut.
-// After a sleep of the machine only what the gate lets the process write counts (I3).
+// After a sleep or a pause of the machine only what the gate lets the process write counts (I3).
 func (c *call) isSending() bool { return c.agenda.Now() < c.sentAt && c.isConnected() }
 
 // isConnected reports whether the provider has a client, without which it may stop its work.
 func (c *call) isConnected() bool {
-	return c.sentAt != 0 && (!c.slept || c.permit.CheckRunning() == nil)
+	switch {
+	case c.sentAt == 0:
+		return false
+	case c.wasPaused:
+		return !c.permit.IsUncertain() && c.permit.CheckRunning() == nil
+	case c.slept:
+		return c.permit.CheckRunning() == nil
+	}
+	return true
 }
 
 func (c *call) end(outcome effect.State) {

@@ -112,9 +112,10 @@ func (j *Job) killCommand(gone func()) {
 
 // isCommandJudged reports whether I5 is promised for the command. A job that is paused cannot kill its
 // command at the last deadline that its sidecar has named. The sidecar does, if it was told of the
-// processes, and has not ended or been paused too. A paused command does nothing.
+// processes, and has not ended or been paused too. A paused command does nothing. After a pause of the
+// whole machine, both kill it late.
 func (j *Job) isCommandJudged() bool {
-	if j.pause.active {
+	if j.pause.active || j.host.isOverdueByPause(j.command.limit) {
 		return false
 	}
 	sidecar := j.command.stream.process

@@ -34,6 +34,7 @@ type Machine struct {
 	bootID       string
 	lockFile     lease.LockFile
 	clocks       clocks
+	pauses       []machinePause // of this boot
 	disk         disk
 	network      network
 	hooks        hookFault
@@ -79,6 +80,7 @@ func (m *Machine) boot() {
 	}
 	m.kernel, m.bootID = m.agenda.NewActor(), m.newName()
 	m.allowedUntil = 0
+	m.pauses = nil
 	m.clocks.reboot()
 	m.startProcess()
 }
@@ -130,7 +132,7 @@ type clocks struct {
 	clock.Clock
 	agenda  *agenda.Agenda
 	percent time.Duration // that they run fast
-	since   time.Duration // true time at which they had counted base
+	since   time.Duration // true time from which they count on from base
 	base    time.Duration
 	booted  time.Duration // count at the last boot
 	slept   time.Duration
@@ -139,7 +141,7 @@ type clocks struct {
 
 // elapsed is the time that the machine has counted since the history began.
 func (c *clocks) elapsed() time.Duration {
-	return c.base + (c.agenda.Now()-c.since)*(100+c.percent)/100
+	return c.base + max(c.agenda.Now()-c.since, 0)*(100+c.percent)/100
 }
 
 func (c *clocks) Boot() boottime.Instant {
@@ -162,6 +164,11 @@ func (c *clocks) setDrift(percent int) {
 	c.base = c.elapsed()
 	c.since = c.agenda.Now()
 	c.percent = time.Duration(percent)
+}
+
+func (c *clocks) standStill(d time.Duration) {
+	c.base = c.elapsed()
+	c.since = c.agenda.Now() + d
 }
 
 func (c *clocks) reboot() { c.booted = c.elapsed() }
@@ -299,6 +306,10 @@ func (m *Machine) injectHostFault(verb story.Verb) {
 		m.agenda.After(v.For, m.boot)
 	case story.Sleep:
 		m.sleep(v.For)
+	case story.PauseMachine:
+		m.pauseMachine(v.For)
+	case story.SetHardwareClock:
+		m.setHardwareClock(v)
 	case story.Drift:
 		m.clocks.setDrift(v.Percent)
 		m.process.After(0, m.process.compareClocks)
@@ -391,6 +402,7 @@ func (m *Machine) Clone(v story.Clone) *Machine {
 		twin.kernel = m.agenda.NewActor()
 		twin.bootID = m.bootID
 		twin.clocks = m.clocks
+		twin.clocks.standStill(0) // the copy is not paused with the original
 		twin.allowedUntil = m.allowedUntil
 		twin.lockFile.Inode = m.dice.Uint64()
 		twin.startProcess()

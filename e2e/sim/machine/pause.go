@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // pause is what a job does with its command under session.grace, as `forgeyard run` does.
@@ -23,10 +24,12 @@ type pause struct {
 type graceStatus struct {
 	uncertainAt, since boottime.Instant
 	until              boottime.Instant // zero: there is no grace
+	hasClockEvent      bool
 }
 
 func graceStatusOf(n *node.Notice) graceStatus {
 	out := graceStatus{uncertainAt: n.UncertainAt, since: n.UncertainSince, until: n.GraceUntil}
+	out.hasClockEvent = n.State == ownership.Uncertain && n.Reason == ownership.ClockEvent
 	for i := range n.More {
 		out.uncertainAt, out.until = min(out.uncertainAt, n.More[i].UncertainAt), min(out.until, n.More[i].GraceUntil)
 	}
@@ -35,7 +38,8 @@ func graceStatusOf(n *node.Notice) graceStatus {
 
 // updatePause pauses or resumes the command, by the last news and the time.
 func (j *Job) updatePause() {
-	p, uncertain := &j.pause, j.host.clocks.hasPassed(j.grace.uncertainAt)
+	p := &j.pause
+	uncertain := j.grace.hasClockEvent || j.host.clocks.hasPassed(j.grace.uncertainAt)
 	hasCommand := j.State == Working && j.command.under != nil
 	usesGrace := j.grace.until != 0 || p.active
 	switch {

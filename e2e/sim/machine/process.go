@@ -35,6 +35,7 @@ type process struct {
 	journal journal
 	uplink  uplink
 	watch   watch
+	witness witness
 
 	streams      []*stream
 	calls        []*call
@@ -53,6 +54,8 @@ func (m *Machine) startProcess() {
 	p.cache.process = p
 	p.uplink.process = p
 	p.watch.process = p
+	p.witness.process = p
+	p.gate.SetWitness(&p.witness)
 	m.notes.Say("the sidecar of %s starts", m.name)
 	m.judge.CheckCovers(m.settings.Name, m.hasCover)
 	var work node.Work
@@ -163,7 +166,7 @@ func (p *process) stop(pause time.Duration) {
 	}
 	p.streams = nil
 	p.stopped = sync.OnceFunc(func() {
-		last := p.node.Step(p.clocks.readTime(), node.Stop{})
+		last := p.node.Step(p.readStepTime(node.Stop{}), node.Stop{})
 		if p.agenda.Now() >= max(p.disk.slowUntil, p.disk.fullUntil) {
 			p.finishWrites(last.Write)
 		}
@@ -225,7 +228,7 @@ func (p *process) handleEventThen(e node.Event, written func(error)) node.Answer
 	if p.Dead() {
 		return node.Answer{Err: errGone}
 	}
-	p.last = p.clocks.readTime()
+	p.last = p.readStepTime(e)
 	work := p.node.Step(p.last, e)
 	p.applyWork(&work, written)
 	return work.Answer

@@ -41,10 +41,11 @@ type reset struct {
 	grant        *judge.Grant
 	outlives     time.Duration // a process of it lives on for this long
 	excusedUntil time.Duration // after a sleep of the machine it continues for a moment
+	pausesBefore int           // of the machine, before its start
 }
 
 func (p *process) startReset(t ownership.Term) {
-	r := &reset{key: t.Key, grant: p.judge.Grant(t.Lease, t.Epoch)}
+	r := &reset{key: t.Key, grant: p.judge.Grant(t.Lease, t.Epoch), pausesBefore: len(p.pauses)}
 	takes := hookTakes
 	result := node.Reset{Result: node.ResetDone}
 	if p.agenda.Now() < p.hooks.until {

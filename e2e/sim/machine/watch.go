@@ -19,6 +19,11 @@ type watch struct {
 	provedAt    boottime.Instant // sending of the last request whose response had a duration
 	jumpedAt    boottime.Instant
 	contact     contact
+
+	// These are numbers of messages, because boottime is the same before and after a pause of the machine.
+	lastMessage   uint64
+	provedMessage uint64 // the last one whose response had a duration
+	pausedAfter   uint64 // the last one before a pause that the witness must notice
 }
 
 // gateEntry is a hold with a lease, in the gate.
@@ -57,7 +62,7 @@ func (w *watch) checkSilent() {
 		}
 	}
 	for _, r := range w.resets {
-		if w.agenda.Now() > r.excusedUntil {
+		if w.agenda.Now() > r.excusedUntil && !w.isHookOverdueByPause(r) {
 			w.judge.Acts(r.grant, w.name, "runs a reset hook")
 		}
 	}
@@ -66,6 +71,11 @@ func (w *watch) checkSilent() {
 			w.judge.Acts(d.grant, w.name, "admits calls")
 		}
 	}
+}
+
+// isHookOverdueByPause is true only for a hook that had started before the pause.
+func (w *watch) isHookOverdueByPause(r *reset) bool {
+	return r.pausesBefore < len(w.pauses) && w.isOverdueByPause(w.gate.Term(r.key).Deadline)
 }
 
 func (w *watch) admits(key ownership.Key) bool {
@@ -148,6 +158,7 @@ func (w *watch) checkNoPartialGrant(n *node.Notice) {
 }
 
 func (w *watch) onMessage(m node.Message) {
+	w.lastMessage = max(w.lastMessage, m.Number)
 	if m.Command != nil {
 		w.checkSilenceClaim(m.Command)
 	}
@@ -200,6 +211,7 @@ func (w *watch) onResponse(r *node.Reply) {
 	if remaining := max(r.Answer.Remaining, r.Set.Remaining); remaining > 0 {
 		w.extendAllowedDeadline(r.To.SentAt, remaining)
 		w.provedAt = max(w.provedAt, r.To.SentAt)
+		w.provedMessage = max(w.provedMessage, r.To.Number)
 	}
 }
 
@@ -220,6 +232,9 @@ func (w *watch) clockJumped() { w.jumpedAt = w.clocks.Boot() }
 func (w *watch) checkConfirmed(c *call) {
 	if w.provedAt < w.jumpedAt || w.clocks.hasPassed(w.provedAt.Add(w.budget.UncertainAfter)) {
 		w.judge.Break("I4", "%s sends a call under %s, which is not confirmed", c.job, c.grant)
+	}
+	if w.provedMessage <= w.pausedAfter {
+		w.judge.Break("I4", "%s sends a call under %s, which is not confirmed since the pause", c.job, c.grant)
 	}
 }
 

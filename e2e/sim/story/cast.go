@@ -52,6 +52,7 @@ type (
 		NoHook    bool          // it has no reset hook for devices, as a laptop
 		Heals     bool          // its reset hook is retried, and may check an idle device
 		HidesHook bool          // as with a sidecar or an authority of 0.3: its reset hook is not declared
+		Guest     bool          // it is a virtual machine whose hardware clock is a witness
 	}
 	// Run starts a job that acquires scopes, calls a provider under them, and releases them. With
 	// Key it has no scopes, and executes one request for the time Each, as `forgeyard once` does.

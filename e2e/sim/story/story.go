@@ -36,7 +36,7 @@ type Verb any
 func Verbs() []Verb {
 	return slices.Concat([]Verb{
 		Authority{}, Scope{}, Node{}, Run{}, Dump{}, EndRecovery{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{},
-	}, actionVerbs(), inventoryVerbs(), Faults(), FailoverFaults(), SiteFaults())
+	}, actionVerbs(), inventoryVerbs(), Faults(), GuestFaults(), FailoverFaults(), SiteFaults())
 }
 
 // Faults lists the verbs that disturb.

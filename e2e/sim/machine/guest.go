@@ -1,0 +1,110 @@
+package machine
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+const (
+	// longestUnseenPause is the promise of the manual. The witness of a simulated guest is never better.
+	longestUnseenPause = 2200 * time.Millisecond
+	// witnessPoll is how often a sidecar with holds reads the hardware clock by itself.
+	witnessPoll = 100 * time.Millisecond
+	// timeSyncDelay is how long the wall clock of a guest lags after a pause.
+	timeSyncDelay = 10 * time.Second
+)
+
+// machinePause is a time in which a hypervisor has stopped a machine.
+type machinePause struct {
+	at     boottime.Instant
+	lasted time.Duration
+}
+
+// pauseMachine stops the machine together with its clocks. Only the hardware clock runs on.
+func (m *Machine) pauseMachine(d time.Duration) {
+	m.pauses = append(m.pauses, machinePause{at: m.clocks.Boot(), lasted: d})
+	m.kernel.StandStill(d)
+	m.clocks.standStill(d)
+	p := m.process
+	p.witness.gained += d
+	if d > longestUnseenPause {
+		p.watch.pausedAfter = p.watch.lastMessage
+	}
+	for _, c := range p.calls {
+		c.wasPaused = true
+	}
+	m.agenda.After(d, m.Watch) // the proxy may run before the core does
+	p.After(d+witnessPoll, p.compareClocks)
+	m.kernel.After(d+timeSyncDelay, func() { m.stepClock(d) })
+}
+
+// setHardwareClock raises false alarms.
+func (m *Machine) setHardwareClock(v story.SetHardwareClock) {
+	p := m.process
+	p.witness.gained += v.By
+	p.witness.jumpsBy = v.By
+	p.witness.jumpsUntil = m.agenda.Now() + v.For
+	p.After(witnessPoll, p.compareClocks)
+}
+
+// isOverdueByPause reports whether a hard deadline has passed by the true time, because the machine was paused after
+// the heartbeat that gave it. Work that no gate stops can then be late.
+func (m *Machine) isOverdueByPause(deadline boottime.Instant) bool {
+	confirmedAt := deadline.Add(-m.budget().HardDeadline())
+	var missed time.Duration
+	for _, pause := range m.pauses {
+		if pause.at >= confirmedAt {
+			missed += pause.lasted
+		}
+	}
+	return missed > 0 && m.clocks.hasPassed(deadline.Add(-missed))
+}
+
+// witness is a model of the comparison of boottime with the hardware clock, in one process of a sidecar.
+type witness struct {
+	*process
+	gained time.Duration // by the hardware clock, since the last alarm
+	missed time.Duration
+
+	// Until jumpsUntil, each reading finds the hardware clock ahead by jumpsBy.
+	jumpsUntil, jumpsBy time.Duration
+	alarmAt             time.Duration
+}
+
+// Missed implements gate.Witness.
+func (w *witness) Missed() time.Duration { return w.missed }
+
+// Compare implements gate.Witness.
+func (w *witness) Compare() {
+	if w.raiseAlarmIfDue() {
+		w.postEvent(node.Tick{})
+	}
+}
+
+func (w *witness) raiseAlarmIfDue() bool {
+	now := w.agenda.Now()
+	if now < w.jumpsUntil && now > w.alarmAt {
+		w.gained += w.jumpsBy
+	}
+	if !w.settings.Guest || w.gained <= longestUnseenPause {
+		return false
+	}
+	w.missed += w.gained
+	w.gained = 0
+	w.alarmAt = now
+	w.notes.Count(story.AlarmRaised)
+	return true
+}
+
+// readStepTime reads the clocks for a step, as the keeper does.
+func (p *process) readStepTime(e node.Event) node.Moment {
+	if p.node.NeedsWitness(e) {
+		p.witness.raiseAlarmIfDue()
+	}
+	m := p.clocks.readTime()
+	m.Missed = p.witness.missed
+	return m
+}

@@ -1,0 +1,36 @@
+package gate
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// Witness notices that a hypervisor has paused the machine, which boottime does not count. It must be safe for
+// concurrent use.
+type Witness interface {
+	// Compare compares boottime with a clock outside the machine, and may raise an alarm. It blocks only for a moment.
+	Compare()
+	// Missed returns node.Moment.Missed, and reads no clock.
+	Missed() time.Duration
+}
+
+// SetWitness makes each check ask w. Call it before the gate is used.
+func (g *Gate) SetWitness(w Witness) { g.witness = w }
+
+// readWitness is for the moment before a decision. A reading from before a pause would let a write pass after it.
+func (p Permit) readWitness() {
+	g := p.gate
+	if g.witness != nil && p.hold != nil && !g.trust.Load().IgnoresWitness {
+		g.witness.Compare()
+	}
+}
+
+// loadTrust adds an alarm that the keeper does not know yet, because a write can be faster than the keeper.
+func (g *Gate) loadTrust() node.Trust {
+	trust := *g.trust.Load()
+	if g.witness != nil && !trust.IgnoresWitness && g.witness.Missed() != trust.Missed {
+		trust.MayBePaused = true
+	}
+	return trust
+}
