@@ -75,12 +75,23 @@ const closeTimeout = 250 * time.Millisecond
 func HangUp(ctx context.Context, c clock.Clock, caller interface{ CloseRead() error }, cut func()) {
 	_ = caller.CloseRead() // the caller may have closed it
 	go func() {
-		timer := c.NewTimer(closeTimeout)
-		defer timer.Stop()
-		select {
-		case <-timer.C():
+		if clock.Wait(ctx, c, closeTimeout) == nil {
 			cut()
-		case <-ctx.Done():
+		}
+	}()
+}
+
+// HangUpAtRelease is HangUp, but the moment of the provider does not pass while an alarm of the witness holds the
+// data back.
+func (p *Permit) HangUpAtRelease(ctx context.Context, c clock.Clock, caller interface{ CloseRead() error }, cut func()) {
+	_ = caller.CloseRead() // the caller may have closed it
+	go func() {
+		p.awaitHeartbeat(ctx)
+		for clock.Wait(ctx, c, closeTimeout) == nil {
+			if !p.awaitHeartbeat(ctx) {
+				cut()
+				return
+			}
 		}
 	}()
 }

@@ -193,6 +193,18 @@ func (p *Permit) IsInGrace() bool {
 	return !slices.ContainsFunc(p.Leases(), func(lease gate.Permit) bool { return !lease.IsInGrace() })
 }
 
+// awaitHeartbeat blocks while an alarm of the witness holds the data of the call back, or until ctx ends. It reports
+// whether it had to wait.
+func (p *Permit) awaitHeartbeat(ctx context.Context) (hasWaited bool) {
+	for _, lease := range p.Leases() {
+		if lease.Term().MayBePaused && lease.IsUncertain() {
+			lease.AwaitCertainty(ctx)
+			hasWaited = true
+		}
+	}
+	return hasWaited
+}
+
 // PrepareWrite must succeed before each write to the provider, and Check or CheckRunning after it. It records the
 // call under the leases that the job has acquired since the last write, and then waits for the disk.
 func (p *Permit) PrepareWrite() *gate.Refusal {

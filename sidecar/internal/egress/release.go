@@ -86,7 +86,8 @@ func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
 			return
 		case <-timer.C():
 		}
-		if l.Permit.countWrites() == before && s.IsIdle() {
+		wasHeldBack := l.Permit.awaitHeartbeat(ctx)
+		if !wasHeldBack && l.Permit.countWrites() == before && s.IsIdle() {
 			return
 		}
 		timer.Reset(jobnet.IdleTime)

@@ -37,7 +37,7 @@ func IsUnanswered(err error) bool {
 }
 
 // CanWait reports whether a refused request can outlast an outage of the authority, because its hold has a
-// grace (DESIGN 4.9). It is false for nil.
+// grace (DESIGN 4.9), or an alarm of the witness. It is false for nil.
 func CanWait(refused *gate.Refusal) bool {
 	return refused.MayWait() || refused != nil && refused.Unanswered && refused.Term.GraceUntil != 0
 }

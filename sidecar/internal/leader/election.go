@@ -96,24 +96,29 @@ func (e *election) admitLeaseWrite(ctx context.Context, p process, w leaseWrite)
 			e.startStoringState()
 		}
 	}
-	if refused := e.checkHoldForLeaseWrite(l); refused != nil {
+	if refused := e.checkHoldForLeaseWrite(ctx, l); refused != nil {
 		finish(false)
 		return nil, refused
 	}
 	return finish, nil
 }
 
-// checkHoldForLeaseWrite lets a leader renew during the grace of its hold. A candidate needs a confirmed hold.
-func (e *election) checkHoldForLeaseWrite(l *leadership) *gate.Refusal {
+// checkHoldForLeaseWrite lets a leader renew while its writes wait for a confirmation. A candidate needs a confirmed
+// hold, and waits for that only after an alarm of the witness.
+func (e *election) checkHoldForLeaseWrite(ctx context.Context, l *leadership) *gate.Refusal {
 	permit, refused := e.gate.Admit(l.key)
 	if refused == nil {
 		permit.Done() // a renewal is no effect, and the API server rejects a late one by its resourceVersion
 		return nil
 	}
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	if refused.MayWait() && l.hasLed {
+	hasLed := l.hasLed
+	e.mu.Unlock()
+	switch {
+	case refused.MayWait() && hasLed:
 		return nil
+	case refused.MayWait() && refused.Term.MayBePaused:
+		return e.gate.AwaitVerdict(ctx, l.key)
 	}
 	return refused
 }

@@ -81,6 +81,8 @@ type connection struct {
 	hasGivenUpWrite atomic.Bool
 	// wasSSHStalled is true if an ssh server has sent something during an outage, when its client could not respond.
 	wasSSHStalled atomic.Bool
+	// stallCheckAt is when markIfStalled looks again. Only the reader of the provider's side uses it.
+	stallCheckAt boottime.Instant
 
 	// isAttached is true if the connection carries the input and output of a process in the foreground.
 	isAttached atomic.Bool
@@ -121,15 +123,19 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	c.caller.Close()
 }
 
-// beginConnection makes the intent durable. Nothing has been sent, so it waits while its hold has a grace. A refusal
-// is recorded already.
 func (f *Forwarder) beginConnection(w destination) (*egress.RunningEffect, *gate.Refusal) {
 	ctx := f.ending
 	if w.job != nil {
 		ctx = w.job.run.ctx
 	}
+	return f.beginEffect(ctx, w, w.newConnectEffect())
+}
+
+// beginEffect makes an intent durable. Nothing has been sent, so it waits for a confirmation if its hold allows that.
+// A refusal is recorded already.
+func (f *Forwarder) beginEffect(ctx context.Context, w destination, e effect.Effect) (*egress.RunningEffect, *gate.Refusal) {
 	waiting := egress.WaitingRequest{Call: f.newCall(w), Clock: f.cfg.Clock, TTL: f.cfg.TTL, Pending: f.cfg.Pending}
-	life, _, refused := waiting.Begin(ctx, f.effects, w.newConnectEffect(), egress.RetryPolicy{})
+	life, _, refused := waiting.Begin(ctx, f.effects, e, egress.RetryPolicy{})
 	return life, refused
 }
 
@@ -318,7 +324,7 @@ func (c *connection) hangUpAtRelease(caller socketConn) {
 	if !wasClosedByJob && c.observer.hasRequest() {
 		c.interrupted.Store(true)
 	}
-	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, func() {
+	c.permit.HangUpAtRelease(c.ctx, c.f.cfg.Clock, caller, func() {
 		if !c.isDelivered() || egress.HasUnreadData(caller) {
 			c.interrupted.Store(true)
 		}

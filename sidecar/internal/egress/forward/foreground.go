@@ -133,15 +133,11 @@ func (p *foreground) beginEffect() (isForeground bool, err error) {
 	} else {
 		p.process.ID = p.before.ContainerID // another container may get its name
 	}
-	permit, refused := c.f.newCall(c.dest).Admit()
-	if refused != nil {
-		c.f.effects.Refuse(p.newEffect(name), refused)
-		return false, refused
-	}
-	p.life, _, refused = c.f.effects.Begin(permit, p.newEffect(name), egress.RetryPolicy{})
+	life, refused := c.f.beginEffect(c.ctx, c.dest, p.newEffect(name))
 	if refused != nil {
 		return false, refused
 	}
+	p.life = life
 	return true, nil
 }
 

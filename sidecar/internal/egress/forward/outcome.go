@@ -1,12 +1,16 @@
 package forward
 
 import (
+	"context"
 	"errors"
 	"slices"
+	"time"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // judgeConnection takes the error with which the connection has ended.
@@ -69,8 +73,36 @@ func (c *connection) isEndedByLease(err error) bool {
 	return wasRefused || c.guard.WasCut()
 }
 
-func (c *connection) isUncertain() bool {
-	return slices.ContainsFunc(c.permit.Leases(), gate.Permit.IsUncertain)
+// isInOutage is false if only an alarm of the witness holds the data back. That usually ends after a round trip.
+func (c *connection) isInOutage() bool {
+	now := c.f.cfg.Clock.Boot()
+	return slices.ContainsFunc(c.permit.Leases(), func(lease gate.Permit) bool {
+		t := lease.Term()
+		isUnconfirmed := t.State == ownership.Uncertain || !now.Before(t.UncertainAt)
+		return t.State.IsHeld() && isUnconfirmed
+	})
+}
+
+// markIfStalled follows data of an ssh server. An alarm of the witness stalls the session only if it grows into an
+// outage.
+func (c *connection) markIfStalled() {
+	if c.isInOutage() {
+		c.wasSSHStalled.Store(true)
+		return
+	}
+	t := c.permit.Term()
+	if !t.MayBePaused || t.UncertainAt == c.stallCheckAt {
+		return
+	}
+	c.stallCheckAt = t.UncertainAt
+	untilOutage := t.UncertainAt.Sub(c.f.cfg.Clock.Boot())
+	stop := clock.Repeat(c.f.cfg.Clock, untilOutage, func() time.Duration {
+		if c.isInOutage() {
+			c.wasSSHStalled.Store(true)
+		}
+		return 0
+	})
+	context.AfterFunc(c.ctx, stop)
 }
 
 // noteHalfEnded takes the end of the caller's or the provider's half. It reports whether that side is the first to
@@ -93,8 +125,8 @@ type providerMarker struct {
 func (p providerMarker) Read(b []byte) (int, error) {
 	n, err := p.socketConn.Read(b)
 	c := p.link
-	if n > 0 && c.observer.hasSSHSession() && c.isUncertain() {
-		c.wasSSHStalled.Store(true)
+	if n > 0 && c.observer.hasSSHSession() {
+		c.markIfStalled()
 	}
 	if err != nil && c.noteHalfEnded() {
 		c.life.Mark(egress.Verdict{Cause: effect.CauseConnectionWrite})

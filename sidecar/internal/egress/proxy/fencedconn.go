@@ -21,6 +21,8 @@ import (
 type fencedConn struct {
 	net.Conn              // TLS where the provider has it
 	raw      http1.Socket // what linger is set on
+	// waitsInPlace is true for a call that cannot be sent again, so that its head has to wait on this connection.
+	waitsInPlace bool
 
 	guard       atomic.Pointer[egress.GuardedConn] // of the present mutation; or nil
 	keepsSocket atomic.Bool                        // Close only ends reads and writes, so that the send queue can still be asked
@@ -60,6 +62,21 @@ func (f *fencedConn) Write(b []byte) (int, error) {
 			return 0, err
 		}
 	}
+	for {
+		n, err := f.writeGuarded(guard, b)
+		if !errors.Is(err, errHeadWaits) {
+			return n, err
+		}
+		if err := guard.AwaitCertainty(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// errHeadWaits says that nothing was written, and the write has to be repeated when the hold is confirmed.
+var errHeadWaits = errors.New("proxy: the head of the call waits for a confirmation")
+
+func (f *fencedConn) writeGuarded(guard *egress.GuardedConn, b []byte) (int, error) {
 	guard.BeginWrite(f.raw)
 	defer guard.EndWrite()
 	return f.writeChecked(b)
@@ -106,8 +123,14 @@ func (f *fencedConn) checkWriteLocked() error {
 	if refused == nil {
 		refused = check()
 	}
-	if refused == nil {
+	canWait := f.waitsInPlace && refused.MayWait()
+	switch {
+	case refused == nil:
 		return nil
+	case canWait && f.stage == stageHandshake: // it changes nothing, and the head is checked again
+		return nil
+	case canWait && f.stage == stageHeaders:
+		return errHeadWaits
 	}
 	f.refusal = refused
 	f.raw.Close() // linger 0: what the kernel still has is dropped

@@ -157,7 +157,7 @@ func grpcToHTTPStatus(code string) int {
 // forwardGRPC streams the messages of one call in both directions. The status follows the last
 // message, so the effect lasts as long as the response.
 func (s *mutation) forwardGRPC(w http.ResponseWriter, req *http.Request) effect.Attempt {
-	client, conn, err := s.call.upstream.dialGRPC(req.Context(), s.life.Permit)
+	client, conn, err := s.call.upstream.dialGRPC(req.Context(), s.life.Permit, s.content.stream != nil)
 	if err != nil {
 		errors.As(err, &s.refused) // the hold may have been lost during the dial
 		s.dialErr = err
@@ -176,6 +176,9 @@ func (s *mutation) forwardGRPC(w http.ResponseWriter, req *http.Request) effect.
 	if err != nil {
 		var written int64
 		written, s.refused = conn.abortAndCountWrites()
+		if written == 0 && s.guard.WasCut() { // the hold has ended while the head waited
+			s.refused = cmp.Or(s.refused, s.life.Permit.Check())
+		}
 		if written == 0 || isRefusedStream(err) {
 			return effect.Attempt{Sent: effect.NotSent, Cause: describeAttemptError(req.Context(), err)}
 		}
@@ -232,13 +235,13 @@ func (s *mutation) writeInterruptedTrailers(h http.Header, err error) {
 }
 
 // dialGRPC opens a separate connection for one call, so that a reset affects no other call.
-func (u *upstream) dialGRPC(ctx context.Context, permit *egress.Permit) (client *http.ClientConn, conn *fencedConn, err error) {
+func (u *upstream) dialGRPC(ctx context.Context, permit *egress.Permit, isStreamed bool) (client *http.ClientConn, conn *fencedConn, err error) {
 	t := u.newHTTP2Transport(func(ctx context.Context, _, addr string) (net.Conn, error) {
 		_, raw, err := dialer{connect: u.dialer.connect}.dial(ctx, addr) // t does TLS
 		if err != nil {
 			return nil, err
 		}
-		conn = &fencedConn{Conn: raw, raw: raw}
+		conn = &fencedConn{Conn: raw, raw: raw, waitsInPlace: isStreamed}
 		conn.bindPermit(permit)
 		conn.setStage(stageHandshake)
 		return conn, nil

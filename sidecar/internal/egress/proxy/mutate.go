@@ -54,8 +54,8 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 	p.sendOrWait(w, r, c, permit, content, p.newWaitingRequest(ofJob))
 }
 
-// sendOrWait sends the request at most once. If its hold has a grace, a request that is refused before its
-// first byte has left waits for the authority, so that an outage does not fail the job (DESIGN 4.9). It takes
+// sendOrWait sends the request at most once. A request that is refused before its first byte has left waits
+// for the authority if it can, so that an outage or a false alarm does not fail the job (DESIGN 4.9). It takes
 // ownership of the permit and the body.
 func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit *egress.Permit, content *body, waiting egress.WaitingRequest) {
 	for {

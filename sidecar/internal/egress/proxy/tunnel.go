@@ -75,7 +75,7 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 	var wasHungUp atomic.Bool // as a `docker exec` that is still attached
 	hangUp := func() {
 		wasHungUp.Store(true)
-		egress.HangUp(ctx, s.p.cfg.Clock, caller, cut)
+		s.life.Permit.HangUpAtRelease(ctx, s.p.cfg.Clock, caller, cut)
 	}
 	stopWatchingRelease := s.life.EndAtRelease(ctx, s.toStream(hangUp))
 	defer stopWatchingRelease()

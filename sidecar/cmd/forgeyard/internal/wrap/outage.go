@@ -155,6 +155,9 @@ func (w *GraceWait) Call(ctx context.Context, call GraceCall) error {
 			w.Announce(hold.last.Scope.String(), hold.graceLeft())
 			left = call.Timeout
 		}
+		if hold.mayBePaused() {
+			left = call.Timeout
+		}
 		mayPass := hold.graceLeft() > 0 && (w.hasWaited || isUnavailable(undecided))
 		switch {
 		case undecided != nil && left > 0 && mayPass:
@@ -235,6 +238,11 @@ func (h *followedHold) graceLeft() time.Duration { return h.graceUntil.Sub(h.clo
 
 func (h *followedHold) isWaiting() bool {
 	return h.graceLeft() > 0 && !(Timeline{Hold: h.last}).isHoldConfirmed(h.clock.Boot())
+}
+
+// mayBePaused reports whether calls wait for a heartbeat after a pause of the machine. That needs no grace.
+func (h *followedHold) mayBePaused() bool {
+	return h.last.Reason == ownership.ClockEvent && h.clock.Boot().Before(h.last.Deadline)
 }
 
 // GraceLeft returns how long a listed hold with a grace lasts without a confirmation.

@@ -168,7 +168,7 @@ func (t Timeline) isGracePauseDue(now boottime.Instant) bool {
 	case t.pause.isActive():
 		return !hasPassed(t.pauseEnd(), now)
 	}
-	return hasPassed(t.Hold.UncertainAt, now)
+	return t.Hold.Reason == ownership.ClockEvent || hasPassed(t.Hold.UncertainAt, now) // a pause of the machine moves no instant
 }
 
 // pauseEnd returns the end of the grace, or until when the command may take to become paused. This
