@@ -158,6 +158,7 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 		Providers: v.s.cfg.Providers(),
 		Site:      v.s.cfg.Site(),
 		Warning:   v.s.cfg.Warning(),
+		Witness:   s.Witness,
 	}
 	if s.ConfirmedAgo >= 0 {
 		out.ConfirmedAgo = durationpb.New(s.ConfirmedAgo.Round(time.Millisecond))

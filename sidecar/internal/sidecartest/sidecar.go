@@ -39,6 +39,8 @@ type Options struct {
 	Patience    time.Duration // of callers with an idempotency key; 0: the default of package once
 	// WrapLocal changes the listener of the local API, to imitate an older sidecar. It may be nil.
 	WrapLocal func(net.Listener) net.Listener
+	// IsGuest gives the sidecar a witness: see Sidecar.Hardware.
+	IsGuest bool
 	// OwnsScopes is what the authority tells a job whose own site is down; nil: no.
 	OwnsScopes func() bool
 }
@@ -55,7 +57,8 @@ type Sidecar struct {
 	environment.Parts
 	Socket    string
 	Authority *Authority
-	Clock     *Clock // of the sidecar. Its callers have that of the machine
+	Clock     *Clock         // of the sidecar. Its callers have that of the machine
+	Hardware  *HardwareClock // nil without Options.IsGuest
 
 	t    T
 	opts Options
@@ -77,6 +80,9 @@ func Start(t T, opts Options) *Sidecar {
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Clock: startClock(t)}
+	if opts.IsGuest {
+		s.Hardware = &HardwareClock{clock: s.Clock}
+	}
 	s.Authority = newAuthority(t, opts, s.Clock, startTime)
 	s.Run()
 	t.Cleanup(s.Stop)
@@ -147,6 +153,8 @@ func (s *Sidecar) buildEnvironment() environment.Environment {
 		WatchdogGrace: 24 * time.Hour, // it would kill the process with all its tests
 		KeyTimeout:    s.opts.Patience,
 		ListenLocal:   s.listenLocal,
+
+		OpenHardwareClock: s.Hardware.open,
 		Connect: func(_ context.Context, parts environment.Parts) (environment.Uplink, error) {
 			s.Parts = parts
 			return &memoryUplink{Authority: s.Authority, parts: parts, ownsScopes: s.opts.OwnsScopes}, nil

@@ -1891,21 +1891,24 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 }
 
 type StatusResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Session       string                 `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
-	Authority     string                 `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"` // the address in use
-	Connected     bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
-	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
-	ConfirmedAgo  *durationpb.Duration   `protobuf:"bytes,6,opt,name=confirmed_ago,json=confirmedAgo,proto3" json:"confirmed_ago,omitempty"`
-	Holds         []*HoldEvent           `protobuf:"bytes,7,rep,name=holds,proto3" json:"holds,omitempty"` // keys only of the caller's own
-	Software      string                 `protobuf:"bytes,8,opt,name=software,proto3" json:"software,omitempty"`
-	Proxy         string                 `protobuf:"bytes,9,opt,name=proxy,proto3" json:"proxy,omitempty"` // address of the base-URL listener
-	Detail        string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`
-	Warning       string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`     // a promise that this sidecar cannot keep here, and what to do
-	Abilities     []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them
-	Providers     []string               `protobuf:"bytes,13,rep,name=providers,proto3" json:"providers,omitempty"` // the names of the configured providers
-	Site          string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`         // authority.site of the sidecar, or else the site that its authority has named
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Node         string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Session      string                 `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
+	Authority    string                 `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"` // the address in use
+	Connected    bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
+	State        string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	ConfirmedAgo *durationpb.Duration   `protobuf:"bytes,6,opt,name=confirmed_ago,json=confirmedAgo,proto3" json:"confirmed_ago,omitempty"`
+	Holds        []*HoldEvent           `protobuf:"bytes,7,rep,name=holds,proto3" json:"holds,omitempty"` // keys only of the caller's own
+	Software     string                 `protobuf:"bytes,8,opt,name=software,proto3" json:"software,omitempty"`
+	Proxy        string                 `protobuf:"bytes,9,opt,name=proxy,proto3" json:"proxy,omitempty"` // address of the base-URL listener
+	Detail       string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`
+	Warning      string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`     // a promise that this sidecar cannot keep here, and what to do
+	Abilities    []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them
+	Providers    []string               `protobuf:"bytes,13,rep,name=providers,proto3" json:"providers,omitempty"` // the names of the configured providers
+	Site         string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`         // authority.site of the sidecar, or else the site that its authority has named
+	// Whether the hardware clock shows a pause of this machine by its hypervisor: none, working, failing, slow or
+	// erratic. Only a working one does.
+	Witness       string `protobuf:"bytes,1001,opt,name=witness,proto3" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2034,6 +2037,13 @@ func (x *StatusResponse) GetProviders() []string {
 func (x *StatusResponse) GetSite() string {
 	if x != nil {
 		return x.Site
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetWitness() string {
+	if x != nil {
+		return x.Witness
 	}
 	return ""
 }
@@ -3382,7 +3392,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\x12\x10\n" +
 	"\x03pid\x18\x03 \x01(\x05R\x03pid\"\x10\n" +
 	"\x0eDetachResponse\"\x0f\n" +
-	"\rStatusRequest\"\xc0\x03\n" +
+	"\rStatusRequest\"\xdb\x03\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x1c\n" +
@@ -3398,7 +3408,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\awarning\x18\v \x01(\tR\awarning\x12\x1c\n" +
 	"\tabilities\x18\f \x03(\tR\tabilities\x12\x1c\n" +
 	"\tproviders\x18\r \x03(\tR\tproviders\x12\x13\n" +
-	"\x04site\x18\xe8\a \x01(\tR\x04site\"@\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\x12\x19\n" +
+	"\awitness\x18\xe9\a \x01(\tR\awitness\"@\n" +
 	"\fWatchRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x15\n" +
 	"\x05grace\x18\xe8\a \x01(\bR\x05grace\"R\n" +

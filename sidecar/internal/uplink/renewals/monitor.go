@@ -1,6 +1,7 @@
 package renewals
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -97,6 +98,9 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if next.MayBePaused { // no write leaves, as after any other clock event
+		next.Doubt = cmp.Or(next.Doubt, ownership.ClockEvent)
+	}
 	before, certain := m.trust, next.Doubt == ownership.NoReason
 	overdue := !now.Before(before.UncertainAt)
 	if before.Doubt == ownership.NoReason && (overdue || !certain && !ended) {

@@ -99,6 +99,9 @@ func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 	if r.GetWarning() != "" {
 		g.Row("warning", r.GetWarning())
 	}
+	if r.GetWitness() != "" {
+		g.Row("witness", r.GetWitness()+describeWitness(r.GetWitness()))
+	}
 	var held, waiting []*pb.HoldEvent
 	for _, h := range r.GetHolds() {
 		if h.GetState() == string(ownership.Waiting) || h.GetState() == string(ownership.Acquiring) {
@@ -115,6 +118,24 @@ func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 	if len(waiting) > 0 {
 		addWaitingRows(g, waiting)
 	}
+}
+
+// describeWitness says what the condition of the witness means.
+func describeWitness(condition string) string {
+	const unnoticed = ", so a pause of this machine goes unnoticed"
+	switch condition {
+	case "working":
+		return ": the hardware clock shows a pause of this machine"
+	case "none":
+		return ": this is no virtual machine, or one whose pauses go unnoticed"
+	case "failing":
+		return ": the hardware clock cannot be read" + unnoticed
+	case "slow":
+		return ": reading the hardware clock takes too long" + unnoticed
+	case "erratic":
+		return ": the hardware clock keeps jumping" + unnoticed
+	}
+	return ""
 }
 
 func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {

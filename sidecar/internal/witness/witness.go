@@ -1,0 +1,192 @@
+package witness
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// Condition says whether a pause of the machine would be noticed. Users see these words.
+type Condition string
+
+// The conditions of a witness.
+const (
+	None    Condition = "none"    // the machine is no guest, or has no hardware clock that can be opened
+	Working Condition = "working" // a pause is noticed, if the hardware clock runs on
+	Failing Condition = "failing" // readings keep failing
+	Slow    Condition = "slow"    // readings take too long
+	Erratic Condition = "erratic" // the node ignores the alarms, because there are too many
+)
+
+// maxFailures is how many readings in a row must fail before the witness counts as failing.
+const maxFailures = 3
+
+// HardwareClock returns the whole seconds that the hardware clock shows. It may block, and calls do not overlap.
+type HardwareClock func() (seconds int64, err error)
+
+// Witness compares boottime with the hardware clock. It is safe for concurrent use. A nil Witness notices nothing.
+type Witness struct {
+	clock    clock.Clock
+	hardware HardwareClock
+	log      *zap.Logger
+	missed   atomic.Int64
+	alarms   chan struct{}
+
+	mu        sync.Mutex
+	running   *attempt // nil: the clock is not being read
+	offset    offset
+	budget    budget
+	failures  int // in a row
+	condition Condition
+}
+
+// attempt is a reading in progress. It has a goroutine of its own, because nothing interrupts the system call.
+type attempt struct {
+	began     boottime.Instant
+	overdueAt boottime.Instant // nobody waits for it after that
+	done      chan struct{}
+}
+
+// New reads the hardware clock once, so that the condition is known.
+func New(c clock.Clock, hardware HardwareClock, log *zap.Logger) *Witness {
+	w := &Witness{clock: c, hardware: hardware, log: log, alarms: make(chan struct{}, 1), condition: Working}
+	w.failures = maxFailures - 1 // no further reading may follow for a long time
+	w.Compare()
+	return w
+}
+
+// Missed returns how much time boottime may have missed in all. Each alarm adds to it.
+func (w *Witness) Missed() time.Duration {
+	if w == nil {
+		return 0
+	}
+	return time.Duration(w.missed.Load())
+}
+
+// Alarms returns a channel for one receiver. It has a value when Missed has risen.
+func (w *Witness) Alarms() <-chan struct{} {
+	if w == nil {
+		return nil
+	}
+	return w.alarms
+}
+
+// Condition is judged by the latest readings. It is never Erratic, which only the node can tell.
+func (w *Witness) Condition() Condition {
+	if w == nil {
+		return None
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.running != nil && w.clock.Boot().Sub(w.running.began) > overdraft {
+		return Slow
+	}
+	return w.condition
+}
+
+// Compare reads the hardware clock, and raises an alarm if it has gained. It returns without that if the budget
+// allows no reading, or the reading is slow.
+func (w *Witness) Compare() {
+	if w == nil {
+		return
+	}
+	a, isNew := w.joinOrBegin()
+	if !w.await(a) || isNew {
+		return
+	}
+	// That reading began before this call, and may have seen the clock before a pause. The next one cannot have.
+	a, _ = w.joinOrBegin()
+	w.await(a)
+}
+
+// joinOrBegin returns nil if the last reading has to be reused.
+func (w *Witness) joinOrBegin() (a *attempt, isNew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.clock.Boot()
+	if w.running != nil || !w.budget.allowsReading(now) {
+		return w.running, false
+	}
+	w.running = &attempt{began: now, overdueAt: now.Add(w.budget.waitLimit(now)), done: make(chan struct{})}
+	go w.read(w.running)
+	return w.running, true
+}
+
+// await reports whether the reading has ended in time.
+func (w *Witness) await(a *attempt) bool {
+	if a == nil {
+		return false
+	}
+	timer := w.clock.NewTimer(a.overdueAt.Sub(w.clock.Boot()))
+	defer timer.Stop()
+	select {
+	case <-a.done:
+		return true
+	case <-timer.C():
+		return false
+	}
+}
+
+func (w *Witness) read(a *attempt) {
+	seconds, err := w.hardware()
+	ended := w.clock.Boot()
+
+	w.mu.Lock()
+	if err == nil {
+		w.raiseAlarm(w.offset.compare(reading{seconds: seconds, began: a.began, ended: ended}))
+	}
+	w.budget.charge(a.began, ended)
+	before := w.condition
+	after := w.updateConditionLocked(err, ended)
+	w.running = nil
+	w.mu.Unlock()
+	close(a.done)
+
+	if after != before {
+		w.logCondition(after, err)
+	}
+}
+
+// raiseAlarm does nothing for zero.
+func (w *Witness) raiseAlarm(missed time.Duration) {
+	if missed == 0 {
+		return
+	}
+	w.missed.Add(int64(missed))
+	select {
+	case w.alarms <- struct{}{}:
+	default: // the receiver has not seen the last one yet
+	}
+}
+
+// updateConditionLocked keeps a slow clock Slow until its debt is paid, so that the log is not flooded.
+func (w *Witness) updateConditionLocked(err error, now boottime.Instant) Condition {
+	w.failures++
+	if err == nil {
+		w.failures = 0
+	}
+	debt := w.budget.debt(now)
+	switch {
+	case w.failures >= maxFailures:
+		w.condition = Failing
+	case debt > overdraft, w.condition == Slow && debt > burst:
+		w.condition = Slow
+	default:
+		w.condition = Working
+	}
+	return w.condition
+}
+
+func (w *Witness) logCondition(c Condition, err error) {
+	if c == Working {
+		w.log.Info("the hardware clock works again, so a pause of this machine is noticed")
+		return
+	}
+	w.log.Warn("the hardware clock cannot be read well, so a pause of this machine may go unnoticed. Check the kernel's log for rtc",
+		zap.String("witness", string(c)), zap.Error(err))
+}
