@@ -23,6 +23,8 @@
 //
 // grace_test.go has the guards of suspended holds.
 //
+// pauses_test.go has the guards against a pause by the hypervisor, and against the harm of a false alarm.
+//
 // jobs_test.go has the guards that keep jobs apart.
 //
 // fence_test.go has the guards that tie a call to every lease of its job, and to the right provider.

@@ -35,7 +35,7 @@ func endingGuards() []mutant {
 		{"a release with that code is a cancel", "sidecar/internal/localapi/release.go", "exitTimedOut = 124", "exitTimedOut = -1", "./sidecar/internal/localapi -run=TestRelease_TakesTheExit"},
 		{"SIGTERM on GitLab is an abort", wrap + "abort.go", "case cijob.IsGitLabContainer(p):", "case false:", command + "TestAbort_"},
 		{"late bytes save no lost ssh session", forward + "conversation.go", "if c.isSSHLost {", "if false {", forwarder + "TestSSH_ThatItsClient"},
-		{"an outage stalls an ssh session", forward + "outcome.go", "c.wasSSHStalled.Store(true)", "", forwarder + "TestSSH_ThatAnOutage"},
+		{"an outage stalls an ssh session", forward + "outcome.go", "c.markIfStalled()\n", "\n", forwarder + "TestSSH_ThatAnOutage"},
 		{"a failure makes a stalled session unknown", "sidecar/node/releases.go", "if h.jobResult.Status == lease.JobFailed {", "if false {", command + "TestStalledSession_"},
 		{"an inner release leaves its open ssh session unknown", forward + "outcome.go", "case c.hasOpenSSHOf(released):", "case false:", forwarder + "TestSSH_ThatIsOpen"},
 		{"a connection counts for a later lease", "sidecar/internal/egress/effects.go", "records...)\n\tl.countSentWrites(records)", "records...)", forwarder + "TestLeases_ALaterOneCounts"},

@@ -21,7 +21,7 @@ func keepAliveGuards() []mutant {
 		{"silence ends no hold with a command inside", clients, "if inner.isInside(h) &&", "if false &&", story("silent-client-keeps-the-command-inside")},
 		{"the job of a silent client has lost its lease", "sidecar/node/jobs.go", " && h.term.State != ownership.Lost", "", storyBreaks("silent-client-fences-the-job-inside", "I3")},
 		{"silence ends no hold with an unknown declared effect", "sidecar/keeper/keeper.go", " || e.State == effect.Unknown", "", withSidecar},
-		{"a paused client is not silent", clients, "if !n.trust.isCertain() {", "if false {", storyBreaks("paused-client-is-not-silent", "silence")},
+		{"a paused client is not silent", clients, "if !n.trust.isCertain() || ", "if ", storyBreaks("paused-client-is-not-silent", "silence")},
 		{"silence ends no hold with a declared effect", "sidecar/keeper/keeper.go", "return e.Declared &&", "return false &&", withSidecar},
 		{"the Go client sends keep-alives", "sidecar/client/follow.go", "h.startKeepAlive(m)", "", withSidecar},
 

@@ -163,7 +163,7 @@ func (b *testBed) storeChanges(changes []node.Change) {
 }
 
 func (b *testBed) advanceClock(d time.Duration) {
-	b.now = node.Moment{Boot: b.now.Boot.Add(d), Mono: b.now.Mono + d, Wall: b.now.Wall.Add(d)}
+	b.now = node.Moment{Boot: b.now.Boot.Add(d), Mono: b.now.Mono + d, Wall: b.now.Wall.Add(d), Missed: b.now.Missed}
 	b.applyEvent(node.Tick{})
 }
 

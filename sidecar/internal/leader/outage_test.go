@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -251,4 +252,23 @@ func TestCandidate_LeavesTheStoreFailureInTheLogWhenItGivesUp(t *testing.T) {
 		}
 		return strings.Contains(fmt.Sprint(f.logs.All()), "acquire "+shop+": the store is full")
 	}, waitTimeout, 10*time.Millisecond)
+}
+
+// pauseMachine lets the hardware clock gain while the authority is silent.
+func (f *fixture) pauseMachine() ownership.Key {
+	f.t.Helper()
+	f.sidecar.Authority.SetSilent(true)
+	f.sidecar.Hardware.Advance(time.Minute)
+	return f.awaitHold("the pause is not noticed", func(h ownership.Entry) bool { return h.Term.MayBePaused })
+}
+
+func TestElection_LeaderWithoutAGraceWritesOnlyAfterAHeartbeatThatFollowsAnAlarm(t *testing.T) {
+	f := setupWith(t, sidecartest.Options{IsGuest: true})
+	f.leadFromTest()
+	token := f.requireToken(f.sendFromTest(request{Method: "POST", URL: pods}))
+	write := f.beginWaitingWrite(f.pauseMachine())
+	require.Equal(t, http.StatusOK, f.sendFromTest(leaseRequest("test")).Status, "it would exit without its renewal")
+	require.False(t, egress.HasUnreadData(write.conn))
+	f.sidecar.Authority.SetSilent(false)
+	require.Equal(t, token, write.readResponse().Body)
 }

@@ -94,9 +94,12 @@ func TestCompare_ReusesAReadingOnlyAtTheLimit(t *testing.T) {
 			require.True(t, m.hasAlarm())
 		}
 
-		m.change(func() { m.takes = 900 * time.Microsecond })
+		m.change(func() { m.takes = 100 * time.Millisecond }) // its debt lasts for the rest of the test
+		m.Compare()
+		pass(100 * time.Millisecond)
+		m.change(func() { m.takes = 200 * time.Microsecond })
 		for range 20 {
-			m.transfer(53 * time.Millisecond)
+			m.transfer(13 * time.Millisecond)
 			m.pause()
 			m.transfer(11 * time.Millisecond) // 10 ms, and the reading itself
 			require.True(t, m.hasAlarm())
