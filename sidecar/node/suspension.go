@@ -102,13 +102,8 @@ func (n *suspension) onWorkChanged(h *hold) {
 }
 
 // notePolicy records the policy that the authority has named for the lease of h.
-// Without a grace, a response that names none changes nothing.
 func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
-	hasGrace := n.cfg.Grace > 0
-	if !hasGrace && policy == "" {
-		return
-	}
-	if hasGrace && policy == lease.ReconcileAfter {
+	if n.cfg.Grace > 0 && policy == lease.ReconcileAfter {
 		n.timers.set(h, refreshPolicy, n.fromNow(policyRefreshInterval))
 	}
 	if h.term.OnUncleanEnd != policy {

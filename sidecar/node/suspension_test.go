@@ -159,7 +159,7 @@ func TestASidecarThatIsLateAtTheDeadlineReadsTheReportsThatHaveCome(t *testing.T
 	}
 }
 
-func TestPolicy_OfTheClaimStaysWithoutAGrace(t *testing.T) {
+func TestPolicy_OfTheClaimIsNotedWithoutAGrace(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	key, granted := b.startRequest(), b.newGrant()
@@ -167,11 +167,5 @@ func TestPolicy_OfTheClaimStaysWithoutAGrace(t *testing.T) {
 	l := *granted.Answer.Lease
 	l.State, l.OnUncleanEnd = lease.Live, lease.FreeAfter
 	b.applyEvent(b.newReply(b.takeMessage(isClaim), lease.Claimed, &l))
-	require.Equal(t, lease.FreeAfter, b.currentTerm(key).OnUncleanEnd)
-
-	b.version.Version++
-	b.applyEvent(node.Nudged{Version: b.version})
-	l.OnUncleanEnd = ""
-	b.deliverSet(l)
 	require.Equal(t, lease.FreeAfter, b.currentTerm(key).OnUncleanEnd)
 }
