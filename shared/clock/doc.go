@@ -15,5 +15,5 @@
 // Steady is the time for deleting old records. It follows a wall clock that was put ahead
 // only after a day (TestAStepAheadMakesNothingOldForADay).
 //
-// Not guaranteed: that boottime counts a pause of the hypervisor.
+// Not guaranteed: that boottime counts a pause of the hypervisor. The sidecar has a witness for that (DESIGN 4.5).
 package clock

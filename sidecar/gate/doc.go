@@ -13,13 +13,14 @@
 //   - Cut runs all functions that are registered for a hold. Functions that are registered
 //     later run at once (FC-65).
 //   - A request that waits in AwaitVerdict passes the same checks afterwards as any other.
-//   - Admission takes no lock, does no I/O and allocates nothing.
+//   - With a Witness, each check reads it. An alarm closes the gate before the keeper knows of it (DESIGN 4.5).
+//   - Without one, admission takes no lock, does no I/O and allocates nothing.
 //   - ListJobHolds names every lease of a job, or refuses for one that the job has lost (DESIGN 4.10).
 //
 // Not guaranteed: that the gate catches a process that is paused between the third check
 // and the write. A guard at the provider does (DESIGN 2).
 //
 // Proxy trap 29: Paused virtual machines. CLOCK_BOOTTIME counts the sleep of a machine, but not a pause by its
-// hypervisor. After such a pause the gate trusts a lease for too long. The margin and the lock delay cover short
-// pauses. Only a guard at the provider covers long ones.
+// hypervisor. After such a pause the gate would trust a lease for too long. The margin and the lock delay cover short
+// pauses, and the Witness covers long ones. Without a witness, only a guard at the provider does.
 package gate

@@ -95,6 +95,8 @@
 //     (TestSuspendedHold_IsLostWithTheHoldAroundIt).
 //   - A client that has promised keep-alives and falls silent loses its holds, except those under which it
 //     can act outside the gate (the stories "silent-client-*" of e2e/sim).
+//   - After an alarm of the witness, nothing passes a gate until a later confirmation has come, and a false alarm
+//     ends no hold (the stories "paused-machine-*" and "false-alarms-end-no-job" of e2e/sim).
 //   - After a restart, holds are uncertain until the authority confirms them
 //     (TestARestartIsUncertainUntilTheSetConfirms).
 //   - A restart does not give away the scope of a run that is paused, while processes that it

@@ -125,7 +125,7 @@ func describeWitness(condition string) string {
 	const unnoticed = ", so a pause of this machine goes unnoticed"
 	switch condition {
 	case "working":
-		return ": the hardware clock shows a pause of this machine"
+		return ": a pause of this machine is noticed, if its hardware clock runs on"
 	case "none":
 		return ": this is no virtual machine, or one whose pauses go unnoticed"
 	case "failing":
