@@ -27,9 +27,9 @@ func pauseGuards() []mutant {
 		{"pause: a delegation needs the witness", alarms, "hasHolds || len(n.delegations.byID) > 0", "hasHolds", node + " -run=TestAlarm_SendsARequest"},
 		{"pause: a steady clock counts again", alarms, "n.isIgnored = false", "", storyBreaks("witness-counts-again-after-a-steady-minute", "I5")},
 		{"pause: the keeper reads the clock", "sidecar/keeper/loop.go", "k.cfg.Witness.Compare()", "", "./sidecar/internal/leader -run=TestElection_LeaderWithoutAGraceWrites"},
-		{"pause: a reading must begin after its check", witness + "witness.go", "if !w.await(a) || isNew {", "if w.await(a) || isNew {", readings + "TestCompare_TrustsNo"},
+		{"pause: a reading must begin after its check", witness + "witness.go", "if hasEnded && !isNew {", "if false {", readings + "TestCompare_TrustsNo"},
 		{"pause: a reading is reused only at the limit", witness + "budget.go", "debt <= burst || isTooOld", "isTooOld", readings + "TestCompare_Reuses"},
-		{"pause: a reading is reused for 10 ms", witness + "budget.go", ">= reuseTime", ">= 2*reuseTime", readings + "TestCompare_Reuses"},
+		{"pause: a reading is reused for 10 ms", witness + "budget.go", "reuseFactor, longestReuse)", "reuseFactor, 2*longestReuse)", readings + "TestCompare_Reuses"},
 		{"pause: 2.2 s are always noticed", witness + "offset.go", "seen.floor-floor > tolerance", "seen.floor-ceiling > tolerance", readings + "TestOffset_Finds"},
 		{"pause: a clock that was set back is followed", witness + "offset.go", "case seen.ceiling < floor:", "case false:", readings + "TestOffset_Finds"},
 	}
@@ -57,6 +57,7 @@ func falseAlarmGuards() []mutant {
 		{"alarm: the gate ignores an erratic clock", "sidecar/node/trust.go", "next.IgnoresWitness = n.alarms.isIgnored", "", story("false-alarms-end-no-job")},
 		{"alarm: a slow reading is none", witness + "offset.go", "> slowestReading {", "> longestPause {", readings + "TestOffset_RaisesNo"},
 		{"alarm: the waits of a write do not add up", witness + "budget.go", "longestWait-b.debt(now)", "longestWait", readings + "TestCompare_HardlyWaits"},
+		{"alarm: a transfer keeps its speed", witness + "witness.go", "w.budget.chargeReuse(now)", "", readings + "TestCompare_HardlySlows"},
 		{"alarm: a slow clock is read less often", witness + "budget.go", " && debt <= overdraft", "", readings + "TestCompare_TakesATenth"},
 	}
 }

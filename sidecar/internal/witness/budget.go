@@ -10,12 +10,16 @@ const (
 	// readingShare lets readings take one part in so many of the time.
 	readingShare = 10
 	// Readings may be ahead of their share by burst, and still be made for each check. From there up to overdraft,
-	// each is reused for reuseTime. Beyond that the clock is too slow to be read even so often.
+	// they are reused. Beyond that the clock is too slow to be read even so often.
 	burst     = 10 * time.Millisecond
 	overdraft = 200 * time.Millisecond
-	reuseTime = 10 * time.Millisecond
+	// A reading is reused for reuseFactor times its cost, so that a transfer hardly notices it.
+	reuseFactor  = 40
+	longestReuse = 10 * time.Millisecond
 	// highestCost limits the debt from one reading, during which this process may have been stopped.
 	highestCost = time.Second
+	// highestWakeCost limits what the wakeup of a check adds to that. Any more is the load of the machine.
+	highestWakeCost = 200 * time.Microsecond
 	// A check waits longestWait for a reading, less the debt. So the waits of one write do not add up.
 	longestWait  = 30 * time.Millisecond
 	shortestWait = time.Millisecond
@@ -27,6 +31,7 @@ type budget struct {
 	// paidAt is when the readings so far will be within their share.
 	paidAt    boottime.Instant
 	lastBegan boottime.Instant
+	lastCost  time.Duration
 }
 
 // debt returns how much more time the readings have taken than their share.
@@ -36,7 +41,7 @@ func (b *budget) debt(now boottime.Instant) time.Duration {
 
 func (b *budget) allowsReading(now boottime.Instant) bool {
 	debt := b.debt(now)
-	isTooOld := now.Sub(b.lastBegan) >= reuseTime
+	isTooOld := now.Sub(b.lastBegan) >= min(b.lastCost*reuseFactor, longestReuse)
 	return debt <= burst || isTooOld && debt <= overdraft
 }
 
@@ -45,8 +50,25 @@ func (b *budget) waitLimit(now boottime.Instant) time.Duration {
 	return max(longestWait-b.debt(now), shortestWait)
 }
 
-func (b *budget) charge(began, ended boottime.Instant) {
-	cost := min(ended.Sub(began), highestCost)
-	b.paidAt = max(b.paidAt, began).Add(cost * readingShare)
+func (b *budget) chargeReading(began, ended boottime.Instant) {
 	b.lastBegan = began
+	b.lastCost = min(ended.Sub(began), highestCost)
+	b.paidAt = max(b.paidAt, began).Add(b.lastCost * readingShare)
+}
+
+// chargeWakeup adds the time from the end of a reading until its check went on.
+func (b *budget) chargeWakeup(took time.Duration) {
+	cost := min(took, highestWakeCost)
+	b.lastCost += cost
+	b.paidAt = b.paidAt.Add(cost * readingShare)
+}
+
+// chargeReuse counts a reading that was saved, as far as it keeps the debt above burst. So readings are reused for
+// as long as the traffic is heavy, and do not take their whole share from it.
+func (b *budget) chargeReuse(now boottime.Instant) {
+	const highestDebt = burst + time.Millisecond
+	limit := now.Add(highestDebt * readingShare)
+	if b.paidAt.Before(limit) {
+		b.paidAt = min(b.paidAt.Add(b.lastCost*readingShare), limit)
+	}
 }

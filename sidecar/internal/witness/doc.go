@@ -7,7 +7,7 @@
 //
 //   - The first reading after a pause of more than 2.2 s raises an alarm (TestOffset_FindsEveryLongPauseAtOnce).
 //     Shorter pauses add up. A drift of up to 1 % raises none while the clock is read regularly.
-//   - Compare uses only a reading that began after the call, unless readings take a tenth of the time. Then it
+//   - Compare uses only a reading that began after the call, unless that would take a tenth of the time. Then it
 //     reuses one for up to 10 ms (TestCompare_ReusesAReadingOnlyAtTheLimit).
 //   - Readings take at most a tenth of the time, also if they are slow (TestCompare_TakesATenthOfTheTime).
 //   - A slow or failing reading raises no alarm, and all checks of one write together wait less than 50 ms for

@@ -50,6 +50,7 @@ type attempt struct {
 	began     boottime.Instant
 	overdueAt boottime.Instant // nobody waits for it after that
 	done      chan struct{}
+	ended     boottime.Instant // valid when done is closed
 }
 
 // New reads the hardware clock once, so that the condition is known.
@@ -96,12 +97,17 @@ func (w *Witness) Compare() {
 		return
 	}
 	a, isNew := w.joinOrBegin()
-	if !w.await(a) || isNew {
-		return
+	hasEnded := w.await(a)
+	if hasEnded && !isNew {
+		// That reading began before this call, and may have seen the clock before a pause. The next one cannot have.
+		a, isNew = w.joinOrBegin()
+		hasEnded = w.await(a)
 	}
-	// That reading began before this call, and may have seen the clock before a pause. The next one cannot have.
-	a, _ = w.joinOrBegin()
-	w.await(a)
+	if hasEnded && isNew {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.budget.chargeWakeup(w.clock.Boot().Sub(a.ended))
+	}
 }
 
 // joinOrBegin returns nil if the last reading has to be reused.
@@ -109,8 +115,12 @@ func (w *Witness) joinOrBegin() (a *attempt, isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.clock.Boot()
-	if w.running != nil || !w.budget.allowsReading(now) {
+	if w.running != nil {
 		return w.running, false
+	}
+	if !w.budget.allowsReading(now) {
+		w.budget.chargeReuse(now)
+		return nil, false
 	}
 	w.running = &attempt{began: now, overdueAt: now.Add(w.budget.waitLimit(now)), done: make(chan struct{})}
 	go w.read(w.running)
@@ -134,15 +144,15 @@ func (w *Witness) await(a *attempt) bool {
 
 func (w *Witness) read(a *attempt) {
 	seconds, err := w.hardware()
-	ended := w.clock.Boot()
+	a.ended = w.clock.Boot()
 
 	w.mu.Lock()
 	if err == nil {
-		w.raiseAlarm(w.offset.compare(reading{seconds: seconds, began: a.began, ended: ended}))
+		w.raiseAlarm(w.offset.compare(reading{seconds: seconds, began: a.began, ended: a.ended}))
 	}
-	w.budget.charge(a.began, ended)
+	w.budget.chargeReading(a.began, a.ended)
 	before := w.condition
-	after := w.updateConditionLocked(err, ended)
+	after := w.updateConditionLocked(err, a.ended)
 	w.running = nil
 	w.mu.Unlock()
 	close(a.done)
@@ -164,7 +174,7 @@ func (w *Witness) raiseAlarm(missed time.Duration) {
 	}
 }
 
-// updateConditionLocked keeps a slow clock Slow until its debt is paid, so that the log is not flooded.
+// updateConditionLocked keeps a slow clock Slow until half of its debt is paid, so that the log is not flooded.
 func (w *Witness) updateConditionLocked(err error, now boottime.Instant) Condition {
 	w.failures++
 	if err == nil {
@@ -174,7 +184,7 @@ func (w *Witness) updateConditionLocked(err error, now boottime.Instant) Conditi
 	switch {
 	case w.failures >= maxFailures:
 		w.condition = Failing
-	case debt > overdraft, w.condition == Slow && debt > burst:
+	case debt > overdraft, w.condition == Slow && debt > overdraft/2:
 		w.condition = Slow
 	default:
 		w.condition = Working

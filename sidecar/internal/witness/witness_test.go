@@ -97,7 +97,7 @@ func TestCompare_ReusesAReadingOnlyAtTheLimit(t *testing.T) {
 		m.change(func() { m.takes = 100 * time.Millisecond }) // its debt lasts for the rest of the test
 		m.Compare()
 		pass(100 * time.Millisecond)
-		m.change(func() { m.takes = 200 * time.Microsecond })
+		m.change(func() { m.takes = 500 * time.Microsecond })
 		for range 20 {
 			m.transfer(13 * time.Millisecond)
 			m.pause()
@@ -142,6 +142,25 @@ func TestCompare_TakesATenthOfTheTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCompare_HardlySlowsATransferAndReadsEachTimeAfterIt(t *testing.T) {
+	t.Parallel()
+	inMachine(t, func(t *testing.T, m *machine) {
+		const length = 10 * time.Second
+		require.Less(t, m.transfer(length), length*3/100)
+
+		for range 20 { // a write every 5 ms is within the share
+			pass(5 * time.Millisecond)
+			m.Compare()
+		}
+		for range 10 {
+			pass(5 * time.Millisecond)
+			m.pause()
+			m.Compare()
+			require.True(t, m.hasAlarm())
+		}
+	})
 }
 
 func TestCompare_HardlyWaitsForASlowClock(t *testing.T) {
