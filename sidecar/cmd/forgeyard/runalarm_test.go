@@ -62,6 +62,7 @@ func TestFalseAlarm_LeavesTheScopeOfAFailedSSHJobFree(t *testing.T) {
 
 			code, line := p.end()
 			require.Equal(t, 1, code, line)
+			require.NotContains(t, p.stderr(), "killed")
 			require.Zero(t, released(t, s).Unknown)
 		})
 	}

@@ -145,6 +145,7 @@ type gracePause struct {
 	committedAt, deadline boottime.Instant
 	reported              int64 // the last id that the sidecar got
 	cancelled             bool  // by a second signal
+	hasWarned             bool  // of the kill at the end of the grace
 }
 
 func (p gracePause) isActive() bool { return p.since != 0 }
@@ -234,6 +235,9 @@ func (w *Watcher) updateGracePause(now boottime.Instant) {
 	if !p.committed {
 		p.committed = true
 		p.committedAt, p.deadline = w.Clock.Boot(), w.Timeline.Hold.Deadline // the check itself may have been slow
+	}
+	if !p.hasWarned && hasPassed(w.Timeline.Hold.UncertainAt, now) { // a false alarm usually ends long before that
+		p.hasWarned = true
 		w.say("the command is killed unless %s is confirmed within %s", w.Hold.Scopes, max(w.Timeline.pauseEnd().Sub(now), 0).Round(time.Second))
 	}
 	if id := w.Timeline.Hold.PauseID(); id != p.reported {
