@@ -13,7 +13,7 @@ const (
 
 // interruptionGuards are the conditions for a job that did not end by itself (DESIGN 5.9).
 func interruptionGuards() []mutant {
-	return slices.Concat(cancelGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
+	return slices.Concat(cancelGuards(), timeAfterDataLossGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
 }
 
 func cancelGuards() []mutant {
@@ -30,12 +30,11 @@ func cancelGuards() []mutant {
 		{"a cancel blocks nothing without a time", rule, " && p.AllowsTimedBlocks() }", " }", unit + "LeavesTheScopeFree"},
 		{"a job that ends by itself gets no time", rule, ":= q.Interrupted && ", ":= ", unit + "LeavesTheScopeFree"},
 		{"a confined job without a write gets no time", rule, " && !q.SentNoWrite", "", unit + "LeavesTheScopeFree"},
-		{"a cancel blocks no scope with a capacity", rule, " && l.Exclusive", "", unit + "LeavesTheScopeFree"},
+		{"a cancel blocks no scope with a capacity", rule, ":= l.Exclusive || ", ":= true || ", unit + "LeavesTheScopeFree"},
 		{"a cancelled check gets no time", rule, "l.Purpose == Work && ", "", unit + "AddsNoBlock"},
 		{"a cancel adds no block under per-effect", rule, " || l.Confirm {", " {", unit + "AddsNoBlock"},
-		{"a cancel adds nothing to a quarantine", rule, "r.State == Quarantined || ", "", unit + "AddsNoBlock"},
-		{"a cancel adds nothing to a data loss", rule, " || r.Forgotten", "", unit + "AddsNoBlock"},
-		{"a cancel of a reclaimed lease adds no block", rule, " && !f.mayLackFormerHolder(p, r, []Lease{l})", "", unit + "AddsNoBlock"},
+		{"a cancel adds nothing to a quarantine", rule, "if r.State == Quarantined {", "if false {", unit + "AddsNoBlock"},
+		{"a cancel adds no block to a scope of another site", rule, "!f.mayBeUsedAtOtherSite(p, r, []Lease{l})", "true", unit + "AddsNoBlock"},
 		{"a cancel keeps no block after a claim", "shared/lease/evidence.go", "l.isBlockUnclaimed(c.Scope)", "true", unit + "GetsTheTimeWhen"},
 		{"a report ends no block whose time was stopped", "shared/lease/evidence.go", " || l.IsOfLostRunner()", "", rules + " -run=TestLostRunner_StaysBlocked"},
 		{"a cut connection gets the time", timedBlockRule, "return p.CoversInterruptions\n", "return false\n", storyBreaks("cut-connection-gets-the-time", "expect")},
@@ -54,6 +53,38 @@ func cancelGuards() []mutant {
 		{"the success of a trap takes no cancel back", facts, "h.request.isCancelled = true\n", "", node + "CountsForALease"},
 		{"only a fenced job has sent no write", "sidecar/node/node.go", " && h.isFenced()", "", node + "HasNoWrite"},
 		{"a job that has used Docker is not fenced", facts, " && !h.ending.Bypassed", "", node + "HasNoWrite"},
+	}
+}
+
+// timeAfterDataLossGuards give the time to a job that a data loss has ended, or that has outlasted one.
+func timeAfterDataLossGuards() []mutant {
+	const (
+		rule  = interruptionRule
+		loss  = "shared/lease/dataloss.go"
+		sweep = "authority/internal/replica/sweeper/reports.go"
+		unit  = rules + " -run=TestTimeAfterDataLoss_"
+		ended = "data-loss-ends-a-job-that-gets-the-time"
+		later = "data-loss-and-a-later-cancel-get-the-time"
+	)
+	return []mutant{
+		{"a job that a data loss has ended gets the time", rule, "return r.Forgotten || !", "return !r.Forgotten && !", storyBreaks(ended, "I6")},
+		{"a job that has outlasted a data loss gets the time", rule, "return r.Forgotten || !", "return r.Forgotten || !f.isAffectedByDataLoss(r, l) && !", storyBreaks(later, "I6")},
+		{"a site that has lost data keeps an interruption", rule, "return r.Forgotten || !", "return !", unit + "Outlasts"},
+		{"an account after a receipt keeps an interruption", "shared/lease/evidence.go", " || c.Scope.Forgotten\n", "\n", unit + "Outlasts"},
+		{"the reports do not replace the time", loss, "if len(c.Unsettled) > 0 {", "if false {", storyBreaks(ended, "I6")},
+		{"the reports begin the time", sweep, "if l.IsOnlyInterrupted() {\n\t\t\tgetsTime", "if false {\n\t\t\tgetsTime", storyBreaks(ended, "expect")},
+		{"no time begins before the reports", timedBlockRule, "if r.Forgotten {", "if false {", unit + "BeginsWhen"},
+		{"the time after a data loss counts from the present epoch", loss, "l.recordBlockEpoch(p, rec)\n", "", unit + "Outlasts"},
+		{"the time ends an interruption from before a data loss", timedBlockRule, " && !l.IsOnlyInterrupted() }", " }", storyBreaks(later, "expect")},
+		{"an outcome that the store has lost needs no check", loss, "needsNoCheck[l.ID] = true // its node", "// its node", unit + "Outlasts"},
+		{"an unknown outcome needs a check after a data loss", rule, " && l.Unknown == 0", "", unit + "LeavesTheRest"},
+		{"a lease without an account needs a check after a data loss", rule, ":= l.Accounted && ", ":= ", unit + "LeavesTheRest"},
+		{"the time after a data loss needs the second key", loss, " && f.needsTime(p, r, l)", "", unit + "LeavesTheRest"},
+		{"no time after a data loss begins at another site", loss, "\tr.Forgotten = false\n", "", unit + "Outlasts"},
+		{"a data loss does not undo the stop of a time", loss, " && !wasTimeStopped", " && (true || !wasTimeStopped)", unit + "BeginsAgain"},
+		{"a second data loss begins the time again", loss, " && !l.isBlockUnclaimed(r)", "", storyBreaks("data-loss-twice-begins-the-time-again", "expect")},
+		{"no time is announced for an unknown outcome after a data loss", timedBlockRule, "if q.Unknown > 0 && f.isAffected", "if false && f.isAffected", unit + "IsNotAnnounced"},
+		{"no time is announced for a lost runner after a data loss", rule, "if f.isAffectedByDataLoss(r, l) {", "if false {", unit + "IsNotAnnounced"},
 	}
 }
 

@@ -77,7 +77,7 @@ func all() []mutant {
 		{"I10: a name is enrolled for its own tenants only", "authority/internal/coordinator/nodes/enrolment.go", "case n.State == store.NodeAdmitted && len(n.Tenants) > 0:", "case false:", "./authority/internal/rpc -run=TestAnExistingName"},
 		{"I10: people decide only about a node all of whose tenants they administer", "authority/internal/coordinator/operator/nodes.go", "all := checkAdminOfTenants(p, n.Tenants) == nil", "all := true", "./authority/internal/rpc -run=TestI10_"},
 		{"I6: after a cut a scope opens over no silent node", "shared/lease/reconcile.go", "case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:", "case false:", rules},
-		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/dataloss.go", "f.hasFormerHolders(c) ||", "", rules},
+		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/dataloss.go", "f.hasFormerHolders(p, c) ||", "", rules},
 		{"I6: a word from before the last lease was over does not count", "authority/internal/coordinator/evidence.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/internal/coordinator -run=TestFC51"},
 		{"I6: reopening needs every effect resolved", "shared/lease/reconcile.go", "case len(c.Evidence) > 0:", "case false:", rules},
 		{"an open scope is not reopened", "shared/lease/reconcile.go", "case f.EffectiveRecord(p, c.Scope).State == Open:", "case false:", rules + " -run=TestAReopeningAppliesOnly"},

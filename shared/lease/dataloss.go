@@ -70,13 +70,15 @@ func (l Lease) isRestored() bool {
 
 // ReopenAfterCut opens a scope that a data loss has closed, without an operator. Call it when every
 // node has reported since the data loss that rec records. A reclaimed lease does not keep it closed.
+//
+// If a job was interrupted, the scope gets a timed block instead. The answer is Done in both cases.
 func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	isSameLoss := c.Scope.State == Blocked && c.Scope.Forgotten && c.Scope.ForgottenAt.Equal(rec.ForgottenAt)
 	hasNewReceipt := c.Scope.Epoch != rec.Epoch // its node may not have reported
 	reportsAreCurrent := isSameLoss && !hasNewReceipt
-	if !reportsAreCurrent || f.hasFormerHolders(c) || p.needsResetAfterDataLoss(c.Scope) {
+	if !reportsAreCurrent || f.hasFormerHolders(p, c) || p.needsResetAfterDataLoss(c.Scope) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
 	if f.AwaitsOperator(c.Scope) {
@@ -85,9 +87,40 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	if f.mayBeUncheckedSinceTakeover(p, c.Scope, Lease{}) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "its domain has not been opened since the takeover"}
 	}
-	const why = "every node has reported or was removed, and no effect is without an outcome"
-	opened := f.openScope(c, Authority, auditaction.ScopeReopened, why)
+	if len(c.Unsettled) > 0 {
+		return ch.merge(f.beginTimeAfterDataLoss(p, c)), Answer{Code: Done, Epoch: c.Scope.Epoch}
+	}
+	opened := f.openScope(c, Authority, auditaction.ScopeReopened, allHaveReported)
 	return ch.merge(opened), Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
+
+// allHaveReported begins the audit line that ends the wait for the nodes.
+const allHaveReported = "every node has reported or was removed, and no effect is without an outcome"
+
+// needsOnlyTime reports whether the unsettled lease l gets the time once the nodes have reported on the scope r.
+// A data loss does not undo a claim or a check that has stopped an earlier time.
+func (f Facts) needsOnlyTime(p Policy, r Record, l Lease) bool {
+	wasTimeStopped := l.IsReopenScheduled() && !l.isBlockUnclaimed(r)
+	r.Forgotten = false
+	return l.IsOnlyInterrupted() && !wasTimeStopped && f.needsTime(p, r, l)
+}
+
+// beginTimeAfterDataLoss turns the block by a data loss into a timed block. Each unsettled lease must need only
+// the time. One whose time had begun before gets the whole time again.
+func (f Facts) beginTimeAfterDataLoss(p Policy, c Case) Change {
+	rec := c.Scope
+	rec.Forgotten = false
+	rec.ForgottenAt = time.Time{}
+	ch := Change{Scope: &rec}
+	for _, l := range c.Unsettled {
+		l.recordBlockEpoch(p, rec)
+		lines := f.beginTime(&l, p.ReopenAfter, allHaveReported+", but a job was interrupted")
+		lines[0].Reason = joinDetail(lines[0].Reason, mayBeLost)
+		ch.Audit = append(ch.Audit, lines...)
+		ch.Leases = append(ch.Leases, l)
+	}
+	rec.Reason = formatBlockReason(c.Unsettled[0], Quiescence{})
+	return ch
 }
 
 // needsResetAfterDataLoss reports whether only a reset opens the scope after a data loss. A scope without an
@@ -99,19 +132,26 @@ func (p Policy) needsResetAfterDataLoss(r Record) bool {
 // wasGranted reports whether the scope has had an epoch.
 func (r Record) wasGranted() bool { return r.Epoch != 0 }
 
-// hasFormerHolders reports whether a closed scope has a lease or evidence besides those of reclaimed leases.
-func (f Facts) hasFormerHolders(c Case) bool {
-	reclaimed := map[string]bool{}
+// hasFormerHolders reports whether a closed scope has a lease or evidence besides those of reclaimed leases,
+// and of leases that need only the time.
+func (f Facts) hasFormerHolders(p Policy, c Case) bool {
+	needsNoCheck := map[string]bool{}
 	for _, l := range c.Leases {
 		isRunningWork := l.State == Live && l.Purpose == Work && !l.isSessionless()
 		isReclaimed := isRunningWork && l.Epoch.Generation() != f.GenerationOf(l.Scope)
 		if !isReclaimed {
 			return true
 		}
-		reclaimed[l.ID] = true
+		needsNoCheck[l.ID] = true
 	}
-	isOfFormerHolder := func(e Evidence) bool { return !reclaimed[e.Effect.Lease] }
-	return len(c.Unsettled) > 0 || slices.ContainsFunc(c.Evidence, isOfFormerHolder)
+	for _, l := range c.Unsettled {
+		if !f.needsOnlyTime(p, c.Scope, l) {
+			return true
+		}
+		needsNoCheck[l.ID] = true // its node has seen each outcome, although the store may have lost some
+	}
+	isOfFormerHolder := func(e Evidence) bool { return !needsNoCheck[e.Effect.Lease] }
+	return slices.ContainsFunc(c.Evidence, isOfFormerHolder)
 }
 
 // reportsTimeout is how long after the expiry pause the reports of all nodes are still expected.

@@ -118,7 +118,8 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 
 	needsReset := p.needsResetAfter(l.EndReason) || l.ResetFailure() != ""
 	// No time begins after a claim. But an operator who has stopped the time of a lost runner relies on its block.
-	mayKeepBlock := l.isBlockUnclaimed(c.Scope) || l.IsOfLostRunner()
+	// After a data loss the time is yet to begin, and a receipt raises the epoch as a claim does.
+	mayKeepBlock := l.isBlockUnclaimed(c.Scope) || l.IsOfLostRunner() || c.Scope.Forgotten
 	needsTime := f.needsTime(p, c.Scope, l) && mayKeepBlock
 	leftSomething := l.Unknown > 0 || needsReset || needsTime
 	hasHook := p.ResetHook != NoResetHook
@@ -134,7 +135,7 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 
 	by := "node " + s.Node
 	report.Audit = []Audit{f.newAuditLine(by, action, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))}
-	report.Audit = append(report.Audit, f.scheduleReopen(p, &l, r.Quiescence)...)
+	report.Audit = append(report.Audit, f.scheduleReopen(p, c.Scope, &l, r.Quiescence)...)
 	report.Leases = []Lease{l}
 	ch = ch.merge(report)
 	reopened, ok := f.reopenIfSettled(c.Apply(report), by, "its node has settled every effect")

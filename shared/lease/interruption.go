@@ -27,18 +27,22 @@ const (
 // timesInterruptions reports whether both keys are in force.
 func (p Policy) timesInterruptions() bool { return p.CoversInterruptions && p.AllowsTimedBlocks() }
 
-// mayTimeEndBlock reports whether the time could end a block of the scope r by an interruption of l.
+// mayTimeEndBlock reports whether the time could end a block of the scope r by an interruption of l. A data loss
+// only delays that time. Until the nodes have reported, even the site that owns the scope is in doubt.
 func (f Facts) mayTimeEndBlock(p Policy, r Record, l Lease) bool {
 	if !p.timesInterruptions() || l.Confirm {
 		return false
 	}
-	needsOperator := r.State == Quarantined || r.Forgotten
-	return !needsOperator && !f.mayLackFormerHolder(p, r, []Lease{l})
+	if r.State == Quarantined {
+		return false
+	}
+	return r.Forgotten || !f.mayBeUsedAtOtherSite(p, r, []Lease{l})
 }
 
 // noteInterruption applies q, a report of its node, to l. No later report takes the mark back.
 func (l *Lease) noteInterruption(p Policy, q Quiescence) {
-	isSoleJob := l.Purpose == Work && l.Exclusive
+	isExclusive := l.Exclusive || (l.isRestored() && p.Requirement == Exclusive) // a restored lease has lost its slots
+	isSoleJob := l.Purpose == Work && isExclusive
 	mayHaveRemoteWork := q.Interrupted && !q.SentNoWrite
 	if p.timesInterruptions() && isSoleJob && mayHaveRemoteWork {
 		l.setMark(markInterrupted, "")
@@ -48,6 +52,13 @@ func (l *Lease) noteInterruption(p Policy, q Quiescence) {
 // needsTime reports whether l blocks the scope r even if each of its effects has an outcome.
 func (f Facts) needsTime(p Policy, r Record, l Lease) bool {
 	return l.hasMark(markInterrupted) && f.mayTimeEndBlock(p, r, l)
+}
+
+// IsOnlyInterrupted reports whether l blocks its scope only because its job did not end by itself. Its node has
+// reported that every effect has an outcome.
+func (l Lease) IsOnlyInterrupted() bool {
+	hasAllOutcomes := l.Accounted && l.Unknown == 0
+	return l.Unsettled && hasAllOutcomes && l.hasMark(markInterrupted)
 }
 
 // noteRunner records with a grant whether the time may begin without a report of the node.
@@ -66,6 +77,9 @@ func (l *Lease) noteRunner(p Policy, r AcquireRequest) {
 // mayReopenWithoutReport reports whether the scope r gets the time of Policy.ReopenAfter if the runner of l is lost.
 // An effect that its heartbeats have reported can still call for a check.
 func (f Facts) mayReopenWithoutReport(p Policy, r Record, l Lease) bool {
+	if f.isAffectedByDataLoss(r, l) { // the store may have lost the effects that heartbeats have reported
+		return false
+	}
 	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob)
 	return needsNoReport && !l.hasSurvivors() && f.mayTimeEndBlock(p, r, l)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -42,6 +43,12 @@ func (b *testbed) loseRunner() {
 func (b *testbed) reportSurvivor() {
 	report := lease.ResultRequest{Session: "a", Nonce: "a", Lease: "L1", Epoch: b.c.Scope.Epoch, Survivors: "sudo (7)"}
 	b.applyChange(b.facts.RecordResult(b.policy, b.c, report))
+}
+
+// moveToSite makes this store that of the site east, and gives the scope to owner.
+func (b *testbed) moveToSite(owner string) {
+	row := domain.Row{Claim: domain.Claim{Pattern: "*", Site: owner, Generation: b.facts.Generation}}
+	b.facts.Domains = domain.State{Site: "east", Rows: []domain.Row{row}}.Index()
 }
 
 func (b *testbed) lastAction() string { return b.audit[len(b.audit)-1].Action }
@@ -90,11 +97,7 @@ func TestInterruption_AddsNoBlockThatNoTimeCanEnd(t *testing.T) {
 		{"per-effect at the grant", func(b *testbed) { b.c.Leases[0].Confirm = true }},
 		{"a check", func(b *testbed) { b.c.Leases[0].Purpose = lease.Reconcile }},
 		{"a quarantine", func(b *testbed) { b.c.Scope.State = lease.Quarantined }},
-		{"a forgotten grant", func(b *testbed) { b.c.Scope.State, b.c.Scope.Forgotten = lease.Blocked, true }},
-		{"a lease from before a data loss", func(b *testbed) {
-			b.facts.Generation++
-			b.facts.DataLoss = &lease.DataLoss{Generation: b.facts.Generation}
-		}},
+		{"a scope of another site", func(b *testbed) { b.moveToSite("west") }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := setupCovered(t)

@@ -161,7 +161,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	if leftWork {
 		l.Marks = l.Marks.with(markBlockedScope, "")
 		l.recordBlockEpoch(p, c.Scope)
-		scheduled = f.scheduleReopen(p, &l, how.receipt)
+		scheduled = f.scheduleReopen(p, c.Scope, &l, how.receipt)
 	}
 	lacksReport := !l.Accounted && !how.receipt.Partial
 	if leftWork && lacksReport {

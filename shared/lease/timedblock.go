@@ -57,7 +57,8 @@ func (f Facts) FindTimedBlock(p Policy, r Record, unsettled []Lease) (TimedBlock
 	if !p.MayHaveTimedBlock(r) || len(unsettled) == 0 {
 		return TimedBlock{}, false
 	}
-	if f.mayLackFormerHolder(p, r, unsettled) {
+	needsCheck := func(l Lease) bool { return f.isAffectedByDataLoss(r, l) && !l.IsOnlyInterrupted() }
+	if slices.ContainsFunc(unsettled, needsCheck) || f.mayBeUsedAtOtherSite(p, r, unsettled) {
 		return TimedBlock{}, false
 	}
 	block := TimedBlock{After: p.ReopenAfter}
@@ -79,13 +80,8 @@ func (f Facts) FindTimedBlock(p Policy, r Record, unsettled []Lease) (TimedBlock
 	return block, true
 }
 
-// mayLackFormerHolder reports whether a job may have used the scope of which this store has no lease: one that
-// a data loss has erased, or one at another site.
-func (f Facts) mayLackFormerHolder(p Policy, r Record, unsettled []Lease) bool {
-	predatesDataLoss := func(l Lease) bool { return f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch}) }
-	if slices.ContainsFunc(unsettled, predatesDataLoss) {
-		return true
-	}
+// mayBeUsedAtOtherSite reports whether a job of another site may have used the scope. This store has no lease of it.
+func (f Facts) mayBeUsedAtOtherSite(p Policy, r Record, unsettled []Lease) bool {
 	return f.CheckOwnedHere(r.Scope) != nil || f.mayBeUsedBeforeTakeover(p, r, unsettled)
 }
 
@@ -137,7 +133,7 @@ func (l *Lease) recordBlockEpoch(p Policy, r Record) {
 
 // scheduleReopen applies q, the report of its node, to a lease. It returns the audit line, if the time begins or is
 // cancelled. The stored evidence cannot decide that: it may lack effects, and keeps the first cause of each.
-func (f Facts) scheduleReopen(p Policy, l *Lease, q Quiescence) []Audit {
+func (f Facts) scheduleReopen(p Policy, r Record, l *Lease, q Quiescence) []Audit {
 	if !l.Unsettled {
 		l.clearTime()
 		return nil
@@ -145,6 +141,13 @@ func (f Facts) scheduleReopen(p Policy, l *Lease, q Quiescence) []Audit {
 	hasRemoteWork := q.Unknown > 0 || l.hasMark(markInterrupted)
 	if !l.hasMark(markBlockEpoch) || !hasRemoteWork || !p.isAllRemoteWork(q) {
 		return f.cancelTime(l, formatBlockReason(*l, q))
+	}
+	if q.Unknown > 0 && f.isAffectedByDataLoss(r, *l) {
+		return f.cancelTime(l, formatBlockReason(*l, q))
+	}
+	if r.Forgotten { // ReopenAfterCut begins the time
+		l.clearTime()
+		return nil
 	}
 	if l.IsOfLostRunner() { // its job may have been paused until now
 		l.clearTime()

@@ -93,6 +93,12 @@ func (f Facts) predatesDataLoss(r Record) bool {
 	return !r.wasGranted() || r.Epoch.Generation() < first
 }
 
+// isAffectedByDataLoss reports whether l is older than the last data loss, or its scope r still waits for the
+// reports of the nodes. The time of Policy.ReopenAfter then covers only an interruption, and no unknown outcome.
+func (f Facts) isAffectedByDataLoss(r Record, l Lease) bool {
+	return r.Forgotten || f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch})
+}
+
 // checkNotAwaitingOperator refuses every request of a node, also one to reset or to reconcile the scope.
 func (f Facts) checkNotAwaitingOperator(r Record) *Answer {
 	if r.State != Blocked || !f.AwaitsOperator(r) {

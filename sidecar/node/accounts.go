@@ -133,7 +133,7 @@ func (n *accounts) handleAccountReply(r *Reply) {
 	c := r.To.Command.Account
 	delete(n.inFlight, c.Lease)
 	report := Report{Lease: c.LeaseRef, Count: c.Unknown, Detail: r.Answer.Detail}
-	awaitsTime := r.Answer.Lease != nil && r.Answer.Lease.IsReopenScheduled()
+	awaitsTime := r.Answer.Lease != nil && r.Answer.Lease.IsOnlyInterrupted()
 	switch {
 	case r.Err != nil:
 		report.What, report.Detail = AccountFailed, r.errorText()

@@ -121,7 +121,8 @@ func TestInterruption_KeepsItsCoverDuringTheTime(t *testing.T) {
 		return b.takeMessage(func(m node.Message) bool { return m.Command != nil && m.Command.Account != nil })
 	}
 	timed := l
-	timed.Marks = lease.Marks{"reopens-at": ""}
+	timed.Unsettled, timed.Accounted = true, true
+	timed.Marks = lease.Marks{"interrupted": ""}
 	b.applyEvent(b.newReply(requestAccount(), lease.Done, &timed))
 	require.True(t, requestAccount().Command.Account.Interrupted, "a failover makes the authority ask again")
 }

@@ -23,6 +23,23 @@ func (g *Grant) NoteSent() { g.remote.hasSent = true }
 // NoteInterruption notes that the job of g was cancelled or killed, or has lost its hold.
 func (g *Grant) NoteInterruption(isConfined bool) {
 	g.remote.isInterrupted = !isConfined || g.remote.hasSent
+	g.remote.timeBeginsAt = g.judge.now()
+}
+
+// noteWaitForReports takes the new record of a scope. If a job was interrupted while a data loss kept its scope
+// closed, its time begins only when the nodes have reported.
+func (j *Judge) noteWaitForReports(r lease.Record) {
+	of := j.ledgerOf(r.Scope)
+	waitBegins := r.Forgotten && !of.awaitsReports
+	waitEnds := !r.Forgotten && of.awaitsReports
+	of.awaitsReports = r.Forgotten
+	if waitBegins {
+		of.awaitsReportsSince = j.now()
+	}
+	last := of.last[0]
+	if waitEnds && last != nil && last.remote.timeBeginsAt >= of.awaitsReportsSince {
+		last.remote.timeBeginsAt = j.now()
+	}
 }
 
 // NoteStored notes that the database has these effects from a heartbeat.
@@ -61,7 +78,7 @@ func (j *Judge) isLostRunnersTimeOver(t trace) bool {
 }
 
 // checkTimeAfterInterruption judges I6 for remote work that no open effect stands for: the next job starts only
-// after the time. Left out is a job after a check, after an operator's word, and after a data loss.
+// after the time. Left out is a job after a check, and after an operator's word.
 func (j *Judge) checkTimeAfterInterruption(next *Grant) {
 	policy := next.ledger.policy
 	isTimed := policy.CoversInterruptions && policy.OnUncleanEnd == lease.ReconcileAfter && !policy.OnlyOperatorsReopen
@@ -72,11 +89,9 @@ func (j *Judge) checkTimeAfterInterruption(next *Grant) {
 	if !former.remote.isInterrupted || !former.lease.Exclusive || former.isExcused() {
 		return
 	}
-	if former.lease.Epoch.Generation() != next.lease.Epoch.Generation() {
-		return
-	}
 	j.notes.Count(story.InterruptionTimed)
-	if j.now()-former.endedAt < policy.ReopenAfter {
+	waited := j.now() - max(former.endedAt, former.remote.timeBeginsAt)
+	if waited < policy.ReopenAfter {
 		j.Break("I6", "%s is granted before the time, and the job under %s did not end by itself", next, former)
 	}
 }

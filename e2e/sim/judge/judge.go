@@ -120,6 +120,9 @@ type ledger struct {
 	unseen  bool   // nobody has looked since a take-over
 	at      string // names the site
 
+	awaitsReports      bool // a data loss keeps the scope closed
+	awaitsReportsSince time.Duration
+
 	survivors []*Survivor
 	successes []success
 	lowerings []*lowering
@@ -180,6 +183,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	j.noteTouches(&c)
 	for _, r := range c.Scopes {
 		j.applyReopenAfter(r)
+		j.noteWaitForReports(r)
 		if of := j.ledgerOf(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
 			j.notes.Say("%s%s is %s", r.Scope.Name(), of.at, r.State)

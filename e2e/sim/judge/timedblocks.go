@@ -19,7 +19,8 @@ type remoteWork struct {
 
 	commands      []func() bool // each reports whether a command still runs
 	hasSent       bool
-	isInterrupted bool // and may have started remote work
+	isInterrupted bool          // and may have started remote work
+	timeBeginsAt  time.Duration // the time after that interruption begins no earlier
 }
 
 // BeganCommand is Began for a command.

@@ -58,9 +58,14 @@ func (c Closure) Clean() bool {
 	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
 	needsReset := c.Cause == CauseQuarantine || c.Cause == CauseReset || c.Cause == CauseResetting
 	hasRemoteWork := slices.ContainsFunc(c.Unsettled, lease.Lease.IsReopenScheduled) // also if its time was stopped
-	mayStillRun := len(c.Calls) > 0 || unknown || hasRemoteWork
+	mayStillRun := len(c.Calls) > 0 || unknown || hasRemoteWork || c.HasInterruptedJob()
 	isHeld := c.Present.ID != ""
 	return !mayStillRun && !isHeld && !needsReset
+}
+
+// HasInterruptedJob reports whether a lease blocks the scope only because its job did not end by itself.
+func (c Closure) HasInterruptedJob() bool {
+	return slices.ContainsFunc(c.Unsettled, lease.Lease.IsOnlyInterrupted)
 }
 
 // Unreported names the nodes that may know of calls which Calls lacks.

@@ -80,6 +80,21 @@ func TestJudge_AfterAFailoverOnlyAnOperatorDoesWithoutAReport(t *testing.T) {
 	require.Equal(t, ActorUser, judgeWith(0).Verdict.Actor)
 }
 
+func TestJudge_AnInterruptedJobAddsTheTimeToAFailover(t *testing.T) {
+	t.Parallel()
+	c := judgeChanged(func(f *ClosureFacts) {
+		f.Record.Forgotten = true
+		f.Pause = time.Minute
+		f.Silent = []string{"node-b"}
+		f.Unsettled[0].Unsettled = true
+		f.Unsettled[0].Marks = lease.Marks{"interrupted": ""}
+	})
+	require.Equal(t, ActorNobody, c.Verdict.Actor)
+	require.Contains(t, joinAdvice(c), "reopens by itself after the time of reopen_after")
+	require.Contains(t, joinAdvice(c), "may still be running")
+	require.False(t, c.Clean(), "a pattern would reopen it while its rollout runs")
+}
+
 func TestJudge_ARestoreNeedsAnOperatorAlsoDuringThePause(t *testing.T) {
 	t.Parallel()
 	c := judgeChanged(func(f *ClosureFacts) {

@@ -83,6 +83,9 @@ func (c Closure) describeAwaitedReports() string {
 	if c.Cause == CauseHistoryCut {
 		text += ", and a scope without any then reopens by itself"
 	}
+	if c.Cause == CauseHistoryCut && c.HasInterruptedJob() {
+		text += " after the time of reopen_after"
+	}
 	return text + ". Run this command again after that"
 }
 
@@ -159,6 +162,10 @@ func (c Closure) describeDataLoss() []string {
 		return nil
 	}
 	var out []string
+	if c.HasInterruptedJob() {
+		out = append(out, "A job was interrupted, so remote work that it has started may still be running. "+
+			"The scope does not reopen by itself before the time of reopen_after, which begins when the nodes have reported.")
+	}
 	if len(c.Silent) > 0 && c.Verdict.pause == 0 && !c.Verdict.isAfterRestore {
 		out = append(out,
 			"These nodes have not reported since the data loss: "+textlist.JoinFirst(c.Silent, maxAdvisedNodes, ", ")+". The scope reopens by itself if they report nothing open.",
