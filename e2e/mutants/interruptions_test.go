@@ -13,7 +13,7 @@ const (
 
 // interruptionGuards are the conditions for a job that did not end by itself (DESIGN 5.9).
 func interruptionGuards() []mutant {
-	return slices.Concat(cancelGuards(), timeAfterDataLossGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
+	return slices.Concat(cancelGuards(), timeAfterDataLossGuards(), erasedInterruptionGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
 }
 
 func cancelGuards() []mutant {
@@ -85,6 +85,38 @@ func timeAfterDataLossGuards() []mutant {
 		{"a second data loss begins the time again", loss, " && !l.isBlockUnclaimed(r)", "", storyBreaks("data-loss-twice-begins-the-time-again", "expect")},
 		{"no time is announced for an unknown outcome after a data loss", timedBlockRule, "if q.Unknown > 0 && f.isAffected", "if false && f.isAffected", unit + "IsNotAnnounced"},
 		{"no time is announced for a lost runner after a data loss", rule, "if f.isAffectedByDataLoss(r, l) {", "if false {", unit + "IsNotAnnounced"},
+	}
+}
+
+// erasedInterruptionGuards give the time to a job whose lease a data loss has erased.
+func erasedInterruptionGuards() []mutant {
+	const (
+		loss    = "shared/lease/dataloss.go"
+		results = "sidecar/node/results.go"
+		unit    = rules + " -run=TestErasedInterruption_"
+		node    = nodeTest + "TestInterruption_"
+		erased  = "data-loss-erases-a-job-that-gets-the-time"
+	)
+	return []mutant{
+		{"an erased job gets the time", "authority/internal/rpc/nodeapi/command.go", "if a.Interrupted {", "if false {", storyBreaks(erased, "I6")},
+		{"a restored lease counts as exclusive", interruptionRule, "(l.isRestored() && ", "(false && ", storyBreaks(erased, "I6")},
+		{"a restored lease blocks no scope with a capacity", interruptionRule, " && p.Requirement == Exclusive)", ")", unit + "ChangesNothing"},
+		{"an erased job gets the time only under the policy", loss, " || !f.needsTime(p, c.Scope, l)", "", unit + "ChangesNothing"},
+		{"an erased job gets no time after its successor", loss, " || hasSuccessor || ", " || hasSuccessor && false || ", unit + "ChangesNothing"},
+		{"a claim is no successor of an erased job", loss, " && f.predatesDataLoss(c.Scope)", "", unit + "GetsTheTime"},
+		{"only a lease from before the data loss is erased", loss, " || !mayBeErased || ", " || !mayBeErased && false || ", unit + "ChangesNothing"},
+		{"an interruption replaces no stored effect", loss, "if isKnown || ", "if isKnown && false || ", unit + "HidesNoEffect"},
+		{"an interruption hides no later effect", loss, " && lacksEffects:", " && lacksEffects && false:", unit + "HidesNoEffect"},
+		{"a report adds its effects to an interruption", "authority/internal/replica/sweeper/reports.go", " && !l.IsOnlyInterrupted() }", " }",
+			storyBreaks("data-loss-erases-a-job-with-a-write", "I6")},
+		{"a settled lease is not erased", "authority/internal/coordinator/nodes/lease.go", "if !isErased {", "if !isErased && false {",
+			story("data-loss-after-the-time-adds-none")},
+		{"an interruption before a data loss is a result", results, "n.storeInterruption(id)\n", "_ = id\n", node + "IsAResult"},
+		{"an interruption after a data loss is a result", "sidecar/node/releases.go", "n.results.storeInterruption(h.lease)\n", "", node + "IsAResult"},
+		{"an interruption without a data loss is no result", results, " && c.Epoch.Generation() != n.generation", "", node + "IsAResult"},
+		{"a job that ends by itself is no interruption", results, "if !c.Interrupted || ", "if ", node + "IsAResult"},
+		{"a job that goes on delays no report", results, "if n.accounts.mayActUnder(id) {", "if false {", node + "IsAResult"},
+		{"a close waits for an interruption", "sidecar/node/session.go", "if n.results.isReportingInterruption() {", "if false {", node + "IsRecordedBefore"},
 	}
 }
 

@@ -130,7 +130,12 @@ func firstEffect(effects []effect.Effect) effect.Effect {
 	})
 }
 
-func (l Lease) formatName() string { return "lease " + l.ID + " of " + l.Holder.String() }
+func (l Lease) formatName() string {
+	if l.Holder == (Holder{}) && l.Node != "" { // a data loss has erased its holder
+		return "lease " + l.ID + " of node " + l.Node
+	}
+	return "lease " + l.ID + " of " + l.Holder.String()
+}
 
 func (l Lease) formatNameWithOrigin() string {
 	if l.Origin == (Origin{}) {

@@ -11,12 +11,15 @@ import (
 )
 
 // LostLease is what a node reports, after a data loss, about a lease
-// under which it has effects without an outcome.
+// under which it has effects without an outcome, or whose job was interrupted.
 type LostLease struct {
 	Node  string
 	Lease string
 	Epoch epoch.Epoch
 	Left  []effect.Effect
+
+	// Interrupted says that the job did not end by itself. Such a report has no effects: they come in another one.
+	Interrupted bool
 }
 
 // RestoreLease records a lease that the store has lost, as one that ended uncleanly. As with any
@@ -26,9 +29,15 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 	if !c.Scope.Forgotten {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "nothing of the scope was forgotten"}
 	}
+	if r.Interrupted {
+		return f.restoreInterruptedLease(p, c, r)
+	}
 	for _, known := range [][]Lease{c.Leases, c.Unsettled} {
 		for _, l := range known {
+			lacksEffects := l.isRestored() && l.IsOnlyInterrupted() // the report of its interruption has come first
 			switch {
+			case l.ID == r.Lease && l.Node == r.Node && lacksEffects:
+				return f.storeRestoredLease(c, l, r.Left)
 			case l.ID == r.Lease:
 				return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the lease was not forgotten"}
 			case l.Epoch == r.Epoch:
@@ -37,7 +46,27 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 			}
 		}
 	}
-	l := Lease{
+	return f.storeRestoredLease(c, f.newRestoredLease(c, r), r.Left)
+}
+
+// restoreInterruptedLease is RestoreLease for a job that did not end by itself. Its remote work may go on,
+// although its node has named no effect.
+func (f Facts) restoreInterruptedLease(p Policy, c Case, r LostLease) (Change, Answer) {
+	l := f.newRestoredLease(c, r)
+	l.noteInterruption(p, Quiescence{Interrupted: true})
+	isSame := func(known Lease) bool { return known.ID == l.ID || known.Epoch == l.Epoch }
+	isKnown := slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame)
+	mayBeErased := f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch})
+	// A later epoch from before the data loss shows that the scope had been granted again.
+	hasSuccessor := c.Scope.Epoch > l.Epoch && f.predatesDataLoss(c.Scope)
+	if isKnown || !mayBeErased || hasSuccessor || !f.needsTime(p, c.Scope, l) {
+		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the interruption of lease " + l.ID + " changes nothing"}
+	}
+	return f.storeRestoredLease(c, l, nil)
+}
+
+func (f Facts) newRestoredLease(c Case, r LostLease) Lease {
+	return Lease{
 		ID:         r.Lease,
 		Scope:      c.Scope.Scope,
 		Node:       r.Node,
@@ -52,12 +81,20 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 		EndDetail:  "the database had lost it, its node has not",
 		Unsettled:  true,
 		Accounted:  true,
-		Unknown:    len(r.Left),
 	}
+}
+
+// storeRestoredLease returns the change that stores l, with the effects that have no outcome.
+func (f Facts) storeRestoredLease(c Case, l Lease, left []effect.Effect) (Change, Answer) {
+	l.Unknown = len(left)
 	rec := c.Scope
-	rec.Epoch = max(rec.Epoch, r.Epoch)
-	line := f.newAuditLine("node "+r.Node, auditaction.LeaseRestored, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))
-	ch := Change{Scope: &rec, Leases: []Lease{l}, Evidence: f.evidenceFromEffects(l, r.Left), Audit: []Audit{line}}
+	rec.Epoch = max(rec.Epoch, l.Epoch)
+	reason := fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown)
+	if l.hasMark(markInterrupted) {
+		reason = joinDetail(reason, "its job was interrupted")
+	}
+	line := f.newAuditLine("node "+l.Node, auditaction.LeaseRestored, l, reason)
+	ch := Change{Scope: &rec, Leases: []Lease{l}, Evidence: f.evidenceFromEffects(l, left), Audit: []Audit{line}}
 	return ch, Answer{Code: Done, Lease: &l, Epoch: rec.Epoch}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -185,5 +186,74 @@ func TestTimeAfterDataLoss_IsNotAnnouncedIfAReclaimedLeaseNeedsACheck(t *testing
 			require.False(t, b.ended["L1"].IsReopenScheduled())
 			require.Equal(t, lease.Blocked, b.waitOutBlock(time.Hour))
 		})
+	}
+}
+
+// setupErased returns a scope after a data loss that has erased L2 of node b, and the report of its interruption.
+func setupErased(t *testing.T, configure ...func(*lease.Policy)) (*testbed, lease.LostLease) {
+	b := setupCovered(t, configure...)
+	b.cancelJob(lease.Quiescence{})
+	b.failOver()
+	return b, lease.LostLease{Node: "b", Lease: "L2", Epoch: b.c.Scope.Epoch + 1, Interrupted: true}
+}
+
+func (b *testbed) restoreLease(r lease.LostLease) lease.Code {
+	b.t.Helper()
+	return b.applyChange(lease.RestoreLease(b.facts, b.policy, b.c, r)).Code
+}
+
+func TestErasedInterruption_GetsTheTime(t *testing.T) {
+	t.Parallel()
+	for name, before := range map[string]func(*testbed){
+		"without a receipt": func(*testbed) {},
+		"after its receipt": func(b *testbed) { b.c.Scope.Epoch++ },
+		"after a claim":     func(b *testbed) { b.c.Scope.Epoch, _ = epoch.Next(b.c.Scope.Epoch, b.facts.Generation) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, report := setupErased(t)
+			before(b)
+			require.Equal(t, lease.Done, b.restoreLease(report))
+			require.Equal(t, lease.AlreadyEnded, b.restoreLease(report), "a retry")
+			require.Equal(t, lease.Done, b.endWaitForReports())
+			require.Contains(t, b.c.Scope.Reason, "lease L2 of node b")
+			b.requireWholeTime()
+		})
+	}
+}
+
+func TestErasedInterruption_ChangesNothingElse(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*testbed, *lease.LostLease){
+		"only reopen_after":            func(b *testbed, _ *lease.LostLease) { b.policy.CoversInterruptions = false },
+		"a capacity":                   func(b *testbed, _ *lease.LostLease) { b.policy.Requirement, b.policy.Capacity = lease.Capacity, 2 },
+		"the receipt of a later job":   func(b *testbed, _ *lease.LostLease) { b.c.Scope.Epoch += 2 },
+		"an epoch from after the loss": func(b *testbed, r *lease.LostLease) { r.Epoch, _ = epoch.Next(r.Epoch, b.facts.Generation) },
+		"a scope that has reopened":    func(b *testbed, _ *lease.LostLease) { b.endWaitForReports() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, report := setupErased(t)
+			change(b, &report)
+			require.Equal(t, lease.AlreadyEnded, b.restoreLease(report))
+			require.Empty(t, b.c.Unsettled)
+		})
+	}
+}
+
+func TestErasedInterruption_HidesNoEffect(t *testing.T) {
+	t.Parallel()
+	for _, isInterruptionFirst := range []bool{true, false} {
+		b, interruption := setupErased(t)
+		effects := lease.LostLease{Node: "b", Lease: "L2", Epoch: interruption.Epoch, Left: []effect.Effect{newUnknownWrite("E1", 202)}}
+		if isInterruptionFirst {
+			b.restoreLease(interruption)
+		}
+		b.restoreLease(effects)
+		b.restoreLease(interruption)
+		require.Equal(t, lease.Busy, b.endWaitForReports())
+
+		account := lease.AccountRequest{Session: "b", Nonce: "b", Lease: "L2", Epoch: effects.Epoch, Quiescence: interrupted}
+		b.applyChange(lease.Account(b.facts, b.policy, b.c, account)) // a probe has settled the write
+		require.Equal(t, lease.Done, b.endWaitForReports())
+		b.requireWholeTime()
 	}
 }

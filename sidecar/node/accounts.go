@@ -74,8 +74,13 @@ func (n *accounts) isLeaseIdle(id string) bool {
 	if n.session.id == "" || n.inFlight[id] {
 		return false
 	}
+	return !n.mayActUnder(id)
+}
+
+// mayActUnder reports whether a caller or a reset hook may still act under a lease.
+func (n *accounts) mayActUnder(id string) bool {
 	mayAct := func(h *hold) bool { return !h.stage.isQuiescent() }
-	return !slices.ContainsFunc(n.holds.byLease[id], mayAct)
+	return slices.ContainsFunc(n.holds.byLease[id], mayAct)
 }
 
 // updateOwed replaces the owed leases with those that a set lists.

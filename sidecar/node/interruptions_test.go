@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -110,7 +111,7 @@ func TestInterruption_SparesAKeptHoldThatIsSuperseded(t *testing.T) {
 func TestInterruption_KeepsItsCoverDuringTheTime(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	key, l := b.acquireWith()
+	key, l := b.acquireInPresentGeneration()
 	b.applyEvent(node.Abandon{Hold: key})
 	b.applyEvent(b.newReply(b.takeMessage(isRelease), lease.AlreadyEnded, nil))
 	requestAccount := func() node.Message {
@@ -125,6 +126,89 @@ func TestInterruption_KeepsItsCoverDuringTheTime(t *testing.T) {
 	timed.Marks = lease.Marks{"interrupted": ""}
 	b.applyEvent(b.newReply(requestAccount(), lease.Done, &timed))
 	require.True(t, requestAccount().Command.Account.Interrupted, "a failover makes the authority ask again")
+}
+
+// acquireInPresentGeneration is acquireHold with an epoch of the generation that the node knows.
+func (b *testBed) acquireInPresentGeneration() (ownership.Key, lease.Lease) {
+	key := b.startRequest()
+	granted := b.newGrant()
+	granted.Answer.Lease.Epoch += epoch.Epoch(b.version.Generation) << epoch.CounterBits
+	b.applyEvent(granted)
+	l := *granted.Answer.Lease
+	l.State = lease.Live
+	b.applyEvent(b.newReply(b.takeMessage(isClaim), lease.Claimed, &l))
+	return key, l
+}
+
+// raiseGeneration lets the next heartbeat show what a data loss does.
+func (b *testBed) raiseGeneration() {
+	b.advanceClock(b.cfg.Budget.Interval)
+	b.version.Generation++
+	b.renewSession()
+}
+
+// releaseErasedLease responds to the next release as an authority does that lacks the lease.
+func (b *testBed) releaseErasedLease() {
+	b.applyEvent(b.newReply(b.takeMessage(isRelease), lease.AlreadyEnded, nil))
+}
+
+func isInterruptionResult(m node.Message) bool {
+	return m.Command != nil && m.Command.Result != nil && m.Command.Result.Interrupted
+}
+
+func TestInterruption_IsAResultOnlyAfterADataLoss(t *testing.T) {
+	t.Parallel()
+	cancel := func(b *testBed, key ownership.Key) {
+		b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
+		b.releaseErasedLease()
+	}
+	for _, tt := range []struct {
+		name string
+		play func(*testBed, ownership.Key)
+		want bool
+	}{
+		{"a cancel without a data loss", cancel, false},
+		{"a cancel before a data loss", func(b *testBed, key ownership.Key) {
+			cancel(b, key)
+			b.raiseGeneration()
+		}, true},
+		{"a cancel after a data loss", func(b *testBed, key ownership.Key) {
+			b.raiseGeneration()
+			cancel(b, key)
+		}, true},
+		{"a failure after a data loss", func(b *testBed, key ownership.Key) {
+			b.raiseGeneration()
+			b.releaseWithResult(key, lease.JobFailed)
+			b.releaseErasedLease()
+		}, false},
+		{"a job that goes on after a cancelled step", func(b *testBed, key ownership.Key) {
+			b.applyEvent(node.Release{Hold: b.startWith(withParent(key)), Ending: cancelledEnding})
+			b.raiseGeneration()
+		}, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := setup(t)
+			key, _ := b.acquireInPresentGeneration()
+			tt.play(b, key)
+			require.Equal(t, tt.want, b.hasPending(isInterruptionResult))
+			require.Equal(t, tt.want, b.node.Status().Unrecorded > 0, "no report is final before the response")
+		})
+	}
+}
+
+func TestInterruption_IsRecordedBeforeTheSessionCloses(t *testing.T) {
+	t.Parallel()
+	isClose := func(m node.Message) bool { return m.Command != nil && m.Command.Close }
+	b := setup(t)
+	key, _ := b.acquireInPresentGeneration()
+	b.raiseGeneration()
+	b.applyEvent(node.Abandon{Hold: key})
+	b.releaseErasedLease()
+
+	b.applyEvent(node.Close{JournalSettled: true})
+	require.False(t, b.hasPending(isClose))
+	b.applyEvent(b.newReply(b.takeMessage(isInterruptionResult), lease.AlreadyEnded, nil))
+	require.Equal(t, b.version.Generation, b.takeMessage(isClose).Command.NothingLeftIn, "or its scopes would need an operator")
 }
 
 func TestInterruption_HasNoWriteOnlyIfTheJobWasFenced(t *testing.T) {

@@ -312,18 +312,22 @@ type ResultCommand struct {
 	Survivors string
 	// PlannedEndIn is the time until the node plans to release the lease, or 0 if it no longer plans to.
 	PlannedEndIn *time.Duration
+	// Interrupted belongs to Ordinal and ResetFailed. It says that the job did not end by itself.
+	Interrupted bool
 }
 
-// lateResultCommand repeats the ordinal and the failed reset of a release that came late or was lost.
+// lateResultCommand repeats the ordinal, the failed reset and the interruption of a release that came late or was lost.
 type lateResultCommand struct {
 	LeaseRef
 	ordinal     uint64
 	resetFailed string
+	interrupted bool
 	generation  epoch.Generation // the generation that the node knew when it sent this
 }
 
 func (c lateResultCommand) toCommand() Command {
-	return Command{lateResult: &c, Result: &ResultCommand{LeaseRef: c.LeaseRef, Ordinal: c.ordinal, ResetFailed: c.resetFailed}}
+	result := ResultCommand{LeaseRef: c.LeaseRef, Ordinal: c.ordinal, ResetFailed: c.resetFailed, Interrupted: c.interrupted}
+	return Command{lateResult: &c, Result: &result}
 }
 
 // survivorsCommand names the processes that still run under a lease.

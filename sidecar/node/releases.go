@@ -69,6 +69,7 @@ func (n *releases) onWorkStopped(h *hold) {
 	h.setStage(owing)
 	n.jobs.onHoldEnding(h)
 	n.results.storeSuccess(h)
+	n.results.storeInterruption(h.lease)
 	n.settleConnectionsIfSucceeded(h)
 	n.settleCommandIfCrashed(h)
 	if h.jobResult.Status == lease.JobFailed {

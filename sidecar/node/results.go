@@ -14,12 +14,15 @@ const maxResults = 1024
 
 // results keeps the successful ordinal and the failed reset of a lease, and sends them if no release has
 // recorded them in the present generation: the release came late, or the store has lost it (DESIGN 5.9).
+// After a data loss, an interruption is such a result too.
 type results struct {
 	*Node
 	byLease    map[string]LeaseResult
 	unrecorded map[string]bool  // by lease
 	inFlight   map[string]bool  // by lease
 	generation epoch.Generation // of the last response; 0: none yet
+
+	deferredClose *Close // waits for the response to an interruption
 }
 
 // restoreResults loads the results of previous processes.
@@ -52,6 +55,38 @@ func (n *results) storeReset(h *hold) {
 		r.ResetFailed = h.reset.Note
 		n.putResult(r)
 	}
+}
+
+// storeInterruption stores that the job of a lease from another generation did not end by itself. A data loss may
+// have erased that lease, and the authority then asks for no account of it.
+func (n *results) storeInterruption(id string) {
+	c := n.accounts.covers[id]
+	areGenerationsKnown := n.generation != 0 && c.Epoch != 0
+	mayBeErased := areGenerationsKnown && c.Epoch.Generation() != n.generation
+	if !c.Interrupted || !mayBeErased {
+		return
+	}
+	if n.accounts.mayActUnder(id) { // the job around an interrupted step may still succeed
+		return
+	}
+	r := n.byLease[id]
+	if r.Epoch != c.Epoch {
+		r = LeaseResult{Lease: id, Scope: c.Scope, Epoch: c.Epoch, At: n.now.Wall}
+	}
+	if !r.Interrupted {
+		r.Interrupted = true
+		n.putResult(r)
+	}
+}
+
+// isReportingInterruption reports whether the authority has yet to respond to an interruption.
+func (n *results) isReportingInterruption() bool {
+	for id := range n.inFlight {
+		if n.byLease[id].Interrupted {
+			return true
+		}
+	}
+	return false
 }
 
 func (n *results) resultOf(h *hold) LeaseResult {
@@ -135,6 +170,9 @@ func (n *results) onGeneration(g epoch.Generation) {
 				n.unrecorded[id] = true
 			}
 		}
+		for _, id := range slices.Sorted(maps.Keys(n.accounts.covers)) {
+			n.storeInterruption(id)
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.unrecorded)) {
 		n.sendIfUnrecorded(id)
@@ -151,7 +189,13 @@ func (n *results) sendIfUnrecorded(id string) {
 	}
 	r := n.byLease[id]
 	n.inFlight[id] = true
-	c := lateResultCommand{LeaseRef: r.leaseRef(), ordinal: r.Ordinal, resetFailed: r.ResetFailed, generation: n.generation}
+	c := lateResultCommand{
+		LeaseRef:    r.leaseRef(),
+		ordinal:     r.Ordinal,
+		resetFailed: r.ResetFailed,
+		interrupted: r.Interrupted,
+		generation:  n.generation,
+	}
 	n.session.sendCommand(c.toCommand())
 }
 
@@ -162,6 +206,10 @@ func (n *results) handleResultReply(reply *Reply) {
 		n.applyResultReply(r, reply)
 	}
 	n.accounts.countOwedEffects(c.Lease)
+	if e := n.deferredClose; e != nil {
+		n.deferredClose = nil
+		n.session.closeIfIdle(*e)
+	}
 }
 
 func (n *results) applyResultReply(r LeaseResult, reply *Reply) {
@@ -178,4 +226,10 @@ func (n *results) applyResultReply(r LeaseResult, reply *Reply) {
 	}
 }
 
-func (n *results) onSessionEnded() { clear(n.inFlight) }
+func (n *results) onSessionEnded() {
+	clear(n.inFlight)
+	if n.deferredClose != nil { // no session is left to close
+		n.deferredClose = nil
+		n.work.Closed = &Result{}
+	}
+}

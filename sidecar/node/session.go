@@ -279,6 +279,10 @@ func (n *session) closeIfIdle(e Close) {
 		n.work.Closed = &Result{}
 		return
 	}
+	if n.results.isReportingInterruption() { // a close before the response would be no final report
+		n.results.deferredClose = &e
+		return
+	}
 	n.phase = closing
 	n.heartbeat.onSessionEnded() // their responses would find the session ended
 	n.sets.onSessionEnded()

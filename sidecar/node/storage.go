@@ -224,6 +224,8 @@ type LeaseResult struct {
 	Ordinal     uint64           `json:"ordinal,omitempty"`
 	ResetFailed string           `json:"reset_failed,omitempty"`
 	RecordedIn  epoch.Generation `json:"recorded_in,omitempty"` // 0: the authority may not have it
+	// Interrupted says that the job did not end by itself. It is set only if the generation has changed since the grant.
+	Interrupted bool `json:"interrupted,omitempty"`
 }
 
 // JournalBefore is the Journal of covers whose holds come from a release that

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -169,6 +170,59 @@ func (c *Coordinator) RecordResult(ctx context.Context, caller Caller, r Ref, or
 		Ordinal:     ordinal,
 		ResetFailed: resetFailed,
 	})})
+}
+
+// RecordInterruption stores a lease again that a data loss has erased, and whose job did not end by itself. It
+// changes nothing for any other lease. It is idempotent, so no response is stored.
+func (c *Coordinator) RecordInterruption(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
+	s, err := input.ParseScope("scope", r.Scope)
+	if err := cmp.Or(err, input.CheckULID("lease", r.Lease)); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, s); denied != nil {
+		return coordinator.Refuse(lease.NotAllowed, denied.Error())
+	}
+	if r.Epoch == 0 {
+		return lease.Answer{}, false, &input.Error{Field: "epoch", Value: "0", Problem: "must be that of the lease"}
+	}
+	unchanged := lease.Answer{Code: lease.AlreadyEnded, Detail: "the interruption changes nothing"}
+	if !c.cfg.Policies.Find(s).Policy.CoversInterruptions {
+		return unchanged, false, nil
+	}
+	isErased, err := c.isLeaseErased(ctx, s, r)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	if !isErased {
+		return unchanged, false, nil
+	}
+	lost := lease.LostLease{Node: caller.Node, Lease: r.Lease, Epoch: r.Epoch, Interrupted: true}
+	return c.core.Do(ctx, decide.Command{Action: decide.RestoreLease(s, lost)})
+}
+
+// isLeaseErased reports whether the store has neither the lease r, nor one that has taken its place. The rules
+// cannot tell, because they see no settled lease.
+func (c *Coordinator) isLeaseErased(ctx context.Context, s scope.Scope, r Ref) (bool, error) {
+	const lookBack = 4 // past the claims of operators
+	stored, err := c.cfg.Store.Lease(ctx, r.Lease)
+	if err != nil {
+		return false, fmt.Errorf("read lease: %w", err)
+	}
+	if stored != nil {
+		return false, nil
+	}
+	latest, err := c.cfg.Store.LastLeases(ctx, []scope.Scope{s}, lookBack)
+	if err != nil {
+		return false, fmt.Errorf("read the last holders: %w", err)
+	}
+	hasTakenPlace := func(l lease.Lease) bool {
+		isLaterJob := l.Purpose == lease.Work && l.Epoch > r.Epoch
+		return isLaterJob || l.Epoch == r.Epoch
+	}
+	return !slices.ContainsFunc(latest[s], hasTakenPlace), nil
 }
 
 // isOrdinalMissing reports whether the scope lacks an ordinal. The rule checks the lowering in its record.

@@ -160,7 +160,9 @@ func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(stored, func(l lease.Lease) bool { return l.ID == of.Lease }) {
+	// A lease that was stored for its interruption alone must get its effects before the report counts.
+	isKnown := func(l lease.Lease) bool { return l.ID == of.Lease && !l.IsOnlyInterrupted() }
+	if slices.ContainsFunc(stored, isKnown) {
 		return nil // its node accounts for it
 	}
 	a, _, err := c.core.Do(ctx, decide.Command{Action: decide.RestoreLease(of.Scope, lease.LostLease{Node: node, Lease: of.Lease, Epoch: of.Epoch, Left: left})})

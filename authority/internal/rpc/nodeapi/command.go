@@ -125,6 +125,7 @@ type (
 		Ref         nodes.Ref
 		Ordinal     uint64
 		ResetFailed string
+		Interrupted bool
 	}
 	recordSurvivors struct {
 		Ref       nodes.Ref
@@ -196,7 +197,7 @@ func runAction(ctx context.Context, to *nodes.Coordinator, caller nodes.Caller, 
 	case account:
 		return to.Account(ctx, caller, a.Ref, a.Quiescence)
 	case recordResult:
-		return to.RecordResult(ctx, caller, a.Ref, a.Ordinal, a.ResetFailed)
+		return runRecordResult(ctx, to, caller, a)
 	case recordSurvivors:
 		return to.RecordSurvivors(ctx, caller, a.Ref, a.Survivors)
 	case recordPlannedEnd:
@@ -211,6 +212,17 @@ func runAction(ctx context.Context, to *nodes.Coordinator, caller nodes.Caller, 
 		return to.CloseAndReport(ctx, caller, a.Request, a.NothingLeftIn)
 	}
 	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
+}
+
+// runRecordResult records the interruption first, and the rest of the result unless that has failed.
+func runRecordResult(ctx context.Context, to *nodes.Coordinator, caller nodes.Caller, a recordResult) (lease.Answer, bool, error) {
+	if a.Interrupted {
+		answer, isReplay, err := to.RecordInterruption(ctx, caller, a.Ref)
+		if err != nil || answer.Code == lease.Rejected {
+			return answer, isReplay, err
+		}
+	}
+	return to.RecordResult(ctx, caller, a.Ref, a.Ordinal, a.ResetFailed)
 }
 
 // DecodeCommand reads a command as the wire carries it.
@@ -289,7 +301,7 @@ func fromLeaseResult(ref nodes.Ref, m *pb.LeaseResult) action {
 	case m.GetPlannedEndIn() != nil:
 		return recordPlannedEnd{ref, m.GetPlannedEndIn().AsDuration()}
 	}
-	return recordResult{ref, m.GetOrdinal(), m.GetResetFailed()}
+	return recordResult{ref, m.GetOrdinal(), m.GetResetFailed(), m.GetInterrupted()}
 }
 
 func toNodeRequest(c *pb.Command) nodes.Request {

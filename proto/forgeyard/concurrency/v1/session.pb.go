@@ -3427,7 +3427,9 @@ type LeaseResult struct {
 	Survivors string `protobuf:"bytes,1000,opt,name=survivors,proto3" json:"survivors,omitempty"`
 	// The time until the node plans to release the lease, or 0 if it no longer plans to. Such a message says
 	// nothing else. It is only shown to users, and ends no lease.
-	PlannedEndIn  *durationpb.Duration `protobuf:"bytes,1001,opt,name=planned_end_in,json=plannedEndIn,proto3" json:"planned_end_in,omitempty"`
+	PlannedEndIn *durationpb.Duration `protobuf:"bytes,1001,opt,name=planned_end_in,json=plannedEndIn,proto3" json:"planned_end_in,omitempty"`
+	// The job did not end by itself. It counts only for a lease that a data loss has erased.
+	Interrupted   bool `protobuf:"varint,1002,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3495,6 +3497,13 @@ func (x *LeaseResult) GetPlannedEndIn() *durationpb.Duration {
 		return x.PlannedEndIn
 	}
 	return nil
+}
+
+func (x *LeaseResult) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
 }
 
 type CloseSession struct {
@@ -4710,13 +4719,14 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"^\n" +
 	"\aCleaned\x12;\n" +
 	"\arelease\x18\x01 \x01(\v2!.forgeyard.concurrency.v1.ReleaseR\arelease\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\tR\x06failed\"\xe5\x01\n" +
+	"\x06failed\x18\x02 \x01(\tR\x06failed\"\x88\x02\n" +
 	"\vLeaseResult\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\x04R\aordinal\x12!\n" +
 	"\freset_failed\x18\x03 \x01(\tR\vresetFailed\x12\x1d\n" +
 	"\tsurvivors\x18\xe8\a \x01(\tR\tsurvivors\x12@\n" +
-	"\x0eplanned_end_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\fplannedEndIn\"7\n" +
+	"\x0eplanned_end_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\fplannedEndIn\x12!\n" +
+	"\vinterrupted\x18\xea\a \x01(\bR\vinterrupted\"7\n" +
 	"\fCloseSession\x12'\n" +
 	"\x0fnothing_left_in\x18\xe8\a \x01(\x04R\rnothingLeftIn\"\xc5\x01\n" +
 	"\aAccount\x128\n" +

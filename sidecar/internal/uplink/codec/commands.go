@@ -110,7 +110,13 @@ func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 }
 
 func toLeaseResult(r node.ResultCommand) *pb.LeaseResult {
-	out := &pb.LeaseResult{Lease: ToRef(r.LeaseRef), Ordinal: r.Ordinal, ResetFailed: r.ResetFailed, Survivors: r.Survivors}
+	out := &pb.LeaseResult{
+		Lease:       ToRef(r.LeaseRef),
+		Ordinal:     r.Ordinal,
+		ResetFailed: r.ResetFailed,
+		Interrupted: r.Interrupted,
+		Survivors:   r.Survivors,
+	}
 	if r.PlannedEndIn != nil {
 		out.PlannedEndIn = durationpb.New(*r.PlannedEndIn)
 	}
