@@ -99,6 +99,44 @@ func (a *generator) coverInterruptions() {
 	next.Patient = a.OneIn(2)
 	a.addJob(next)
 	a.interruptJob(holder, start+2*time.Second+a.UpTo(5*time.Second))
+	for i, at := range a.listLikelyDataLosses() {
+		a.deployBeforeDataLoss(fmt.Sprint("environment:interrupted", i), at)
+	}
+}
+
+// listLikelyDataLosses returns the times of the restores, and of the failovers that take a replica along.
+func (a *generator) listLikelyDataLosses() (times []time.Duration) {
+	for _, line := range a.lines {
+		switch v := line.Do.(type) {
+		case story.Restore:
+			times = append(times, line.At)
+		case story.Failover:
+			if v.Kills > 0 {
+				times = append(times, line.At+v.Lag)
+			}
+		}
+	}
+	return times
+}
+
+// deployBeforeDataLoss draws a job that rests between two calls at a data loss, which may erase its grant. The
+// job can outlast that loss, and be cancelled later. Another job waits for its scope.
+func (a *generator) deployBeforeDataLoss(scope string, lossAt time.Duration) {
+	a.addLine(0, story.Scope{Name: scope, ReopenAfter: a.drawReopenAfter(), Interruptions: true})
+	start := min(max(lossAt-a.UpTo(10*time.Second), a.begin), a.busy)
+	holder := a.extraJob(start, scope)
+	holder.Raw = !a.OneIn(4)
+	holder.Calls = 2
+	holder.Each = a.UpTo(time.Second)
+	holder.Rest = 10*time.Second + a.UpTo(40*time.Second)
+	a.addJob(holder)
+	next := a.extraJob(start+time.Second+a.drawDuration(), scope)
+	next.Job += "l"
+	next.Patient = true
+	a.addJob(next)
+	if a.OneIn(2) {
+		a.addLine(min(start+a.UpTo(2*holder.Rest), a.busy), story.Kill{Job: holder.Job, Term: !a.OneIn(3)})
+	}
 }
 
 func (a *generator) interruptJob(j job, at time.Duration) {
