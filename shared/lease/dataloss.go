@@ -24,7 +24,8 @@ type LostLease struct {
 
 // RestoreLease records a lease that the store has lost, as one that ended uncleanly. As with any
 // other such lease, what it left behind keeps the scope closed, and its node accounts for it
-// (DESIGN 5.9). For a lease that the store still has, it changes nothing.
+// (DESIGN 5.9). For a lease that the store still has, it changes nothing. The exception is one that was
+// stored for its interruption alone, which gets its effects.
 func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 	if !c.Scope.Forgotten {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "nothing of the scope was forgotten"}
@@ -138,6 +139,7 @@ const allHaveReported = "every node has reported or was removed, and no effect i
 // A data loss does not undo a claim or a check that has stopped an earlier time.
 func (f Facts) needsOnlyTime(p Policy, r Record, l Lease) bool {
 	wasTimeStopped := l.IsReopenScheduled() && !l.isBlockUnclaimed(r)
+	// The rest is judged as after the reports, when the site that owns the scope is known.
 	r.Forgotten = false
 	return l.IsOnlyInterrupted() && !wasTimeStopped && f.needsTime(p, r, l)
 }

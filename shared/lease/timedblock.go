@@ -142,7 +142,7 @@ func (f Facts) scheduleReopen(p Policy, r Record, l *Lease, q Quiescence) []Audi
 	if !l.hasMark(markBlockEpoch) || !hasRemoteWork || !p.isAllRemoteWork(q) {
 		return f.cancelTime(l, formatBlockReason(*l, q))
 	}
-	if q.Unknown > 0 && f.isAffectedByDataLoss(r, *l) {
+	if q.Unknown > 0 && f.isAffectedByDataLoss(r, *l) { // after a data loss, even remote work needs a check
 		return f.cancelTime(l, formatBlockReason(*l, q))
 	}
 	if r.Forgotten { // ReopenAfterCut begins the time

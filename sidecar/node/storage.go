@@ -214,8 +214,8 @@ type Cover struct {
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 
-// LeaseResult is the successful ordinal and the failed reset of a lease. It outlives the hold and the
-// session, because the release may come late and the authority may lose it.
+// LeaseResult is the successful ordinal, the failed reset and the interruption of a lease. It outlives the hold and
+// the session, because the release may come late and the authority may lose it.
 type LeaseResult struct {
 	Lease       string           `json:"lease"`
 	Scope       scope.Scope      `json:"scope"`
