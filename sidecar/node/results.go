@@ -61,7 +61,7 @@ func (n *results) storeReset(h *hold) {
 // have erased that lease, and the authority then asks for no account of it.
 func (n *results) storeInterruption(id string) {
 	c := n.accounts.covers[id]
-	areGenerationsKnown := n.generation != 0 && c.Epoch != 0
+	areGenerationsKnown := n.generation != 0 && c.Epoch.Generation() != 0
 	mayBeErased := areGenerationsKnown && c.Epoch.Generation() != n.generation
 	if !c.Interrupted || !mayBeErased {
 		return
