@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ func TestFalseAlarm_LeavesTheScopeOfAFailedSSHJobFree(t *testing.T) {
 	for name, flags := range map[string][]string{
 		"with a grace":           nil,
 		"without a grace":        {"--no-grace"},
+		"frozen on request":      {"--no-grace", "--freeze-on-uncertain"},
 		"with a long kill grace": {"--no-grace", "--kill-grace", "1h"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -49,7 +51,7 @@ func TestFalseAlarm_LeavesTheScopeOfAFailedSSHJobFree(t *testing.T) {
 			setHardwareClock(t, s)
 			_, err := io.WriteString(server, "are you there?\n")
 			require.NoError(t, err)
-			if flags == nil {
+			if flags == nil || slices.Contains(flags, "--freeze-on-uncertain") {
 				p.hearUntil("the machine was paused, or its hardware clock was set): the command is paused")
 			}
 			s.Authority.SetSilent(false)

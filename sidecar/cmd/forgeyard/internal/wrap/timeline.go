@@ -65,6 +65,9 @@ func (t Timeline) timeUntilNextAction(now boottime.Instant) time.Duration {
 	if t.Freeze && !due.term && !due.freeze && t.isHoldConfirmed(now) {
 		wake = earliest(wake, t.Hold.UncertainAt)
 	}
+	if due.freeze && t.hasOnlyAlarm(now) { // to announce the freeze, if it lasts
+		wake = earliest(wake, now.Add(frozenCheckInterval))
+	}
 	if t.Hold.GraceUntil != 0 && now.Before(t.Hold.UncertainAt) {
 		wake = earliest(wake, t.Hold.UncertainAt)
 	}
@@ -77,6 +80,12 @@ func (t Timeline) isCancelled() bool { return t.exited == 0 && (t.leaving || t.t
 // isHoldConfirmed reports whether the hold is confirmed.
 func (t Timeline) isHoldConfirmed(now boottime.Instant) bool {
 	return t.Hold.State != ownership.Uncertain && !hasPassed(t.Hold.UncertainAt, now)
+}
+
+// hasOnlyAlarm reports whether the hold is in doubt only because the machine may have been paused. Such an alarm
+// moves no instant.
+func (t Timeline) hasOnlyAlarm(now boottime.Instant) bool {
+	return t.Hold.Reason == ownership.ClockEvent && !hasPassed(t.Hold.UncertainAt, now)
 }
 
 func (t Timeline) mustKillNow() bool {
@@ -169,7 +178,7 @@ func (t Timeline) isGracePauseDue(now boottime.Instant) bool {
 	case t.pause.isActive():
 		return !hasPassed(t.pauseEnd(), now)
 	}
-	return t.Hold.Reason == ownership.ClockEvent || hasPassed(t.Hold.UncertainAt, now) // a pause of the machine moves no instant
+	return t.hasOnlyAlarm(now) || hasPassed(t.Hold.UncertainAt, now)
 }
 
 // pauseEnd returns the end of the grace, or until when the command may take to become paused. This
@@ -236,7 +245,7 @@ func (w *Watcher) updateGracePause(now boottime.Instant) {
 		p.committed = true
 		p.committedAt, p.deadline = w.Clock.Boot(), w.Timeline.Hold.Deadline // the check itself may have been slow
 	}
-	if !p.hasWarned && hasPassed(w.Timeline.Hold.UncertainAt, now) { // a false alarm usually ends long before that
+	if !p.hasWarned && !w.Timeline.hasOnlyAlarm(now) {
 		p.hasWarned = true
 		w.say("the command is killed unless %s is confirmed within %s", w.Hold.Scopes, max(w.Timeline.pauseEnd().Sub(now), 0).Round(time.Second))
 	}

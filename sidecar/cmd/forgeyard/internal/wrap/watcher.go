@@ -57,6 +57,9 @@ type Watcher struct {
 	say    func(format string, args ...any)
 	cancel cancellation
 	frozen bool
+	// frozenAt is when the present freeze began, and isFreezeAnnounced says that the user was told of it.
+	frozenAt          boottime.Instant
+	isFreezeAnnounced bool
 	// Asked names the signal that asked the command to end, or is empty.
 	Asked string
 	// Termed is true if the command was told to end because of the deadline.
@@ -304,19 +307,33 @@ func (w *Watcher) nonRenewalReason() string {
 
 // setCommandFrozen freezes or resumes the command. A frozen process handles TERM when it resumes.
 func (w *Watcher) setCommandFrozen(freeze bool) {
-	if freeze == w.frozen {
-		return
-	}
-	w.frozen = freeze
-	if freeze {
-		w.say("%s cannot be confirmed (%s): the command is paused until it is", w.Hold.Scopes, w.nonRenewalReason())
+	switch {
+	case freeze && !w.frozen:
+		w.frozen = true
+		w.frozenAt = w.Clock.Boot()
+		w.announceFreezeIfDue()
 		w.Group.Freeze()
+	case freeze:
+		w.announceFreezeIfDue()
+	case w.frozen:
+		if w.isFreezeAnnounced && !w.Timeline.terminating && !w.Timeline.leaving {
+			w.say("%s is confirmed: the command continues", w.Hold.Scopes)
+		}
+		w.frozen = false
+		w.isFreezeAnnounced = false
+		w.Group.Thaw()
+	}
+}
+
+// announceFreezeIfDue keeps a false alarm out of the job's log. That ends after a round trip.
+func (w *Watcher) announceFreezeIfDue() {
+	now := w.Clock.Boot()
+	isBrief := w.Timeline.hasOnlyAlarm(now) && now.Sub(w.frozenAt) < frozenCheckInterval
+	if w.isFreezeAnnounced || isBrief {
 		return
 	}
-	if !w.Timeline.terminating && !w.Timeline.leaving {
-		w.say("%s is confirmed: the command continues", w.Hold.Scopes)
-	}
-	w.Group.Thaw()
+	w.isFreezeAnnounced = true
+	w.say("%s cannot be confirmed (%s): the command is paused until it is", w.Hold.Scopes, w.nonRenewalReason())
 }
 
 // killWarningDelay is how long killed processes may take to end before the user is
