@@ -29,7 +29,10 @@ var stepFormat = regexp.MustCompile(`(?ms)^=== begin (\S+)\n(.*?)^=== end (\d+)$
 // has printed. Each step has a timeout by the clock of the guest, so only the deadline of the test limits the host.
 func runGuest(t *testing.T) report {
 	qemu := findProgram(t, "qemu-system-x86_64")
-	kernel, initramfs := buildImage(t)
+	im := newImage(t)
+	im.addHostPrograms("curl", "dnsmasq", "ssh")
+	im.addBuiltPrograms("forgeyard-authority")
+	im.addAppArmor()
 	ctx := t.Context()
 	if deadline, hasDeadline := t.Deadline(); hasDeadline {
 		const timeToReport = 15 * time.Second
@@ -39,14 +42,13 @@ func runGuest(t *testing.T) report {
 	}
 	console := filepath.Join(t.TempDir(), "console")
 	steps := filepath.Join(t.TempDir(), "steps")
-	out, err := exec.CommandContext(ctx, qemu,
-		"-nodefaults", "-nic", "none", "-display", "none", "-no-reboot", "-m", "1G",
-		"-accel", "tcg", "-cpu", "Westmere,+rdrand", // AES and random numbers are cheap, and nothing wider is emulated
+	args := append(im.packForQEMU("steps.sh"),
+		"-nic", "none",
 		"-icount", "shift=0,sleep=off", // an instruction takes a nanosecond, and idle time is skipped
+		"-rtc", "clock=vm", // the hardware clock must follow that time, or the sidecar would see pauses
 		"-serial", "file:"+console, "-serial", "file:"+steps,
-		"-kernel", kernel, "-initrd", initramfs,
-		"-append", "console=ttyS0 quiet panic=-1 no_timer_check tsc=reliable mitigations=off cryptomgr.notests",
-	).CombinedOutput()
+	)
+	out, err := exec.CommandContext(ctx, qemu, args...).CombinedOutput()
 	printed := readSerialPort(steps)
 	kernelLog := readSerialPort(console)
 	t.Cleanup(func() {
@@ -55,6 +57,10 @@ func runGuest(t *testing.T) report {
 		}
 	})
 	require.NoError(t, err, "%s", out)
+	return parseReport(t, printed)
+}
+
+func parseReport(t testing.TB, printed string) report {
 	r := report{}
 	for _, match := range stepFormat.FindAllStringSubmatch(printed, -1) {
 		code, err := strconv.Atoi(match[3])

@@ -16,15 +16,16 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
-// image is the file system of the guest.
+// image is the kernel and the file system of a guest.
 type image struct {
-	t        *testing.T
+	t        testing.TB
+	kernel   string
 	root     string
 	packages string // the unpacked packages of the kernel and of AppArmor
 }
 
-// buildImage returns the files of the kernel and of its initramfs.
-func buildImage(t *testing.T) (kernel, initramfs string) {
+// newImage returns an image with what every guest needs to run a confined job.
+func newImage(t testing.TB) image {
 	cache, err := os.UserCacheDir()
 	require.NoError(t, err)
 	im := image{t: t, root: t.TempDir(), packages: filepath.Join(cache, "forgeyard-kernel")}
@@ -32,21 +33,27 @@ func buildImage(t *testing.T) (kernel, initramfs string) {
 	if len(kernels) == 0 || runtime.GOARCH != "amd64" {
 		skipUnlessCI(t, "Debian's kernel for amd64")
 	}
-	for _, name := range []string{"bash", "busybox", "curl", "dnsmasq", "ip", "setpriv", "ssh", "timeout"} {
-		im.addProgram(findProgram(t, name))
-	}
-	bin := fixture.Programs(t)
-	for _, name := range []string{"forgeyard", "forgeyard-authority", "forgeyard-sidecar", "forgeyard-supervisor"} {
-		im.addProgram(filepath.Join(bin, name))
-	}
-	im.addModules()
-	im.addAppArmor()
+	im.kernel = kernels[0]
+	im.addHostPrograms("bash", "busybox", "ip", "setpriv", "timeout")
+	im.addBuiltPrograms("forgeyard", "forgeyard-sidecar", "forgeyard-supervisor")
+	im.addModules("veth.ko", "sch_ingress.ko", "cls_bpf.ko", "inet_diag.ko", "tcp_diag.ko")
 	require.NoError(t, os.CopyFS(im.root+"/test", os.DirFS("testdata")))
 	im.copyFile("testdata/init.sh", "/init")
-	return kernels[0], im.pack()
+	return im
 }
 
-func skipUnlessCI(t *testing.T, what string) {
+// packForQEMU returns the arguments with which QEMU boots the image, and runs a script of testdata in it. The
+// caller adds two serial ports: the first for the console, and the second for the output of the script.
+func (im image) packForQEMU(script string) []string {
+	return []string{
+		"-nodefaults", "-display", "none", "-no-reboot", "-m", "1G",
+		"-accel", "tcg", "-cpu", "Westmere,+rdrand", // AES and random numbers are cheap, and nothing wider is emulated
+		"-kernel", im.kernel, "-initrd", im.pack(),
+		"-append", "console=ttyS0 quiet panic=-1 no_timer_check tsc=reliable mitigations=off cryptomgr.notests -- " + script,
+	}
+}
+
+func skipUnlessCI(t testing.TB, what string) {
 	t.Helper()
 	const missing = "needs %s, which `deploy/deps install kernel` provides on Debian"
 	require.Empty(t, os.Getenv("CI"), missing, what)
@@ -54,7 +61,7 @@ func skipUnlessCI(t *testing.T, what string) {
 }
 
 // findProgram also looks in /usr/sbin, which an ordinary user does not have in PATH.
-func findProgram(t *testing.T, name string) string {
+func findProgram(t testing.TB, name string) string {
 	path, err := exec.LookPath(name)
 	if err != nil {
 		path, err = exec.LookPath("/usr/sbin/" + name)
@@ -74,6 +81,18 @@ func (im image) copyFile(from, to string) {
 func (im image) writeFile(path string, content []byte) {
 	require.NoError(im.t, os.MkdirAll(im.root+filepath.Dir(path), 0o755))
 	require.NoError(im.t, os.WriteFile(im.root+path, content, 0o755))
+}
+
+func (im image) addHostPrograms(names ...string) {
+	for _, name := range names {
+		im.addProgram(findProgram(im.t, name))
+	}
+}
+
+func (im image) addBuiltPrograms(names ...string) {
+	for _, name := range names {
+		im.addProgram(filepath.Join(fixture.Programs(im.t), name))
+	}
 }
 
 // addProgram copies a program to /usr/bin, and its libraries to their paths.
@@ -106,8 +125,8 @@ func (im image) findUnpacked(names ...string) (paths []string) {
 }
 
 // addModules puts them where the kernel does not look. The guest installs them one by one.
-func (im image) addModules() {
-	for _, path := range im.findUnpacked("veth.ko", "sch_ingress.ko", "cls_bpf.ko", "inet_diag.ko", "tcp_diag.ko") {
+func (im image) addModules(names ...string) {
+	for _, path := range im.findUnpacked(names...) {
 		im.copyFile(path, "/spare-modules/"+filepath.Base(path))
 	}
 }

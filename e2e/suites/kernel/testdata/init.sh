@@ -1,7 +1,7 @@
 #!/usr/bin/bash
-# The first process of the guest. It sets up a machine, and reports on the second serial port.
+# The first process of the guest. It sets up a machine, and runs the script $1, which reports on the second serial port.
 export PATH=/usr/bin:/bin
-busybox mkdir -p /bin /sbin /proc /sys /dev /run /var /tmp /home/ci
+busybox mkdir -p /bin /sbin /etc /proc /sys /dev /run /var /tmp /home/ci
 /usr/bin/busybox --install -s /bin
 ln -s /bin/modprobe /sbin/modprobe # the kernel starts it to load a module
 ln -s /run /var/run
@@ -32,6 +32,6 @@ END
 chown ci:ci /home/ci
 hostname guest
 
-bash /test/steps.sh </dev/null >/dev/ttyS1 2>&1
+bash "/test/$1" </dev/null >/dev/ttyS1 2>&1
 stty -F /dev/ttyS1 sane # it waits until the port has sent everything
 poweroff -f
