@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What steps.sh is built with.
+# What steps.sh and runner.sh are built with.
 
 # as_user has a timeout, which counts the time of the guest.
 as_user() { # COMMAND...
