@@ -16,7 +16,7 @@ func graceGuards() []mutant {
 		{"a lease stays within its grace", "shared/lease/settle.go", " && !f.IsInGrace(p, l, s)", "", story("grace-nobody-waits")},
 		{"a lease in its grace ends for a grant", rule, "if !slices.ContainsFunc(c.Leases, inGrace) {", "if true {", story("grace-successor")},
 		{"an expired session is resumed within its grace", "shared/lease/session.go", "f.isWithinGrace(s) &&", "false &&", story("grace-sidecar-restarts")},
-		{"only a set resumes a suspended hold", "sidecar/node/trust.go", "n.suspension.isActive() || ", "", node + " -run=TestOnlyASetResumes"},
+		{"only a set resumes a suspended hold", "sidecar/node/trust.go", "n.suspension.isActive() && !p.isSet", "false", node + " -run=TestOnlyASetResumes"},
 		{"a lost part ends the paused command around it", "sidecar/node/suspension.go", "n.tieToAncestors(r, r.Binding.processChain())", "", node + " -run=TestALostNestedHold"},
 	}
 }

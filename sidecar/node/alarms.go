@@ -3,7 +3,6 @@ package node
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -12,6 +11,8 @@ const (
 	maxOvertaken = 3
 	// steadyTime is how long a witness that is ignored must raise no alarm before it counts again.
 	steadyTime = time.Minute
+	// leadBlur is the most by which two values of Moment.HardwareLead differ without a pause.
+	leadBlur = 1100 * time.Millisecond
 )
 
 // What users are told about alarms.
@@ -32,6 +33,8 @@ type alarms struct {
 	isIgnored bool
 	// pending is the zero value if every alarm has had its confirmation.
 	pending pendingAlarms
+	// confirmedLead is Moment.HardwareLead at the last confirmation that left no alarm pending.
+	confirmedLead time.Duration
 }
 
 // pendingAlarms are the alarms since the last confirmation that has cleared them.
@@ -42,6 +45,10 @@ type pendingAlarms struct {
 	// missed is how long the machine may have been paused while a lease was in use. If it is zero, the alarms only
 	// keep gates from opening, and nobody is told.
 	missed time.Duration
+	// hadGap is true if mayHaveGap was, before a confirmation moved the deadline.
+	hadGap bool
+	// renewedBy is the first message after the latest alarm that has vouched for all of the trust, or zero.
+	renewedBy uint64
 	// overtaken counts the useless confirmations, and countedAt is raisedAt at the last of them.
 	overtaken int
 	countedAt uint64
@@ -60,7 +67,8 @@ func (n *alarms) mayBePaused() bool { return n.pending.missed > 0 }
 // mayHaveGap reports whether the hard deadline has passed, if the pause was real. A successor may then have had a
 // scope, and a store that has lost data may have forgotten that.
 func (n *alarms) mayHaveGap() bool {
-	return n.mayBePaused() && n.hasPassed(n.trust.Deadline.Add(-n.pending.missed))
+	isOverdue := n.mayBePaused() && n.hasPassed(n.trust.Deadline.Add(-n.pending.missed))
+	return isOverdue || n.pending.hadGap
 }
 
 func (n *alarms) onAlarm(missed time.Duration) {
@@ -68,15 +76,31 @@ func (n *alarms) onAlarm(missed time.Duration) {
 		n.timers.set(nil, heedWitness, n.fromNow(steadyTime))
 		return
 	}
-	if !n.pending.isRaised { // a clock that keeps jumping must not cause a flood of heartbeats
-		n.heartbeat.sendSoon()
-	}
+	isFirst := !n.pending.isRaised
 	n.pending.isRaised = true
 	n.pending.raisedAt = n.session.sent
+	n.pending.renewedBy = 0
 	if n.isLeaseInUse() {
 		n.notePause(missed)
 	}
+	if isFirst { // a clock that keeps jumping must not cause a flood of messages
+		n.heartbeat.sendSoon()
+	}
+	if isFirst && n.mayHaveGap() {
+		n.sets.requestFetch()
+	}
 	n.trust.setTrust(n.trust.Trust)
+}
+
+// restoreAlarm finds a pause since the last confirmation of the previous process, whose witness has ended with it.
+func (n *alarms) restoreAlarm(former SessionRecord) {
+	if former.HardwareLead == 0 || n.now.HardwareLead == 0 {
+		return
+	}
+	n.confirmedLead = former.HardwareLead
+	if gain := n.now.HardwareLead - former.HardwareLead; gain > leadBlur {
+		n.onAlarm(gain + leadBlur)
+	}
 }
 
 func (n *alarms) isLeaseInUse() bool {
@@ -95,23 +119,37 @@ func (n *alarms) notePause(missed time.Duration) {
 	n.pending.missed = min(n.pending.missed+missed, n.cfg.Budget.TTL) // more would change no decision
 }
 
-// onConfirmation clears the alarms if the response to a message vouches for all of the trust. from is the instant
-// from which it gives a whole ttl. Otherwise the node asks again.
-func (n *alarms) onConfirmation(message uint64, from boottime.Instant) {
-	if !n.pending.isRaised {
-		return
+// onConfirmation takes a confirmation before it extends the trust. If that leaves alarms pending, the node asks again.
+func (n *alarms) onConfirmation(p confirmation) {
+	n.pending.hadGap = n.mayHaveGap()
+	switch {
+	case !n.pending.isRaised:
+	case p.message <= n.pending.raisedAt:
+		n.countOvertaken(p.message)
+	default:
+		n.clearIfConfirmed(p)
 	}
-	isOvertaken := message <= n.pending.raisedAt
-	isWeaker := from.Before(n.trust.confirmed) // a set does not renew the session, which the pause has used up
-	if !isOvertaken && !isWeaker {
-		n.pending = pendingAlarms{}
-		return
-	}
-	if isOvertaken {
-		n.countOvertaken(message)
-	}
-	if n.pending.isRaised {
+	switch {
+	case !n.pending.isRaised:
+		n.confirmedLead = n.now.HardwareLead
+	case n.pending.renewedBy == 0:
 		n.heartbeat.sendSoon()
+	default:
+		n.sets.requestFetch()
+	}
+}
+
+// clearIfConfirmed takes a confirmation from after the latest alarm. The session must have been renewed since then.
+// After a gap, a set with the history token must follow that.
+func (n *alarms) clearIfConfirmed(p confirmation) {
+	isWeaker := n.trust.ttlStart(p).Before(n.trust.confirmed) // a set does not renew the session, which the pause has used up
+	if n.pending.renewedBy == 0 && !isWeaker {
+		n.pending.renewedBy = p.message
+	}
+	isRenewed := n.pending.renewedBy != 0
+	hasHistoryToken := p.isSet && p.message >= n.pending.renewedBy
+	if isRenewed && (hasHistoryToken || !n.pending.hadGap) {
+		n.pending = pendingAlarms{}
 	}
 }
 

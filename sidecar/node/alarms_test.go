@@ -97,9 +97,11 @@ func TestAlarm_NeedsTheHistoryTokenIfTheDeadlineMayHavePassed(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			key, l := b.acquireHold()
-			b.raiseAlarm(longPause)
+			b.advanceClock(2 * time.Second)
+			b.raiseAlarm(b.cfg.Budget.HardDeadline() - time.Second)
 			b.renewSession()
 			require.True(t, b.mayBePaused(key))
+			require.Equal(t, b.now.Boot.Add(b.cfg.Budget.HardDeadline()), b.currentTerm(key).Deadline, "a slow set ends no hold")
 			b.history = token
 			b.deliverSet(l)
 			require.Equal(t, want, b.currentTerm(key).State)

@@ -61,6 +61,9 @@ func (n restart) restoreState() {
 			n.resumeHold(h, records[i])
 		}
 	}
+	if n.isSameBoot() {
+		n.alarms.restoreAlarm(n.stored.Session)
+	}
 	n.applyKeptReleases()
 }
 

@@ -145,6 +145,7 @@ func (n *session) handleRegistered(r Registered) {
 	if r.Resumed { // resuming a session does not extend it
 		record.ConfirmedAt = n.latestRecord().ConfirmedAt
 		record.History = n.suspension.history
+		record.HardwareLead = n.alarms.confirmedLead
 	}
 	n.lockDelay = max(n.lockDelay, r.LockDelay)
 	if r.Resumed && n.id == r.Session { // this process has stored it before
@@ -194,6 +195,7 @@ func (n *session) latestRecord() SessionRecord {
 	record := n.record
 	record.ConfirmedAt = max(record.ConfirmedAt, n.trust.confirmed)
 	record.History = n.suspension.history
+	record.HardwareLead = n.alarms.confirmedLead
 	return record
 }
 

@@ -89,6 +89,8 @@ type SessionRecord struct {
 	AuthorityID string           `json:"authority_id"`
 	ConfirmedAt boottime.Instant `json:"confirmed_at"`      // when the last answered heartbeat was sent
 	History     string           `json:"history,omitempty"` // token of the last applied set
+	// HardwareLead is that of the Moment, at a confirmation that no pause has followed unnoticed.
+	HardwareLead time.Duration `json:"hardware_lead,omitempty"`
 }
 
 // HoldRecord is one hold as it survives a restart of the sidecar.

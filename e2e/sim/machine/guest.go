@@ -29,7 +29,7 @@ func (m *Machine) pauseMachine(d time.Duration) {
 	m.kernel.StandStill(d)
 	m.clocks.standStill(d)
 	p := m.process
-	p.witness.gained += d
+	m.hardwareGain += d
 	if d > longestUnseenPause {
 		p.watch.pausedAfter = p.watch.lastMessage
 	}
@@ -44,7 +44,7 @@ func (m *Machine) pauseMachine(d time.Duration) {
 // setHardwareClock raises false alarms.
 func (m *Machine) setHardwareClock(v story.SetHardwareClock) {
 	p := m.process
-	p.witness.gained += v.By
+	m.hardwareGain += v.By
 	p.witness.jumpsBy = v.By
 	p.witness.jumpsUntil = m.agenda.Now() + v.For
 	p.After(witnessPoll, p.compareClocks)
@@ -66,8 +66,8 @@ func (m *Machine) isOverdueByPause(deadline boottime.Instant) bool {
 // witness is a model of the comparison of boottime with the hardware clock, in one process of a sidecar.
 type witness struct {
 	*process
-	gained time.Duration // by the hardware clock, since the last alarm
-	missed time.Duration
+	knownGain time.Duration // of the hardware clock, at the last alarm or the start of the process
+	missed    time.Duration
 
 	// Until jumpsUntil, each reading finds the hardware clock ahead by jumpsBy.
 	jumpsUntil, jumpsBy time.Duration
@@ -87,13 +87,14 @@ func (w *witness) Compare() {
 func (w *witness) raiseAlarmIfDue() bool {
 	now := w.agenda.Now()
 	if now < w.jumpsUntil && now > w.alarmAt {
-		w.gained += w.jumpsBy
+		w.hardwareGain += w.jumpsBy
 	}
-	if !w.settings.Guest || w.gained <= longestUnseenPause {
+	gained := w.hardwareGain - w.knownGain
+	if !w.settings.Guest || gained <= longestUnseenPause {
 		return false
 	}
-	w.missed += w.gained
-	w.gained = 0
+	w.missed += gained
+	w.knownGain = w.hardwareGain
 	w.alarmAt = now
 	w.notes.Count(story.AlarmRaised)
 	return true
@@ -104,7 +105,14 @@ func (p *process) readStepTime(e node.Event) node.Moment {
 	if p.node.NeedsWitness(e) {
 		p.witness.raiseAlarmIfDue()
 	}
+	return p.readTimeWithWitness()
+}
+
+func (p *process) readTimeWithWitness() node.Moment {
 	m := p.clocks.readTime()
 	m.Missed = p.witness.missed
+	if p.settings.Guest {
+		m.HardwareLead = time.Hour + p.witness.knownGain
+	}
 	return m
 }

@@ -35,6 +35,7 @@ type Machine struct {
 	lockFile     lease.LockFile
 	clocks       clocks
 	pauses       []machinePause // of this boot
+	hardwareGain time.Duration  // of the hardware clock over boottime
 	disk         disk
 	network      network
 	hooks        hookFault

@@ -48,13 +48,14 @@ type process struct {
 }
 
 func (m *Machine) startProcess() {
-	p := &process{Machine: m, Actor: m.kernel.Spawn(), budget: m.budget(), gate: gate.New(&m.clocks), last: m.clocks.readTime()}
+	p := &process{Machine: m, Actor: m.kernel.Spawn(), budget: m.budget(), gate: gate.New(&m.clocks)}
 	p.wake = alarm{clocks: &m.clocks, actor: p.Actor, onDue: func() { p.handleEvent(node.Tick{}) }}
 	m.process = p
 	p.cache.process = p
 	p.uplink.process = p
 	p.watch.process = p
-	p.witness.process = p
+	p.witness = witness{process: p, knownGain: m.hardwareGain}
+	p.last = p.readTimeWithWitness()
 	p.gate.SetWitness(&p.witness)
 	m.notes.Say("the sidecar of %s starts", m.name)
 	m.judge.CheckCovers(m.settings.Name, m.hasCover)

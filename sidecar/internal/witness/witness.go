@@ -35,6 +35,7 @@ type Witness struct {
 	hardware HardwareClock
 	log      *zap.Logger
 	missed   atomic.Int64
+	lead     atomic.Int64
 	alarms   chan struct{}
 
 	mu        sync.Mutex
@@ -67,6 +68,15 @@ func (w *Witness) Missed() time.Duration {
 		return 0
 	}
 	return time.Duration(w.missed.Load())
+}
+
+// Lead returns how far the hardware clock was ahead of boottime at the last good reading, less up to a second. It is
+// zero without such a reading.
+func (w *Witness) Lead() time.Duration {
+	if w == nil {
+		return 0
+	}
+	return time.Duration(w.lead.Load())
 }
 
 // Alarms returns a channel for one receiver. It has a value when Missed has risen.
@@ -149,6 +159,7 @@ func (w *Witness) read(a *attempt) {
 	w.mu.Lock()
 	if err == nil {
 		w.raiseAlarm(w.offset.compare(reading{seconds: seconds, began: a.began, ended: a.ended}))
+		w.lead.Store(int64(w.offset.floor)) // after the alarm, so that no step sees the new lead without it
 	}
 	w.budget.chargeReading(a.began, a.ended)
 	before := w.condition
