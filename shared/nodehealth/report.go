@@ -13,7 +13,7 @@ const (
 	StoodStill  Cause = "stood-still"           // the sidecar was paused: it was stopped, or its machine was overloaded
 	Unreachable Cause = "authority-unreachable" // the authority did not confirm the session in time
 	SlowDisk    Cause = "slow-disk"             // the write before the heartbeat was slow or failed
-	ClockEvent  Cause = "clock-event"           // the machine slept or was paused, or a clock was set
+	ClockEvent  Cause = "clock-event"           // the machine slept, or its wall clock was set
 	Failover    Cause = "failover"              // the authority was unreachable, and came back with a higher generation
 	OtherCause  Cause = "other"                 // a newer sidecar has named a cause that this version does not know
 )

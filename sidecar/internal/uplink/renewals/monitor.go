@@ -1,7 +1,6 @@
 package renewals
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -98,9 +97,6 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if next.MayBePaused { // no write leaves, as after any other clock event
-		next.Doubt = cmp.Or(next.Doubt, ownership.ClockEvent)
-	}
 	before, certain := m.trust, next.Doubt == ownership.NoReason
 	overdue := !now.Before(before.UncertainAt)
 	if before.Doubt == ownership.NoReason && (overdue || !certain && !ended) {
