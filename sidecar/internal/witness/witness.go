@@ -23,8 +23,12 @@ const (
 	Erratic Condition = "erratic" // the node ignores the alarms, because there are too many
 )
 
-// maxFailures is how many readings in a row must fail before the witness counts as failing.
-const maxFailures = 3
+const (
+	// maxFailures is how many readings in a row must fail before the witness counts as failing.
+	maxFailures = 3
+	// logInterval keeps a clock that fails on and off from flooding the log.
+	logInterval = time.Minute
+)
 
 // HardwareClock returns the whole seconds that the hardware clock shows. It may block, and calls do not overlap.
 type HardwareClock func() (seconds int64, err error)
@@ -44,6 +48,8 @@ type Witness struct {
 	budget    budget
 	failures  int // in a row
 	condition Condition
+	logged    Condition        // the condition that the log shows
+	logAfter  boottime.Instant // no other one is logged before
 }
 
 // attempt is a reading in progress. It has a goroutine of its own, because nothing interrupts the system call.
@@ -56,7 +62,7 @@ type attempt struct {
 
 // New reads the hardware clock once, so that the condition is known.
 func New(c clock.Clock, hardware HardwareClock, log *zap.Logger) *Witness {
-	w := &Witness{clock: c, hardware: hardware, log: log, alarms: make(chan struct{}, 1), condition: Working}
+	w := &Witness{clock: c, hardware: hardware, log: log, alarms: make(chan struct{}, 1), condition: Working, logged: Working}
 	w.failures = maxFailures - 1 // no further reading may follow for a long time
 	w.Compare()
 	return w
@@ -162,14 +168,18 @@ func (w *Witness) read(a *attempt) {
 		w.lead.Store(int64(w.offset.floor)) // after the alarm, so that no step sees the new lead without it
 	}
 	w.budget.chargeReading(a.began, a.ended)
-	before := w.condition
-	after := w.updateConditionLocked(err, a.ended)
+	condition := w.updateConditionLocked(err, a.ended)
+	isNews := condition != w.logged && !a.ended.Before(w.logAfter)
+	if isNews {
+		w.logged = condition
+		w.logAfter = a.ended.Add(logInterval)
+	}
 	w.running = nil
 	w.mu.Unlock()
 	close(a.done)
 
-	if after != before {
-		w.logCondition(after, err)
+	if isNews {
+		w.logCondition(condition, err)
 	}
 }
 
@@ -185,7 +195,7 @@ func (w *Witness) raiseAlarm(missed time.Duration) {
 	}
 }
 
-// updateConditionLocked keeps a slow clock Slow until half of its debt is paid, so that the log is not flooded.
+// updateConditionLocked keeps a slow clock Slow until half of its debt is paid. Its debt stays near the limit.
 func (w *Witness) updateConditionLocked(err error, now boottime.Instant) Condition {
 	w.failures++
 	if err == nil {

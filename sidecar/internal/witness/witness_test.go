@@ -200,7 +200,11 @@ func TestCompare_OutlastsFailingReadings(t *testing.T) {
 		require.Equal(t, witness.Working, m.Condition(), "one failure")
 		m.transfer(time.Second)
 		require.Equal(t, witness.Failing, m.Condition())
-		require.Equal(t, 1, m.logs.FilterLevelExact(zap.WarnLevel).Len())
+		for _, err := range []error{nil, m.err, nil, m.err} {
+			m.change(func() { m.err = err })
+			m.transfer(100 * time.Millisecond)
+		}
+		require.Equal(t, 1, m.logs.Len(), "a clock that fails on and off floods no log")
 
 		m.change(func() { m.err = nil })
 		m.transfer(time.Second)
