@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Witness notices that a hypervisor has paused the machine, which boottime does not count. It must be safe for
@@ -24,6 +25,11 @@ func (p Permit) readWitness() {
 	if g.witness != nil && p.hold != nil && !g.trust.Load().IgnoresWitness {
 		g.witness.Compare()
 	}
+}
+
+// hasOnlyAlarm reports whether a hold would be confirmed, were it not for an alarm.
+func (g *Gate) hasOnlyAlarm(t *ownership.Term) bool {
+	return t.State == ownership.Owned && g.clock.Boot().Before(t.UncertainAt)
 }
 
 // loadTrust adds an alarm that the keeper does not know yet, because a write can be faster than the keeper.

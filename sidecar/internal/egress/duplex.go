@@ -86,9 +86,9 @@ func HangUp(ctx context.Context, c clock.Clock, caller interface{ CloseRead() er
 func (p *Permit) HangUpAtRelease(ctx context.Context, c clock.Clock, caller interface{ CloseRead() error }, cut func()) {
 	_ = caller.CloseRead() // the caller may have closed it
 	go func() {
-		p.awaitHeartbeat(ctx)
+		p.AwaitHeartbeat(ctx)
 		for clock.Wait(ctx, c, closeTimeout) == nil {
-			if !p.awaitHeartbeat(ctx) {
+			if !p.AwaitHeartbeat(ctx) {
 				cut()
 				return
 			}

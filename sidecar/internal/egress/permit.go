@@ -18,6 +18,8 @@ type Call struct {
 
 	// IsUncounted is set for a call that fences nothing. See gate.Gate.AdmitUncounted.
 	IsUncounted bool
+	// IsOpenConnection is set if the caller can send and exit without waiting. See gate.Gate.AdmitConnection.
+	IsOpenConnection bool
 
 	// Request ends when the caller of an HTTP request leaves. With it, the call outlasts the release of its further
 	// leases, and needs Clock. It may be nil.
@@ -48,6 +50,9 @@ type Permit struct {
 func (c Call) Admit() (*Permit, *gate.Refusal) {
 	if c.IsUncounted {
 		return c.admitEach(c.Gate.AdmitUncounted)
+	}
+	if c.IsOpenConnection {
+		return c.admitEach(c.Gate.AdmitConnection)
 	}
 	return c.admitEach(c.Gate.Admit)
 }
@@ -193,9 +198,9 @@ func (p *Permit) IsInGrace() bool {
 	return !slices.ContainsFunc(p.Leases(), func(lease gate.Permit) bool { return !lease.IsInGrace() })
 }
 
-// awaitHeartbeat blocks while an alarm of the witness holds the data of the call back, or until ctx ends. It reports
+// AwaitHeartbeat blocks while an alarm of the witness holds the data of the call back, or until ctx ends. It reports
 // whether it had to wait.
-func (p *Permit) awaitHeartbeat(ctx context.Context) (hasWaited bool) {
+func (p *Permit) AwaitHeartbeat(ctx context.Context) (hasWaited bool) {
 	for _, lease := range p.Leases() {
 		if lease.Term().MayBePaused && lease.IsUncertain() {
 			lease.AwaitCertainty(ctx)

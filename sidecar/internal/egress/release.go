@@ -86,7 +86,7 @@ func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
 			return
 		case <-timer.C():
 		}
-		wasHeldBack := l.Permit.awaitHeartbeat(ctx)
+		wasHeldBack := l.Permit.AwaitHeartbeat(ctx)
 		if !wasHeldBack && l.Permit.countWrites() == before && s.IsIdle() {
 			return
 		}

@@ -130,6 +130,39 @@ func TestAlarm_HoldsTheLastDataBackThroughARelease(t *testing.T) {
 	require.Equal(t, effect.Succeeded, s.only().State)
 }
 
+func TestAlarm_DelaysAConnectionWhoseJobSendsAndReleasesAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, isLost := range map[string]bool{"a false alarm": false, "a pause": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			url, accepted := device(t)
+			b := setup(t, url, nil)
+			w := egresstest.AttachWitness(b.gate, &b.hold)
+			w.RaiseAlarmAt(1)
+			job := b.dial()
+			write(t, job, "record")
+			require.NoError(t, job.CloseWrite())
+			<-b.gateWaits
+			b.release()
+			if isLost {
+				b.lose()
+				b.idle()
+				require.Equal(t, effect.Failed, b.only().State)
+				require.Empty(t, accepted, "not even a connection")
+				return
+			}
+			w.Confirm()
+			select {
+			case provider := <-accepted:
+				require.Equal(t, "record", read(t, provider, 6))
+				require.NoError(t, provider.Close())
+			case <-b.gate.Idle(b.hold.Term.Key):
+				require.FailNow(t, "the write is dropped, and its job does not learn of that")
+			}
+		})
+	}
+}
+
 func TestAlarm_StallsAnSSHSessionOnlyIfItGrowsIntoAnOutage(t *testing.T) {
 	t.Parallel()
 	for name, isOutage := range map[string]bool{"a round trip": false, "an outage": true} {

@@ -100,7 +100,7 @@ type connection struct {
 // outcome. Then it waits for the containers that the job has started on it.
 func (f *Forwarder) forwardFenced(from caller, w destination) {
 	arrived := f.cfg.Clock.Boot()
-	life, refused := f.beginConnection(w)
+	life, refused := f.beginConnection(from, w)
 	if refused != nil {
 		from.reject(w, refused, nil)
 		return
@@ -123,18 +123,20 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	c.caller.Close()
 }
 
-func (f *Forwarder) beginConnection(w destination) (*egress.RunningEffect, *gate.Refusal) {
+func (f *Forwarder) beginConnection(from caller, w destination) (*egress.RunningEffect, *gate.Refusal) {
 	ctx := f.ending
 	if w.job != nil {
 		ctx = w.job.run.ctx
 	}
-	return f.beginEffect(ctx, w, w.newConnectEffect())
+	call := f.newCall(w)
+	call.IsOpenConnection = from.connectedSocket() != nil
+	return f.beginEffect(ctx, call, w.newConnectEffect())
 }
 
 // beginEffect makes an intent durable. Nothing has been sent, so it waits for a confirmation if its hold allows that.
 // A refusal is recorded already.
-func (f *Forwarder) beginEffect(ctx context.Context, w destination, e effect.Effect) (*egress.RunningEffect, *gate.Refusal) {
-	waiting := egress.WaitingRequest{Call: f.newCall(w), Clock: f.cfg.Clock, TTL: f.cfg.TTL, Pending: f.cfg.Pending}
+func (f *Forwarder) beginEffect(ctx context.Context, call egress.Call, e effect.Effect) (*egress.RunningEffect, *gate.Refusal) {
+	waiting := egress.WaitingRequest{Call: call, Clock: f.cfg.Clock, TTL: f.cfg.TTL, Pending: f.cfg.Pending}
 	life, _, refused := waiting.Begin(ctx, f.effects, e, egress.RetryPolicy{})
 	return life, refused
 }
@@ -193,9 +195,6 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
 	c.observer.calls.mayHaveRoutes = c.dest.tables.named.hasHTTPProvider(c.dest.address)
-	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && hasClosedBothHalves(c.caller) {
-		return false, errCallerLeft
-	}
 	c.guard = c.f.guardDeadline(c.ctx, c.permit, c.resetBothSides)
 	defer c.guard.Release()
 	defer c.life.EndAtRelease(c.ctx, egress.Stream{
@@ -205,7 +204,14 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 		Judge:        c.judgeSoFar,
 	})()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
-	if err := c.dialProvider(); err != nil {
+	check := c.permit.Check
+	if c.permit.AwaitHeartbeat(c.ctx) {
+		check = c.permit.CheckRunning // its job may have released the hold meanwhile, and that release waits for it
+	}
+	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && hasClosedBothHalves(c.caller) {
+		return false, errCallerLeft
+	}
+	if err := c.dialProvider(check); err != nil {
 		return false, err
 	}
 	defer c.provider.Close()
@@ -253,10 +259,10 @@ func (c *connection) cancelIfNotAccepted() socketConn {
 
 // dialProvider connects once. It makes the third check of the permit, as close to the kernel as
 // possible.
-func (c *connection) dialProvider() error {
+func (c *connection) dialProvider(check func() *gate.Refusal) error {
 	resetOnClose := egress.ResetOnClose(c.f.cfg.TTL)
 	up, err := c.dest.dial(c.ctx, func(network, address string, raw syscall.RawConn) error {
-		if refused := c.permit.Check(); refused != nil && !refused.MayWait() { // then its first write waits
+		if refused := check(); refused != nil && !refused.MayWait() { // then its first write waits
 			return refused
 		}
 		return resetOnClose(network, address, raw)

@@ -133,7 +133,7 @@ func (p *foreground) beginEffect() (isForeground bool, err error) {
 	} else {
 		p.process.ID = p.before.ContainerID // another container may get its name
 	}
-	life, refused := c.f.beginEffect(c.ctx, c.dest, p.newEffect(name))
+	life, refused := c.f.beginEffect(c.ctx, c.f.newCall(c.dest), p.newEffect(name))
 	if refused != nil {
 		return false, refused
 	}
