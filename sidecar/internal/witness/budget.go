@@ -16,7 +16,10 @@ const (
 	// A reading is reused for reuseFactor times its cost, so that a transfer hardly notices it.
 	reuseFactor  = 40
 	longestReuse = 10 * time.Millisecond
-	// highestCost limits the debt from one reading, during which this process may have been stopped.
+	// A reading that takes longer than stallCost has stalled. This process may just have been stopped, so it costs no
+	// more than that. A further one within stallMemory is the fault of the clock, and costs up to highestCost.
+	stallCost   = 100 * time.Millisecond
+	stallMemory = time.Minute
 	highestCost = time.Second
 	// highestWakeCost limits what the wakeup of a check adds to that. Any more is the load of the machine.
 	highestWakeCost = 200 * time.Microsecond
@@ -32,6 +35,8 @@ type budget struct {
 	paidAt    boottime.Instant
 	lastBegan boottime.Instant
 	lastCost  time.Duration
+	// suspectUntil is stallMemory after the last stall.
+	suspectUntil boottime.Instant
 }
 
 // debt returns how much more time the readings have taken than their share.
@@ -52,7 +57,14 @@ func (b *budget) waitLimit(now boottime.Instant) time.Duration {
 
 func (b *budget) chargeReading(began, ended boottime.Instant) {
 	b.lastBegan = began
-	b.lastCost = min(ended.Sub(began), highestCost)
+	took := ended.Sub(began)
+	b.lastCost = min(took, stallCost)
+	if began.Before(b.suspectUntil) {
+		b.lastCost = min(took, highestCost)
+	}
+	if took > stallCost {
+		b.suspectUntil = ended.Add(stallMemory)
+	}
 	b.paidAt = max(b.paidAt, began).Add(b.lastCost * readingShare)
 }
 

@@ -3,6 +3,7 @@ package witness
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -62,8 +63,13 @@ func hasHypervisorFlag(root string) bool {
 // readSeconds reads from the start of the file, which makes sysfs ask the driver again.
 func readSeconds(file *os.File) (int64, error) {
 	var text [32]byte
-	n, err := unix.Pread(int(file.Fd()), text[:], 0)
-	if err != nil {
+	var n int
+	var readErr error
+	raw, err := file.SyscallConn() // ReadAt would ask twice, to find the end of the file
+	if err == nil {
+		err = raw.Control(func(fd uintptr) { n, readErr = unix.Pread(int(fd), text[:], 0) })
+	}
+	if err = cmp.Or(err, readErr); err != nil {
 		return 0, fmt.Errorf("read %s: %w", file.Name(), err)
 	}
 	return strconv.ParseInt(string(bytes.TrimSpace(text[:n])), 10, 64)

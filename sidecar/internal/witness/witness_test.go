@@ -128,13 +128,14 @@ func TestCompare_TakesATenthOfTheTime(t *testing.T) {
 		time.Millisecond:       witness.Working,
 		5 * time.Millisecond:   witness.Slow,
 		40 * time.Millisecond:  witness.Slow,
+		time.Second:            witness.Slow,
 	} {
 		t.Run(takes.String(), func(t *testing.T) {
 			t.Parallel()
 			inMachine(t, func(t *testing.T, m *machine) {
 				m.change(func() { m.takes = takes })
 				waited := m.transfer(length)
-				const overdraft = 250 * time.Millisecond // once, however long the transfer is
+				overdraft := 250*time.Millisecond + 2*takes // once, however long the transfer is
 				m.change(func() { require.Less(t, m.spent, length/10+overdraft) })
 				require.Less(t, waited, length/10+overdraft)
 				require.Equal(t, want, m.Condition())
@@ -190,6 +191,19 @@ func TestCompare_HardlyWaitsForASlowClock(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCompare_GoesOnAtOnceAfterOneStalledReading(t *testing.T) {
+	t.Parallel()
+	inMachine(t, func(t *testing.T, m *machine) {
+		m.change(func() { m.takes = 500 * time.Millisecond })
+		m.Compare()
+		m.change(func() { m.takes = time.Microsecond })
+		pass(500 * time.Millisecond)
+		m.pause()
+		m.Compare()
+		require.True(t, m.hasAlarm())
+	})
 }
 
 func TestCompare_OutlastsFailingReadings(t *testing.T) {
