@@ -84,7 +84,7 @@ func (n *alarms) onAlarm(missed time.Duration) {
 		n.notePause(missed)
 	}
 	if isFirst { // a clock that keeps jumping must not cause a flood of messages
-		n.heartbeat.sendSoon()
+		n.heartbeat.scheduleNext(n.now.Boot)
 	}
 	if isFirst && n.mayHaveGap() {
 		n.sets.requestFetch()
