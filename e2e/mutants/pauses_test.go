@@ -32,6 +32,7 @@ func pauseGuards() []mutant {
 		{"pause: a reading must begin after its check", witness + "witness.go", "if hasEnded && !isNew {", "if false {", readings + "TestCompare_TrustsNo"},
 		{"pause: a reading is reused only at the limit", witness + "budget.go", "debt <= burst || isTooOld", "isTooOld", readings + "TestCompare_Reuses"},
 		{"pause: a reading is reused for 10 ms", witness + "budget.go", "reuseFactor, longestReuse)", "reuseFactor, 2*longestReuse)", readings + "TestCompare_Reuses"},
+		{"pause: one stalled reading hides none", witness + "budget.go", "if began.Before(b.suspectUntil) {", "if true {", readings + "TestCompare_GoesOn"},
 		{"pause: 2.2 s are always noticed", witness + "offset.go", "seen.floor-floor > tolerance", "seen.floor-ceiling > tolerance", readings + "TestOffset_Finds"},
 		{"pause: a clock that was set back is followed", witness + "offset.go", "case seen.ceiling < floor:", "case false:", readings + "TestOffset_Finds"},
 	}
@@ -49,7 +50,7 @@ func falseAlarmGuards() []mutant {
 	)
 	return []mutant{
 		{"alarm: a write waits without a grace", "sidecar/gate/refusal.go", " || t.MayBePaused", "", proxy + "TestFalseAlarm_FailsNoWrite"},
-		{"alarm: the head of a gRPC call waits", egress + "proxy/fencedconn.go", "canWait := f.waitsInPlace && ", "canWait := false && ", proxy + "TestFalseAlarm_FailsNoGRPC"},
+		{"alarm: the head of a gRPC call waits", egress + "proxy/fencedconn.go", "cannotBeRepeated := f.waitsInPlace || ", "cannotBeRepeated := ", proxy + "TestFalseAlarm_FailsNoGRPC"},
 		{"alarm: a waiting head is not sent", egress + "proxy/fencedconn.go", "return errHeadWaits", "return nil", proxy + "TestAlarm_KeepsTheHead"},
 		{"alarm: a release waits for the last data", egress + "permit.go", "if lease.Term().MayBePaused && ", "if false && ", forwarder + "TestAlarm_HoldsTheLastData"},
 		{"alarm: a release waits for a new connection", egress + "permit.go", "if c.IsOpenConnection {", "if false {", forwarder + "TestAlarm_DelaysAConnection"},

@@ -123,7 +123,8 @@ func (f *fencedConn) checkWriteLocked() error {
 	if refused == nil {
 		refused = check()
 	}
-	canWait := f.waitsInPlace && refused.MayWait()
+	cannotBeRepeated := f.waitsInPlace || f.written > 0 // a long head takes several writes
+	canWait := cannotBeRepeated && refused.MayWait()
 	switch {
 	case refused == nil:
 		return nil
