@@ -13,6 +13,9 @@ const (
 	longestUnseenPause = 2200 * time.Millisecond
 	// witnessPoll is how often a sidecar with holds reads the hardware clock by itself.
 	witnessPoll = 100 * time.Millisecond
+	// jumpInterval is shorter than any round trip. Without it, the judge's look at the gate after one alarm would
+	// raise the next, without end.
+	jumpInterval = time.Millisecond
 	// timeSyncDelay is how long the wall clock of a guest lags after a pause.
 	timeSyncDelay = 10 * time.Second
 )
@@ -69,7 +72,7 @@ type witness struct {
 	knownGain time.Duration // of the hardware clock, at the last alarm or the start of the process
 	missed    time.Duration
 
-	// Until jumpsUntil, each reading finds the hardware clock ahead by jumpsBy.
+	// Until jumpsUntil, the hardware clock gains jumpsBy in each jumpInterval that has a reading.
 	jumpsUntil, jumpsBy time.Duration
 	alarmAt             time.Duration
 }
@@ -86,7 +89,7 @@ func (w *witness) Compare() {
 
 func (w *witness) raiseAlarmIfDue() bool {
 	now := w.agenda.Now()
-	if now < w.jumpsUntil && now > w.alarmAt {
+	if now < w.jumpsUntil && now >= w.alarmAt+jumpInterval {
 		w.hardwareGain += w.jumpsBy
 	}
 	gained := w.hardwareGain - w.knownGain

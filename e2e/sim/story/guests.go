@@ -13,7 +13,7 @@ type (
 	SetHardwareClock struct {
 		Node string
 		By   time.Duration
-		For  time.Duration // for this long, it jumps again at each reading
+		For  time.Duration // for this long, it keeps jumping, faster than a heartbeat returns
 	}
 )
 
