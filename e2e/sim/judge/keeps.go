@@ -62,8 +62,12 @@ func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 
 // isKeepOrContinuation reports whether g is a keep, or the job that continues one. A soft reservation waits for both.
 func (g *Grant) isKeepOrContinuation() bool {
-	last := g.ledger.last[0]
-	return g.lease.IsKeep() || last != nil && last.lease.EndReason == lease.Continued
+	wasNotKept := func(slot int) bool {
+		last := g.ledger.last[slot]
+		return last == nil || last.lease.EndReason != lease.Continued
+	}
+	continuesKeep := len(g.lease.Slots) > 0 && !slices.ContainsFunc(g.lease.Slots, wasNotKept)
+	return g.lease.IsKeep() || continuesKeep
 }
 
 // AcknowledgeGiveBack judges a give-back that has succeeded: it has left no keep of the pipeline, and no job
