@@ -24,6 +24,9 @@ func (g *Grant) NoteSent() { g.remote.hasSent = true }
 func (g *Grant) NoteInterruption(isConfined bool) {
 	g.remote.isInterrupted = !isConfined || g.remote.hasSent
 	g.remote.timeBeginsAt = g.judge.now()
+	if g.ended && g.lease.Accounted { // a paused job learns of its loss after its node has reported that
+		g.remote.timeBeginsAt = g.endedAt
+	}
 }
 
 // noteWaitForReports takes the new record of a scope. If a job was interrupted while a data loss kept its scope
