@@ -12,13 +12,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
+// restartWithWitness stops the forwarder first, because a gate gets its witness before anybody uses it.
+func (b *bench) restartWithWitness(c clock.Clock) *egresstest.Witness {
+	b.stop()
+	w := egresstest.AttachWitness(b.gate, &b.hold)
+	b.clock = c
+	b.start(b.served)
+	return w
+}
+
 // raiseFalseAlarm raises an alarm at one check, and confirms the hold when the connection waits.
 func (b *bench) raiseFalseAlarm(check int) *egresstest.Witness {
-	w := egresstest.AttachWitness(b.gate, &b.hold)
+	w := b.restartWithWitness(b.clock)
 	w.ConfirmEachWait(b.t, b.gateWaits)
 	w.RaiseAlarmAt(check)
 	return w
@@ -57,11 +65,9 @@ func (c manualTimers) NewTimer(d time.Duration) clock.Timer {
 func holdBackByAlarm(t *testing.T, firstRequest string) alarmedSession {
 	url, accepted := device(t)
 	b := setup(t, url, nil)
-	s := alarmedSession{witness: egresstest.AttachWitness(b.gate, &b.hold)}
+	var s alarmedSession
 	s.manualTimers = manualTimers{clock.System(), clocktest.New(time.Now()), make(chan struct{}, 1)}
-	b.stop()
-	b.clock = s.manualTimers
-	b.start(forward.Provider{Name: "console", URL: url})
+	s.witness = b.restartWithWitness(s.manualTimers)
 	s.openRequest = openRequest{bench: b, job: b.dial(), provider: <-accepted}
 	s.send(firstRequest)
 	s.witness.RaiseAlarmAt(1)
@@ -137,7 +143,7 @@ func TestAlarm_DelaysAConnectionWhoseJobSendsAndReleasesAtOnce(t *testing.T) {
 			t.Parallel()
 			url, accepted := device(t)
 			b := setup(t, url, nil)
-			w := egresstest.AttachWitness(b.gate, &b.hold)
+			w := b.restartWithWitness(b.clock)
 			w.RaiseAlarmAt(1)
 			job := b.dial()
 			write(t, job, "record")

@@ -46,6 +46,7 @@ type bench struct {
 	stop    func()
 	stale   *stale.Counter
 	pending *egress.Pending
+	served  forward.Provider // by the last start
 
 	gateWaits chan struct{} // a connection has begun to wait for its hold
 }
@@ -111,6 +112,7 @@ func setupWithTimeouts(t *testing.T, url string) *bench {
 // start runs a forwarder, as a process would.
 func (b *bench) start(p forward.Provider) {
 	var err error
+	b.served = p
 	b.stale = stale.NewCounter()
 	b.pending = &egress.Pending{}
 	b.forward, err = forward.New(forward.Config{
