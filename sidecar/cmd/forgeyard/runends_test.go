@@ -131,7 +131,7 @@ func TestFC25_ACommandThatWasToldToEndHasNotSucceeded(t *testing.T) {
 	gate := filepath.Join(t.TempDir(), "gate")
 	require.NoError(t, unix.Mkfifo(gate, 0o600))
 	go func() { sidecar.events <- owned(time.Hour) }()
-	p := startRun(t, socket, nil, "sh", "-c", `trap 'echo heard TERM; read -r _ <"$0"; exit 0' TERM; echo command $$; while :; do sleep 1000 & wait; done`, gate)
+	p := startRun(t, socket, nil, "sh", "-c", `trap 'trap "" TERM; echo heard TERM; read -r _ <"$0"; exit 0' TERM; echo command $$; while :; do sleep 1000 & wait; done`, gate)
 	p.hearPID()
 	sidecar.events <- owned(time.Millisecond)
 	require.Equal(t, "heard TERM", p.hear(p.lines))
