@@ -188,8 +188,8 @@ func (n *alarms) onHistoryChanged() {
 	n.delegations.closeAll()
 }
 
-// describe tells users why writes wait. It is empty if they do not.
-func (n *alarms) describe() string {
+// describeWait tells users why writes wait. It is empty if they do not.
+func (n *alarms) describeWait() string {
 	if !n.mayBePaused() {
 		return ""
 	}

@@ -303,7 +303,7 @@ func (n *Node) Status() Status {
 	return Status{
 		Session:    n.session.id,
 		Nonce:      n.session.nonce,
-		Detail:     cmp.Or(detail, n.alarms.describe()),
+		Detail:     cmp.Or(detail, n.alarms.describeWait()),
 		Confirmed:  n.trust.confirmed,
 		Version:    n.versions.Applied,
 		Holds:      len(n.holds.byKey),

@@ -34,8 +34,8 @@ type offset struct {
 	readAt         boottime.Instant
 }
 
-// compare takes a reading. If it cannot rule out a pause, it returns how long that was at most, and else zero.
-func (o *offset) compare(r reading) (missed time.Duration) {
+// detectPause takes a reading. If it cannot rule out a pause, it returns how long that was at most, and else zero.
+func (o *offset) detectPause(r reading) (missed time.Duration) {
 	if r.ended.Sub(r.began) > slowestReading {
 		return 0
 	}

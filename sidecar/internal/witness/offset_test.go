@@ -42,7 +42,7 @@ func (g *guest) readFor(d time.Duration) (missed time.Duration) {
 	r.seconds = int64(g.hardware / time.Second)
 	g.run(d - before)
 	r.ended = boottime.Instant(g.boot)
-	return g.offset.compare(r)
+	return g.offset.detectPause(r)
 }
 
 func (g *guest) read() time.Duration { return g.readFor(1 + g.upTo(slowestReading)) }

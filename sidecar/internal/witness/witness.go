@@ -113,11 +113,11 @@ func (w *Witness) Compare() {
 		return
 	}
 	a, isNew := w.joinOrBegin()
-	hasEnded := w.await(a)
+	hasEnded := w.awaitReading(a)
 	if hasEnded && !isNew {
 		// That reading began before this call, and may have seen the clock before a pause. The next one cannot have.
 		a, isNew = w.joinOrBegin()
-		hasEnded = w.await(a)
+		hasEnded = w.awaitReading(a)
 	}
 	if hasEnded && isNew {
 		w.mu.Lock()
@@ -139,12 +139,12 @@ func (w *Witness) joinOrBegin() (a *attempt, isNew bool) {
 		return nil, false
 	}
 	w.running = &attempt{began: now, overdueAt: now.Add(w.budget.waitLimit(now)), done: make(chan struct{})}
-	go w.read(w.running)
+	go w.takeReading(w.running)
 	return w.running, true
 }
 
-// await reports whether the reading has ended in time.
-func (w *Witness) await(a *attempt) bool {
+// awaitReading reports whether the reading has ended in time.
+func (w *Witness) awaitReading(a *attempt) bool {
 	if a == nil {
 		return false
 	}
@@ -158,13 +158,13 @@ func (w *Witness) await(a *attempt) bool {
 	}
 }
 
-func (w *Witness) read(a *attempt) {
+func (w *Witness) takeReading(a *attempt) {
 	seconds, err := w.hardware()
 	a.ended = w.clock.Boot()
 
 	w.mu.Lock()
 	if err == nil {
-		w.raiseAlarm(w.offset.compare(reading{seconds: seconds, began: a.began, ended: a.ended}))
+		w.raiseAlarm(w.offset.detectPause(reading{seconds: seconds, began: a.began, ended: a.ended}))
 		w.lead.Store(int64(w.offset.floor)) // after the alarm, so that no step sees the new lead without it
 	}
 	w.budget.chargeReading(a.began, a.ended)
