@@ -129,6 +129,8 @@ func lostRunnerGuards() []mutant {
 	return []mutant{
 		{"a lost confined run gets the time", rule, "if r.Confined {", "if false {", storyBreaks("lost-runner-gets-the-time", "expect")},
 		{"a lost sidecar of one job gets the time", rule, "if r.OneJob {", "if false {", storyBreaks("lost-runner-of-one-job-gets-the-time", "expect")},
+		{"a lost job with a tied lease gets the time", rule, "if r.Options.EndsWithJob {", "if false {", storyBreaks("lost-runner-of-a-tied-lease-gets-the-time", "expect")},
+		{"only a tied lease is marked so", rule, "if r.Options.EndsWithJob {", "if true {", storyBreaks("lost-runner-without-a-fence-needs-a-check", "I6")},
 		{"any other lost runner needs a check", rule, "return needsNoReport && ", "return (needsNoReport || true) && ", storyBreaks("lost-runner-without-a-fence-needs-a-check", "I6")},
 		{"a node that renews is not lost", rule, "if !isLost || ", "if !isLost && false || ", unit + "IsNoNodeThatStillRenews"},
 		{"a node that releases is not lost", "shared/lease/settle.go", " && !how.receipt.Partial", "", unit + "IsNoNodeThatReleases"},

@@ -98,6 +98,9 @@ const (
 	// SilencePolicy: a caller lets its silence end a hold only under the policy free. Without it the Python client
 	// promises no keep-alives by default, so its silence ends no hold.
 	SilencePolicy Name = "silence-policy"
+	// EndsWithJob: a sidecar ends a detached hold that its job no longer renews, and an authority gives the lost
+	// runner of such a hold the timed block. Without it the hold lasts for its time, and a lost runner needs a check.
+	EndsWithJob Name = "ends-with-job"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
@@ -107,6 +110,7 @@ func List() []string {
 		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
 		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence,
 		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites, Interruptions, SilencePolicy,
+		EndsWithJob,
 	}
 	for _, n := range all {
 		out = append(out, string(n))

@@ -92,12 +92,16 @@ type RequestOptions struct {
 	// Unknown has the ignorable options of a newer sender: their bytes on the wire, in hexadecimal. No rule
 	// reads it. It is carried because the next receiver may know them.
 	Unknown string `json:"unknown,omitempty"`
+	// EndsWithJob says that the lease ends when its job does, so a lost runner gets the timed block. A receiver
+	// that ignores it asks for a check instead.
+	EndsWithJob bool `json:"ends_with_job,omitempty"`
 }
 
 // Decisive returns o without the options that a receiver may ignore. Only the rest counts for whether two
 // requests ask for the same.
 func (o RequestOptions) Decisive() RequestOptions {
 	o.Unknown = ""
+	o.EndsWithJob = false
 	return o
 }
 

@@ -17,6 +17,8 @@ const (
 	markConfined Mark = "confined"
 	// markOneJob says that the lease was granted to a sidecar that ends with its job.
 	markOneJob Mark = "one-job"
+	// markEndsWithJob says that the request has tied the lease to the life of its job.
+	markEndsWithJob Mark = "ends-with-job"
 	// markInterrupted says that the job did not end by itself, and may have started remote work.
 	markInterrupted Mark = "interrupted"
 	// markLostRunner says that the time has begun without a report of the node. The value is the grace that the
@@ -72,6 +74,9 @@ func (l *Lease) noteRunner(p Policy, r AcquireRequest) {
 	if r.OneJob {
 		l.setMark(markOneJob, "")
 	}
+	if r.Options.EndsWithJob {
+		l.setMark(markEndsWithJob, "")
+	}
 }
 
 // mayReopenWithoutReport reports whether the scope r gets the time of Policy.ReopenAfter if the runner of l is lost.
@@ -80,7 +85,7 @@ func (f Facts) mayReopenWithoutReport(p Policy, r Record, l Lease) bool {
 	if f.isAffectedByDataLoss(r, l) { // the store may have lost the effects that heartbeats have reported
 		return false
 	}
-	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob)
+	needsNoReport := l.hasMark(markConfined) || l.hasMark(markOneJob) || l.hasMark(markEndsWithJob)
 	return needsNoReport && !l.hasSurvivors() && f.mayTimeEndBlock(p, r, l)
 }
 

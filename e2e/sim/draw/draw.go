@@ -85,6 +85,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("reset hooks", 50, a.varyHooks)
 	a.drawFeature("timed blocks", 50, a.useTimedBlocks)
 	a.drawFeature("interruptions", 50, a.coverInterruptions)
+	a.drawFeature("leases that end with their job", 50, a.tieLeasesToJobs)
 	a.completeInventory()
 }
 

@@ -104,6 +104,33 @@ func (a *generator) coverInterruptions() {
 	}
 }
 
+// tieLeasesToJobs lets most holds of an acquire end with their job. It also draws a scope of its own for such a job,
+// which is interrupted while another one waits.
+func (a *generator) tieLeasesToJobs() {
+	for i, line := range a.lines {
+		if v, isRun := line.Do.(story.Run); isRun && v.Acquire > 0 {
+			v.EndsWithJob = !a.OneIn(4)
+			a.lines[i].Do = v
+		}
+	}
+	s := story.Scope{Name: "environment:tied", ReopenAfter: time.Second + a.UpTo(8*time.Second), Interruptions: true}
+	a.addLine(0, s)
+	start := a.begin + a.UpTo(a.busy-a.begin)
+	holder := a.extraJob(start, s.Name)
+	holder.Acquire = 2 * time.Minute
+	holder.EndsWithJob = !a.OneIn(4)
+	holder.Raw = !a.OneIn(4)
+	holder.Calls = 4
+	holder.Each = a.UpTo(5 * time.Second)
+	holder.Rest = a.UpTo(5 * time.Second)
+	a.addJob(holder)
+	next := a.extraJob(start+time.Second, s.Name)
+	next.Job += "e"
+	next.Patient = a.OneIn(2)
+	a.addJob(next)
+	a.interruptJob(holder, start+2*time.Second+a.UpTo(5*time.Second))
+}
+
 // listLikelyDataLosses returns the times of the restores, and of the failovers that take a replica along.
 func (a *generator) listLikelyDataLosses() (times []time.Duration) {
 	for _, line := range a.lines {

@@ -262,7 +262,13 @@ func (j *Job) exit() {
 	if j.plan.Bound && !j.isAcquire() {
 		p.After(time.Millisecond, func() { p.abandonAll(j.binding("")) })
 	}
+	if j.plan.EndsWithJob && len(j.keys) > 0 {
+		p.After(renewalTimeout, func() { p.handleEvent(node.Abandon{Hold: j.keys[0]}) })
+	}
 }
+
+// renewalTimeout is how long a hold with EndsWithJob outlasts its job.
+const renewalTimeout = 40 * time.Second
 
 // abandonAll ends the holds that are bound to a process.
 func (p *process) abandonAll(b node.Binding) {
@@ -304,6 +310,7 @@ func (j *Job) buildRequest() node.Start {
 	r.KeepFor = plan.KeepFor
 	r.IfKept = plan.IfKept
 	r.Confined = j.host.settings.Confines
+	r.Options.EndsWithJob = plan.EndsWithJob
 	r.Ordinal = uint64(plan.Ordinal)
 	r.CheckFor = j.checkedRequest()
 	r.Grace = j.isGated() || plan.Command && !plan.Bound

@@ -173,7 +173,7 @@ func (w *watch) onMessage(m node.Message) {
 	if job := m.Command.Acquire.CheckFor; job != nil {
 		w.noteCheck(leases, job)
 	}
-	if w.settings.Confines || w.settings.OneJob {
+	if w.settings.Confines || w.settings.OneJob || m.Command.Acquire.Options.EndsWithJob {
 		w.judge.NeedsNoReport(leases)
 	}
 	if m.Command.Acquire.IfKept {

@@ -135,11 +135,15 @@ func (x *Origin) GetBy() string {
 	return ""
 }
 
-// RequestOptions has the options of a request that are newer than release 0.4. There is none yet.
-// A receiver refuses an option that it does not know, unless its number is 1000 or higher. Such an
-// option changes no decision, and the receiver passes it on.
+// RequestOptions has the options of a request that are newer than release 0.4.
+// A receiver refuses an option that it does not know, unless its number is 1000 or higher. It is safe to
+// ignore such an option, and the receiver passes it on.
 type RequestOptions struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lease ends with its job. Under reopen_covers: interruptions, a lost runner then gets the timed block.
+	// A detached hold ends when nothing has renewed it for 40 s: see renews in WatchRequest. One that ends with a
+	// pid needs renewals only after the first. A sidecar without the ability ends-with-job ends no hold for this.
+	EndsWithJob   bool `protobuf:"varint,1000,opt,name=ends_with_job,json=endsWithJob,proto3" json:"ends_with_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +176,13 @@ func (x *RequestOptions) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RequestOptions.ProtoReflect.Descriptor instead.
 func (*RequestOptions) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RequestOptions) GetEndsWithJob() bool {
+	if x != nil {
+		return x.EndsWithJob
+	}
+	return false
 }
 
 // SetVersion orders the sets of leases of one session. Compare the generation first.
@@ -2143,8 +2154,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\",\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04link\x18\x01 \x01(\tR\x04link\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"\x10\n" +
-	"\x0eRequestOptions\"F\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"5\n" +
+	"\x0eRequestOptions\x12#\n" +
+	"\rends_with_job\x18\xe8\a \x01(\bR\vendsWithJob\"F\n" +
 	"\n" +
 	"SetVersion\x12\x1e\n" +
 	"\n" +

@@ -2053,7 +2053,9 @@ type WatchRequest struct {
 	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // required
 	// The caller accepts the grace for which the hold has asked. Without this, only the events of a hold with
 	// pausable work have a grace.
-	Grace         bool `protobuf:"varint,1000,opt,name=grace,proto3" json:"grace,omitempty"`
+	Grace bool `protobuf:"varint,1000,opt,name=grace,proto3" json:"grace,omitempty"`
+	// This call renews a detached hold with the option ends_with_job, for as long as it lasts. It changes no other hold.
+	Renews        bool `protobuf:"varint,1001,opt,name=renews,proto3" json:"renews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2098,6 +2100,13 @@ func (x *WatchRequest) GetHoldKey() string {
 func (x *WatchRequest) GetGrace() bool {
 	if x != nil {
 		return x.Grace
+	}
+	return false
+}
+
+func (x *WatchRequest) GetRenews() bool {
+	if x != nil {
+		return x.Renews
 	}
 	return false
 }
@@ -3409,10 +3418,11 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\tabilities\x18\f \x03(\tR\tabilities\x12\x1c\n" +
 	"\tproviders\x18\r \x03(\tR\tproviders\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x12\x19\n" +
-	"\awitness\x18\xe9\a \x01(\tR\awitness\"@\n" +
+	"\awitness\x18\xe9\a \x01(\tR\awitness\"Y\n" +
 	"\fWatchRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x15\n" +
-	"\x05grace\x18\xe8\a \x01(\bR\x05grace\"R\n" +
+	"\x05grace\x18\xe8\a \x01(\bR\x05grace\x12\x17\n" +
+	"\x06renews\x18\xe9\a \x01(\bR\x06renews\"R\n" +
 	"\x0eEffectsRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
