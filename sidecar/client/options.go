@@ -128,6 +128,13 @@ func Patient() Option { return func(o *options) { o.request.Patient = true } }
 // Event.Place.Request to that holder, for HandOnTo.
 func Heir() Option { return func(o *options) { o.request.Heir = true } }
 
+// EndsWithJob is for a hold that you Detach. It then ends when nothing has renewed it for 40 s, and a lost runner
+// gets the timed block. `forgeyard renew` renews it, and so does a Watch of the API with Renews. After DetachToProcess
+// with a pid, the hold needs renewals only after the first.
+func EndsWithJob() Option {
+	return func(o *options) { o.request.Options = &pb.RequestOptions{EndsWithJob: true} }
+}
+
 // Ending is an option of Hold.Release.
 type Ending func(*pb.LocalReleaseRequest)
 

@@ -132,6 +132,11 @@ type Binding struct {
 	// what it starts is not nested in the hold.
 	WatchedPID   int    `json:"watched_pid,omitempty"`
 	WatchedStart uint64 `json:"watched_start,omitempty"`
+	// IsRenewed says that the job has begun to renew a detached hold. RenewerPID and RenewerStart name the process
+	// that does so, if it is visible. That process stands for the renewals after a restart, until the next one arrives.
+	IsRenewed    bool   `json:"renewed,omitempty"`
+	RenewerPID   int    `json:"renewer_pid,omitempty"`
+	RenewerStart uint64 `json:"renewer_start,omitempty"`
 	// Elected says that the process is a Kubernetes controller that has led under this hold.
 	Elected bool `json:"elected,omitempty"`
 	// Client is the id under which the caller sends KeepAlive. The hold is lost if the caller falls silent. It is
@@ -179,6 +184,10 @@ type Held struct {
 	IsController bool
 	// FreshPolicy is what the authority has named since FetchPolicy. It is empty until then.
 	FreshPolicy lease.OnUncleanEnd
+	// EndsWithJob says that the hold is detached, and that its request has that option.
+	EndsWithJob bool
+	// HasRunningStep says that a caller which is not detached shares the lease. It is set only with EndsWithJob.
+	HasRunningStep bool
 }
 
 // Notice is what the caller of a hold is told. For the first hold of a request for several scopes, More has

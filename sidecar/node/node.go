@@ -355,6 +355,8 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		return Held{}, false
 	}
 	r := h.request
+	endsWithJob := r.Options.EndsWithJob && r.isDetached()
+	isRunningStep := func(other *hold) bool { return other.stage.isHeld() && !other.request.isDetached() }
 	return Held{
 		Term:      n.holds.currentTerm(h),
 		UID:       r.UID,
@@ -368,6 +370,9 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 
 		IsController: r.IsController,
 		FreshPolicy:  h.policyFetch.result,
+
+		EndsWithJob:    endsWithJob,
+		HasRunningStep: endsWithJob && slices.ContainsFunc(n.holds.byLease[h.lease], isRunningStep),
 	}, true
 }
 

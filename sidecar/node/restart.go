@@ -163,6 +163,7 @@ func (n restart) restoreRequest(c HoldRecord) *request {
 	}
 	r.IsController = c.IsController
 	r.Ticket = c.Ticket
+	r.Options.EndsWithJob = c.EndsWithJob
 	_, isFound := n.stored.Running[c.Caller]
 	r.isCallerAlive = isFound && n.isSameBoot()
 	r.callerChain = strings.Fields(c.Callers)

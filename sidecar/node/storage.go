@@ -182,6 +182,9 @@ type HoldRecord struct {
 
 	// Ticket is the ticket of the request, until the caller returns it. Data 0.6: it is always empty.
 	Ticket string `json:"ticket,omitempty"`
+
+	// EndsWithJob is that option of the request. Data 0.7: it is always false.
+	EndsWithJob bool `json:"ends_with_job,omitempty"`
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.
@@ -425,6 +428,7 @@ func (h *hold) toRecord() HoldRecord {
 		Job:             r.Job,
 		IsController:    r.IsController,
 		Ticket:          r.Ticket,
+		EndsWithJob:     r.Options.EndsWithJob,
 		StoredJob:       r.toStoredJob(),
 		Grace:           r.Grace,
 		WaitingRelease:  h.waitingRelease,

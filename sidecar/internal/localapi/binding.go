@@ -128,6 +128,7 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	defer v.s.watchJob(key) // the time of a slow disk does not count for the first renewal
 	b.WatchedPID, b.WatchedStart = held.Binding.WatchedPID, held.Binding.WatchedStart
 	if r.GetPid() != 0 {
 		process, err := findProcessToWatch(ctx, int(r.GetPid()))
@@ -137,7 +138,9 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 		b.WatchedPID, b.WatchedStart = process.PID, process.StartTime
 		defer v.s.watchDetached(key, b) // also after an error, because the binding may be in force
 	}
-	err = v.s.changeBinding(ctx, key, held.UID, func(before node.Binding) (node.Binding, error) { return b, checkDetachable(before) })
+	err = v.s.changeBinding(ctx, key, held.UID, func(before node.Binding) (node.Binding, error) {
+		return withRenewerOf(b, before), checkDetachable(before)
+	})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -167,7 +170,7 @@ func findProcessToWatch(ctx context.Context, pid int) (node.Binding, error) {
 }
 
 // watchDetached abandons a detached hold when the process that b watches ends, unless the hold watches
-// another one by then.
+// another one by then. A hold that is still renewed ends with its renewals instead.
 func (s *Server) watchDetached(key ownership.Key, b node.Binding) {
 	if b.WatchedPID == 0 {
 		return
@@ -186,7 +189,7 @@ func (s *Server) watchDetached(key ownership.Key, b node.Binding) {
 	go func() {
 		defer cancel()
 		watched := observe.Process{PID: b.WatchedPID, StartTime: b.WatchedStart}
-		if watched.AwaitExit(ctx) != nil {
+		if watched.AwaitExit(ctx) != nil || s.renewals.isRenewed(key) {
 			return
 		}
 		if held, err := s.cfg.Keeper.Held(ctx, key); err == nil && held.Binding.WatchedPID == b.WatchedPID && held.Binding.WatchedStart == b.WatchedStart {

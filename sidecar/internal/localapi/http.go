@@ -44,7 +44,7 @@ func newNDJSONWriter[M proto.Message](w http.ResponseWriter) func(M) error {
 // handleWatchJSON is Watch for curl.
 func (v *service) handleWatchJSON(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	watch := &pb.WatchRequest{HoldKey: query.Get("hold_key"), Grace: query.Get("grace") == "true"}
+	watch := &pb.WatchRequest{HoldKey: query.Get("hold_key"), Grace: query.Get("grace") == "true", Renews: query.Get("renews") == "true"}
 	writeErrorIfUnstarted(w, v.streamHoldEvents(r.Context(), watch, newNDJSONWriter[*pb.HoldEvent](w)))
 }
 

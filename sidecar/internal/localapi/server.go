@@ -161,6 +161,7 @@ type Server struct {
 	hint     broadcast
 	acquires acquireCalls
 	arrivals arrivals
+	renewals renewals
 
 	namespace   uint64      // of the network of this process
 	hasHeldBack atomic.Bool // a new job has had to wait for the next process
@@ -317,6 +318,7 @@ func (s *Server) watchRestored(ctx context.Context) error {
 		if h.Binding.PID != 0 && !h.Binding.Stream {
 			s.watchProcess(h.Term.Key, h.Binding)
 		}
+		s.startJobWatch(h)
 		s.watchDetached(h.Term.Key, h.Binding)
 	}
 	for _, b := range s.cfg.Keys.Running() {

@@ -195,6 +195,9 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 	} else if req.Binding.PID != 0 {
 		v.s.watchProcess(key, req.Binding)
 	}
+	if req.Options.EndsWithJob {
+		v.s.watchJob(key)
+	}
 	return v.noticeToEvent(v.s.prepareGrant(ctx, n, cmp.Or(req.Binding.PID, peer.PID))), nil
 }
 
@@ -337,9 +340,13 @@ func (v *service) Watch(r *pb.WatchRequest, stream grpc.ServerStreamingServer[pb
 }
 
 func (v *service) streamHoldEvents(ctx context.Context, r *pb.WatchRequest, send func(*pb.HoldEvent) error) error {
-	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return err
+	}
+	if r.GetRenews() {
+		endRenewal := v.s.beginRenewal(ctx, held)
+		defer endRenewal()
 	}
 	notices, err := v.s.cfg.Keeper.Watch(ctx, key)
 	if err != nil {
