@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/offline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/once"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/release"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/renew"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 )
@@ -24,8 +25,8 @@ func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		dev.NewCommand(a),
 		local.NewCommand(a), wrap.WithExitReporting(a, run.NewCommand(a)), wrap.WithExitReporting(a, effect.NewCommand(a)), wrap.WithExitReporting(a, once.NewCommand(a)),
-		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)),
+		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)), renew.NewCommand(a),
 		giveback.NewCommand(a), offline.NewCommand(a),
-		wrap.NewSuperviseCommand(a), wrap.NewSuperviseConfinedCommand(a), wrap.NewWatchCommand(a),
+		wrap.NewSuperviseCommand(a), wrap.NewSuperviseConfinedCommand(a), wrap.NewWatchCommand(a), renew.NewBackgroundCommand(a),
 	}
 }

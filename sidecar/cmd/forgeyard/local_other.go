@@ -22,6 +22,7 @@ func localCommands(*cli.App) []*cobra.Command {
 		newLinuxOnlyCommand("run", "Run a command while holding a scope"),
 		newLinuxOnlyCommand("acquire", "Acquire a scope for the following steps of a job"),
 		newLinuxOnlyCommand("release", "Release what `forgeyard acquire` holds"),
+		newLinuxOnlyCommand("renew", "Keep the leases of this job while its script runs"),
 		newLinuxOnlyCommand("effect", "Run a command and record it as one effect"),
 		newLinuxOnlyCommand("give-back", "Give back the scopes that a pipeline has kept"),
 		newLinuxOnlyCommand("offline", "Take the device of this job out of service"),

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
@@ -55,6 +57,9 @@ func IsOfInheritedPipeline(p cli.Process, lineage string) bool {
 	inherited, _, _ := strings.Cut(p.Env(LineageVariable, ""), "/")
 	return own == inherited
 }
+
+// MaxDetach is the longest time for which the local API detaches a hold.
+const MaxDetach = 24 * time.Hour
 
 // AcquiredVariable tells later steps which leases `forgeyard acquire` has left to them, as words of the
 // form scope=lease. It holds no secret.
@@ -141,6 +146,25 @@ func IsHeld(h *pb.HoldEvent) bool {
 // AcquiredHolds returns the holds of `forgeyard acquire` for this lease that have not ended, the oldest first.
 func AcquiredHolds(holds []*pb.HoldEvent, lease string) []*pb.HoldEvent {
 	return slices.DeleteFunc(slices.Clone(holds), func(h *pb.HoldEvent) bool { return h.GetLease() != lease || h.GetDetachedFor() == nil || !IsHeld(h) })
+}
+
+// SplitAcquiredByJob returns what `forgeyard acquire` has left for a lineage: the holds of the job of p, and those of
+// other jobs.
+func SplitAcquiredByJob(p cli.Process, holds []*pb.HoldEvent, lineage string) (own, foreign []*pb.HoldEvent) {
+	caller := ownership.Releaser{Job: CurrentJob(p)}
+	if IsOfInheritedPipeline(p, lineage) {
+		caller.Leases = slices.Collect(maps.Values(AcquiredLeases(p)))
+	}
+	for _, h := range holds {
+		switch {
+		case h.GetDetachedFor() == nil || !lease.PartOf(h.GetLineage(), lineage):
+		case caller.Owns(ownership.Job(h.GetJob()), h.GetLease()):
+			own = append(own, h)
+		default:
+			foreign = append(foreign, h)
+		}
+	}
+	return own, foreign
 }
 
 // StillAcquired reports whether there is such a hold.

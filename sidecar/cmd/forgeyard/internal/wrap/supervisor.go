@@ -26,8 +26,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
-// selfExe is this program, also when its file was replaced or removed since it was started.
-const selfExe = "/proc/self/exe"
+// SelfExe is this program, also when its file was replaced or removed since it was started.
+const SelfExe = "/proc/self/exe"
 
 // smallSupervisor starts faster than this program. It is optional.
 const smallSupervisor = "forgeyard-supervisor"
@@ -41,29 +41,29 @@ type Supervisor string
 func FindSupervisor() Supervisor {
 	self, err := os.Executable()
 	if err != nil {
-		return selfExe
+		return SelfExe
 	}
 	small := filepath.Join(filepath.Dir(self), smallSupervisor)
 	file, fileErr := os.Lstat(small)
-	own, ownErr := os.Stat(selfExe)
+	own, ownErr := os.Stat(SelfExe)
 	if fileErr != nil || ownErr != nil || !isTrusted(file, own) || unix.Access(small, unix.X_OK) != nil {
-		return selfExe
+		return SelfExe
 	}
 	build, err := gobuildinfo.ReadFile(small)
 	ownBuild, hasOwnBuild := debug.ReadBuildInfo()
 	if err != nil || !hasOwnBuild {
-		return selfExe
+		return SelfExe
 	}
 	// Not buildinfo.Read: many different builds have the version that it returns.
 	if !isSameBuild(build, buildinfo.From(ownBuild), file.ModTime().Equal(own.ModTime())) {
-		return selfExe
+		return SelfExe
 	}
 	return Supervisor(small)
 }
 
 // File returns the path for a link that other programs follow.
 func (s Supervisor) File() string {
-	if s != selfExe {
+	if s != SelfExe {
 		return string(s)
 	}
 	self, _ := os.Executable() // an empty target fails the link
@@ -166,17 +166,17 @@ func NewWatchCommand(a *cli.App) *cobra.Command {
 
 // CheckConfinement says why this machine cannot confine a command.
 func CheckConfinement(env []string) error {
-	if s := FindSupervisor(); s != selfExe && confine.PassesQuickCheck(string(s)) {
+	if s := FindSupervisor(); s != SelfExe && confine.PassesQuickCheck(string(s)) {
 		return nil
 	}
-	return confine.Check(selfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}, env)
+	return confine.Check(SelfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}, env)
 }
 
 // InNetwork makes StartSupervised start the command in the namespace of n.
 func InNetwork(n *confine.Network) func(*supervise.Spec) {
 	return func(s *supervise.Spec) {
 		supervisor := s.Path
-		s.Path = selfExe // the small supervisor cannot set up a namespace
+		s.Path = SelfExe // the small supervisor cannot set up a namespace
 		s.WatcherPath = supervisor
 		s.Args = slices.Insert(s.Args, 2, n.Argument(), supervisor)
 		s.AddNamespaces = n.AddNamespaces
@@ -186,7 +186,7 @@ func InNetwork(n *confine.Network) func(*supervise.Spec) {
 // enterNetwork sets up the namespace of the first argument, and becomes the supervisor that the second one
 // names. CheckConfinement passes only the first, and ends this process before that.
 func enterNetwork(ctx context.Context, a *cli.App, args []string) error {
-	supervisor, inner := selfExe, []string(nil)
+	supervisor, inner := SelfExe, []string(nil)
 	if len(args) > 1 {
 		supervisor, inner = args[1], args[2:]
 	}

@@ -4,12 +4,10 @@ package release
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -20,23 +18,11 @@ import (
 // selectOwnHolds returns the detached holds of the lineage that belong to the caller's job. A caller
 // without an identity, such as a user in another terminal, can name a job by its lineage alone.
 func (r *releaseRun) selectOwnHolds(all []*pb.HoldEvent) ([]*pb.HoldEvent, error) {
-	caller := ownership.Releaser{Job: wrap.CurrentJob(r.app.Process)}
-	if wrap.IsOfInheritedPipeline(r.app.Process, r.lineage) {
-		caller.Leases = slices.Collect(maps.Values(wrap.AcquiredLeases(r.app.Process)))
-	}
-	var own, foreign []*pb.HoldEvent
-	for _, h := range all {
-		switch {
-		case h.GetDetachedFor() == nil || !lease.PartOf(h.GetLineage(), r.lineage):
-		case caller.Owns(ownership.Job(h.GetJob()), h.GetLease()):
-			own = append(own, h)
-		default:
-			foreign = append(foreign, h)
-		}
-	}
+	own, foreign := wrap.SplitAcquiredByJob(r.app.Process, all, r.lineage)
 	if len(own) > 0 {
 		// One script may have acquired these too, and then overwritten their variables.
-		r.sayHoldsOfOtherJobs(slices.DeleteFunc(foreign, func(h *pb.HoldEvent) bool { return rootJobOf(h) != caller.Job.Root() }))
+		root := wrap.CurrentJob(r.app.Process).Root()
+		r.sayHoldsOfOtherJobs(slices.DeleteFunc(foreign, func(h *pb.HoldEvent) bool { return rootJobOf(h) != root }))
 		return own, nil
 	}
 	if wrap.HasJobIdentity(r.app.Process) {

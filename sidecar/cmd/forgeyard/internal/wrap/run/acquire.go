@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/places"
@@ -30,9 +31,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// maxDetach is the limit of the local API.
-const maxDetach = 24 * time.Hour
-
 // acquireFlags holds the flags of `forgeyard acquire`.
 type acquireFlags struct {
 	runFlags
@@ -40,11 +38,13 @@ type acquireFlags struct {
 	since time.Time // zero: limit counts from the grant
 	pid   int32     // 0: none
 	out   exportFlags
+
+	endsWithJob bool
 }
 
 // NewAcquireCommand returns `forgeyard acquire`. It requests and waits as a run does, and starts no command.
 func NewAcquireCommand(a *cli.App) *cobra.Command {
-	f := acquireFlags{limit: cli.Period{Longest: maxDetach}}
+	f := acquireFlags{limit: cli.Period{Longest: wrap.MaxDetach}}
 	cmd := &cobra.Command{
 		Use:                   "acquire <scope>... --for DURATION [flags]",
 		Short:                 "Acquire a scope for the following steps of a job",
@@ -85,6 +85,7 @@ func (f *acquireFlags) addFlags(set *pflag.FlagSet) {
 		set.Var(&f.limit, "for", "how long the lease lasts from its grant on, unless it is released; at most 24h (required)")
 		set.Func("since", "count --for from this `time` and not from the grant, such as from the start of the job", f.parseSince)
 		set.Func("pid", "also end the lease when the process with this `id` ends, such as the runner of the job", f.parsePID)
+		set.BoolVar(&f.endsWithJob, "ends-with-job", false, "also end the lease with the job: with the process of --pid, or 40 s after the last script that has called forgeyard renew")
 		f.out.addFlags(set)
 	})
 	ofRun, ofCommand := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -122,6 +123,9 @@ func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 		return nil, err
 	}
 	r.grace.Delayed = "the acquire"
+	if f.endsWithJob {
+		r.request.options = append(r.request.options, client.EndsWithJob())
+	}
 	isFirstAcquire := a.Env(wrap.AcquiredVariable, "") == ""
 	if isFirstAcquire || r.job == "" {
 		r.job = f.out.chooseJob(a)
@@ -178,7 +182,7 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 		r.sayOtherDevicesOfBorrower(ctx, at.Client)
 	}
 	steps := stepHolds{before: r.markEndedInheritedLeases(holds), earlier: r.planExtension(holds), endsAt: endsAt}
-	if f.pid != 0 { // the extension must end with the process, so it is a hold of its own
+	if f.pid != 0 || f.endsWithJob { // the extension must end with the process or the job, so it is a hold of its own
 		steps.earlier = nil
 	}
 	if steps.hold, err = r.acquireAtSiteOfEarlierSteps(ctx, at, signals, steps.before); err != nil {
@@ -189,7 +193,22 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 		r.releaseHold(ctx, steps.hold, signals)
 		return acquireFailedError(r, err)
 	}
+	if f.endsWithJob {
+		r.warnIfLeaseOutlastsJob(ctx, at.Client)
+	}
 	return r.finishWithStatus(0, "acquired", "")
+}
+
+// warnIfLeaseOutlastsJob says nothing if the sidecar does not respond, because the scopes are held already.
+//
+// Peer 0.7: its sidecar ignores the option.
+func (r *scopeRun) warnIfLeaseOutlastsJob(ctx context.Context, c *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
+	defer cancel()
+	sidecar, err := c.API().Status(ctx, &pb.StatusRequest{})
+	if err == nil && !slices.Contains(sidecar.GetAbilities(), string(ability.EndsWithJob)) {
+		r.app.Say("ends-with-job has no effect, because the sidecar is older than 0.8. If the job dies, the lease can last until --for is over. Upgrade the sidecar")
+	}
 }
 
 // stepHolds is what the following steps work under.

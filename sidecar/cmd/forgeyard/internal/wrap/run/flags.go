@@ -127,7 +127,7 @@ func (f *runFlags) addStopFlags(set *pflag.FlagSet) {
 
 func (f *runFlags) addFailureFlags(set *pflag.FlagSet) {
 	set.StringVar(&f.check, "check", "", "shell `command` that gets the evidence of a blocked scope as JSON; exit code 0 reopens the scope, if its policy allows that")
-	f.keepOnFailure = cli.Period{Longest: maxDetach}
+	f.keepOnFailure = cli.Period{Longest: wrap.MaxDetach}
 	set.Var(&f.keepOnFailure, "keep-on-failure", "if the command fails, hold the scopes this long for debugging, before any reset; at most 24h")
 }
 

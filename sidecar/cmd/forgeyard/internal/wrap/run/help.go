@@ -57,6 +57,9 @@ const acquireHelpEnd = `How long the lease lasts:
   The sidecar keeps the lease until ` + "`forgeyard release`" + `, until --for expires, or until the
   process of --pid ends. With the variables, an acquire with --scope extends the lease.
 
+  With --ends-with-job, call ` + "`forgeyard renew`" + ` next, unless the process of --pid ends with
+  the job. A lost runner then gets the timed block of the policy, and needs no operator.
+
   A loan of devices needs no variables. It has --holder and --lineage, and is the whole
   command of ssh or of setsid -w. The same user extends it by repeating that command, with
   any --for. In a script or a CI job, a repeated --any asks for another device.
