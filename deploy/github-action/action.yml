@@ -7,11 +7,14 @@ inputs:
   any:
     description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
   wait:
-    description: The longest wait for the scopes
+    description: The longest wait for the scopes. A fenced step waits as long for another one, and at least a minute
     default: 1h
   for:
     description: The longest time of the lease, at most 24h
     default: 6h
+  ends-with-job:
+    description: If true, the lease ends 45 s after the job at the latest, also in a container, and a lost runner gets the timed block
+    default: "false"
   mode:
     description: What to do if the scopes are busy, as --mode of forgeyard run. With latest, this job replaces the waiting ones. By default the policy decides
   ordinal:
@@ -24,7 +27,7 @@ inputs:
     description: The start of the node name of that sidecar
     default: github-
   job-status:
-    description: Tells the post step how the job has ended. Do not set it
+    description: Tells the post step how the job has ended. Set it only on Gitea, to the expression job.status
     default: ${{ job.status }}
 outputs:
   cause:

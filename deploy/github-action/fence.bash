@@ -20,7 +20,7 @@ forgeyard_fence() {
     fi
 
     mapfile -d '' step </proc/$$/cmdline || exit
-    exec forgeyard run --confine --wait=1m "${scopes[@]}" -- "${step[@]}"
+    exec forgeyard run --confine --wait="${FORGEYARD_FENCE_WAIT:-1m}" "${scopes[@]}" -- "${step[@]}"
 }
 
 if [ -z "${FORGEYARD_FENCE_LOADED:-}" ]; then

@@ -41,8 +41,8 @@ async function runFenced() {
     throw new StepError("the job holds no scope. Give the Forgeyard action a scope, and check that its step has succeeded", 117);
   }
   const step = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  // The run of a cancelled step before this one may still be ending.
-  const run = await startProgram("forgeyard", ["run", "--confine", "--wait=1m", ...scopes, "--", ...step], { stdio: "inherit" });
+  const wait = `--wait=${env.FORGEYARD_FENCE_WAIT || "1m"}`; // steps that run side by side take turns
+  const run = await startProgram("forgeyard", ["run", "--confine", wait, ...scopes, "--", ...step], { stdio: "inherit" });
   process.on("SIGINT", () => run.kill("SIGINT"));
   process.on("SIGTERM", () => run.kill("SIGTERM"));
   const killer = spawn("/bin/sh", ["-c", 'read -r _; kill -KILL "$0"', String(run.pid)], { stdio: ["pipe", "ignore", "ignore"] });

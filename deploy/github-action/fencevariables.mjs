@@ -16,6 +16,31 @@ export function offerFence() {
   exportVariable("FORGEYARD_BASH_ENV", fileURLToPath(new URL("fence.bash", import.meta.url)));
 }
 
+/**
+ * Sets how long a fenced step waits while another one uses the lease. That is at least a minute, because the run of
+ * a cancelled step may still be ending.
+ * @param {string} wait a duration that forgeyard has accepted
+ */
+export function setFenceWait(wait) {
+  exportVariable("FORGEYARD_FENCE_WAIT", estimateSeconds(wait) < 60 ? "1m" : wait.replace(/\s+/g, " "));
+}
+
+/** @type {Record<string, number>} by the first letter of the unit */
+const secondsOfUnit = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };
+
+/**
+ * Adds up the amounts of a duration such as 90s, 1 hour, PT30S or 0:10:00. Units below a second do not count.
+ * @param {string} duration
+ */
+function estimateSeconds(duration) {
+  const phrase = duration.toLowerCase().replace(/^(\d+):(\d+):(\d+)$/, "$1h$2m$3s").replace(/(\d),(\d)/g, "$1.$2");
+  let seconds = 0;
+  for (const [, amount, unit = ""] of phrase.matchAll(/([\d.]+)\s*(?!ms|milli)([smhdw])/g)) {
+    seconds += Number(amount) * (secondsOfUnit[unit] ?? 0);
+  }
+  return seconds;
+}
+
 export function withdrawFence() {
   exportVariable("FORGEYARD_NODE_OPTIONS", "");
   exportVariable("FORGEYARD_BASH_ENV", "");

@@ -3,10 +3,10 @@
 import { randomUUID } from "node:crypto";
 
 import { loadAppArmorProfile } from "./apparmor.mjs";
-import { offerFence } from "./fencevariables.mjs";
-import { findRunner, runForgeyard } from "./processes.mjs";
+import { offerFence, setFenceWait } from "./fencevariables.mjs";
+import { findHostOfJob, findRunner, readForgeyardOutput, runForgeyard } from "./processes.mjs";
 import { startSidecar } from "./sidecar.mjs";
-import { exportVariable, printCommand, readInput, runStep, saveState, StepError } from "./step.mjs";
+import { exportVariable, printCommand, readBooleanInput, readInput, runStep, saveState, StepError } from "./step.mjs";
 
 /**
  * Returns the lineage of the job. The first use of the action makes it, and its post step, which is
@@ -22,21 +22,47 @@ function chooseLineage() {
   return lineage;
 }
 
+/** Reports whether the lease is to end with the job, and the installed command can do that. */
+async function shouldEndWithJob() {
+  if (!readBooleanInput("ends-with-job")) return false;
+  const help = await readForgeyardOutput(["acquire", "--help"]);
+  if (help.includes("--ends-with-job")) return true;
+  printCommand("warning", "ends-with-job has no effect, because forgeyard is older than 0.8 on this runner. Upgrade it");
+  return false;
+}
+
 /**
  * @param {string[]} flags the scopes and the options that the inputs ask for
  * @param {import("./processes.mjs").Process | undefined} runner
  * @param {AbortSignal} cancel
  */
 async function acquire(flags, runner, cancel) {
-  const args = ["acquire", "--format=github", "--with-key", `--lineage=${chooseLineage()}`, `--wait=${readInput("wait")}`, `--for=${readInput("for")}`];
+  const endsWithJob = await shouldEndWithJob();
+  const lineage = `--lineage=${chooseLineage()}`;
+  const args = ["acquire", "--format=github", "--with-key", lineage, `--wait=${readInput("wait")}`, `--for=${readInput("for")}`];
   args.push(...flags);
+  if (endsWithJob) args.push("--ends-with-job");
   if (runner) {
     args.push(`--pid=${runner.pid}`);
-  } else {
-    printCommand("warning", `this job cannot see the process of its runner. If the runner is killed, the lease can last for ${readInput("for")}`);
+  } else if (!endsWithJob) {
+    const risk = `If the runner is killed, the lease can last for ${readInput("for")}`;
+    printCommand("warning", `this job cannot see the process of its runner. ${risk}. To prevent that, set the input ends-with-job`);
   }
   const code = await runForgeyard(args, cancel);
   if (code !== 0) throw new StepError("", code);
+  if (endsWithJob && !runner) await startRenewals(lineage, cancel);
+}
+
+/**
+ * Leaves a process that renews the leases until the job's container ends. It has a session of its own, so that the
+ * end of this step does not end it.
+ * @param {string} lineageFlag
+ * @param {AbortSignal} cancel
+ */
+async function startRenewals(lineageFlag, cancel) {
+  const waitsForSidecar = 116;
+  const code = await runForgeyard(["renew", lineageFlag, `--pid=${findHostOfJob()}`], cancel, { detached: true });
+  if (code !== 0 && code !== waitsForSidecar) throw new StepError("", code);
 }
 
 await runStep(async (cancel) => {
@@ -54,7 +80,7 @@ await runStep(async (cancel) => {
 
   const runner = findRunner();
   if (runner) loadAppArmorProfile(); // a job in a container cannot load one
-  if (config && (await runForgeyard(["sidecar", "status"], cancel, "ignore")) === 0) {
+  if (config && (await runForgeyard(["sidecar", "status"], cancel, { stdio: "ignore" })) === 0) {
     console.log("forgeyard: a sidecar runs already, so sidecar-config is not used");
   } else if (config) {
     await startSidecar({ config, audience, nodePrefix: readInput("node-prefix"), runner }, cancel);
@@ -62,6 +88,7 @@ await runStep(async (cancel) => {
   if (wanted.length === 0) return;
 
   await acquire([...wanted, ...options], runner, cancel);
+  setFenceWait(readInput("wait"));
   // The post step that releases the scopes can belong to another use of the action, which has other inputs.
   if (readInput("ordinal")) exportVariable("FORGEYARD_JOB_ORDINAL", readInput("ordinal"));
 });

@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
+import { text } from "node:stream/consumers";
 
 import { StepError } from "./step.mjs";
 
@@ -40,8 +41,21 @@ export function isRunning(known) {
  * the runner is found by its name. A job in a container sees none.
  */
 export function findRunner() {
+  return findAncestor(["Runner.Worker", "act"]);
+}
+
+/**
+ * Returns the id of a process that the job does not outlive: a runner that serves many jobs, or else the first
+ * process of the container or the machine.
+ */
+export function findHostOfJob() {
+  return findAncestor(["gitea-runner", "act_runner", "forgejo-runner"])?.pid ?? 1;
+}
+
+/** @param {string[]} names */
+function findAncestor(names) {
   let ancestor = readProcess(process.ppid);
-  while (ancestor && !["Runner.Worker", "act"].includes(ancestor.name)) ancestor = readProcess(ancestor.parent);
+  while (ancestor && !names.includes(ancestor.name)) ancestor = readProcess(ancestor.parent);
   return ancestor;
 }
 
@@ -65,17 +79,26 @@ export async function startProgram(program, args, options) {
  * Runs forgeyard to its end, and returns its exit code. It gets SIGTERM when cancel is aborted.
  * @param {string[]} args
  * @param {AbortSignal} cancel
- * @param {"inherit" | "ignore"} [output]
+ * @param {import("node:child_process").SpawnOptions} [options]
  * @returns {Promise<number>}
  */
-export async function runForgeyard(args, cancel, output = "inherit") {
+export async function runForgeyard(args, cancel, options = {}) {
   cancel.throwIfAborted();
-  const child = await startProgram("forgeyard", args, { stdio: ["ignore", output, output] });
+  const child = await startProgram("forgeyard", args, { stdio: ["ignore", "inherit", "inherit"], ...options });
   const terminate = () => child.kill("SIGTERM");
   cancel.addEventListener("abort", terminate);
   const code = await awaitExitCode(child);
   cancel.removeEventListener("abort", terminate);
   return code;
+}
+
+/**
+ * Returns what forgeyard prints.
+ * @param {string[]} args
+ */
+export async function readForgeyardOutput(args) {
+  const child = await startProgram("forgeyard", args, { stdio: ["ignore", "pipe", "inherit"] });
+  return child.stdout ? text(child.stdout) : "";
 }
 
 /**

@@ -51,7 +51,8 @@ export async function startSidecar({ config, audience, nodePrefix, runner }, can
   closeSync(log);
   const exited = new AbortController();
   sidecar.on("exit", () => exited.abort());
-  const code = await runForgeyard(["sidecar", "status", `--socket=${socket}`, `--wait=${startTimeout}`], AbortSignal.any([cancel, exited.signal]), "ignore");
+  const status = ["sidecar", "status", `--socket=${socket}`, `--wait=${startTimeout}`];
+  const code = await runForgeyard(status, AbortSignal.any([cancel, exited.signal]), { stdio: "ignore" });
   if (code !== 0) {
     throw new StepError(`sidecar-config ${JSON.stringify(config)}: the sidecar has not become ready. Its log ends with:\n${readLogTail(dir)}`, 116);
   }

@@ -21,6 +21,17 @@ export function readInput(name) {
 }
 
 /**
+ * An input that is not given is false.
+ * @param {string} name as in action.yml
+ */
+export function readBooleanInput(name) {
+  const text = readInput(name);
+  const value = text.toLowerCase();
+  if (!["", "true", "false"].includes(value)) throw new StepError(`${name} ${JSON.stringify(text)}: must be true or false`, 2);
+  return value === "true";
+}
+
+/**
  * Returns what the main step has saved, or "".
  * @param {string} name
  */

@@ -19,6 +19,10 @@ spec:
     for:
       description: The longest time of the lease, at most 24h. By default it ends with the timeout of the job, after which GitLab runs no after_script
       default: ""
+    ends-with-job:
+      description: End the lease 45 s after the job at the latest, also if no after_script runs. A job's own after_script then has to call forgeyard renew
+      type: boolean
+      default: false
     mode:
       description: What to do if the scopes are busy, as --mode of forgeyard run. With latest, this job replaces the waiting ones. By default the policy decides
       default: ""
@@ -33,10 +37,23 @@ spec:
     FORGEYARD_JOB_ANY: "$[[ inputs.any ]]"
     FORGEYARD_JOB_WAIT: "$[[ inputs.wait ]]"
     FORGEYARD_JOB_FOR: "$[[ inputs.for ]]"
+    FORGEYARD_JOB_ENDS_WITH_JOB: "is $[[ inputs.ends-with-job ]]" # GitLab rejects a variable that is only a boolean
     FORGEYARD_JOB_MODE: "$[[ inputs.mode ]]"
     FORGEYARD_JOB_ORDINAL: "$[[ inputs.ordinal ]]"
   before_script:
     - |
+      forgeyard_find_runner() ( # prints nothing in a container
+        pid=$$
+        while [ -r "/proc/$pid/comm" ] && [ "$(cat "/proc/$pid/comm")" != gitlab-runner ]; do
+          pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
+        done
+        if [ -r "/proc/$pid/comm" ]; then echo "$pid"; fi
+      )
+      forgeyard_find_script() { # prints the shell of this script, if the lease is to end with it
+        case "${FORGEYARD_JOB_ENDS_WITH_JOB:-false}" in *[Ff]alse) return ;; esac
+        case $(forgeyard acquire --help) in *--ends-with-job*) exec sh -c 'echo $PPID' ;; esac
+        echo "forgeyard: ends-with-job has no effect, because forgeyard is older than 0.8 on this runner. Upgrade it" >&2
+      }
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
         set -f --
         limit=${FORGEYARD_JOB_FOR:-${CI_JOB_TIMEOUT:-21600}s}
@@ -48,29 +65,40 @@ spec:
         fi
         if [ -n "$FORGEYARD_JOB_MODE" ]; then set -- "$@" "--mode=$FORGEYARD_JOB_MODE"; fi
         if [ -n "$FORGEYARD_JOB_ORDINAL" ]; then set -- "$@" "--ordinal=$FORGEYARD_JOB_ORDINAL"; fi
+        if [ -n "$forgeyard_script" ]; then set -- "$@" --ends-with-job; fi
         for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done
         IFS=$(printf '\n\t')
         for labels in $FORGEYARD_JOB_ANY; do set -- "$@" "--any=$labels"; done
         # The shell of this script ends before after_script, so the lease is bound to the runner.
-        pid=$$
-        while [ -r "/proc/$pid/comm" ] && [ "$(cat "/proc/$pid/comm")" != gitlab-runner ]; do
-          pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
-        done
-        if [ -r "/proc/$pid/comm" ]; then
-          set -- "$@" "--pid=$pid"
-        else
-          echo "forgeyard: this job cannot see the process of its runner. If the runner is killed, the lease can last for $limit" >&2
+        if [ -n "$forgeyard_runner" ]; then
+          set -- "$@" "--pid=$forgeyard_runner"
+        elif [ -z "$forgeyard_script" ]; then
+          echo "forgeyard: this job cannot see the process of its runner. If the runner is killed, the lease can last for $limit. To prevent that, set the input ends-with-job" >&2
         fi
         forgeyard acquire --format shell --with-key --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" --wait "$FORGEYARD_JOB_WAIT" --for "$limit" "$@"
       )
+      forgeyard_has_ended() { # kill -0 fails for another user's process, and succeeds for a zombie
+        [ ! -d "/proc/$1" ] || grep -q '^State:.Z' "/proc/$1/status"
+      }
+      forgeyard_await_cancel() { # this shell would run a trap only after its command has ended
+        trap ': >"${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID"; exit' TERM
+        if [ -z "$forgeyard_script" ]; then
+          while kill -0 $$; do sleep 1 & wait; done
+          return
+        fi
+        until forgeyard_has_ended $$ || forgeyard_has_ended "${forgeyard_runner:-$$}"; do sleep 1 & wait; done
+        # Under su, a cancel or a timeout kills only the outer shell, which is $$.
+        forgeyard_has_ended "$forgeyard_script" || kill -TERM 0
+      }
+      forgeyard_runner=$(forgeyard_find_runner)
+      forgeyard_script=$(forgeyard_find_script)
       forgeyard_exports=$(forgeyard_acquire) || exit
       eval "$forgeyard_exports"
       unset forgeyard_exports
-      forgeyard_note_cancel() { # this shell would run a trap only after its command has ended
-        trap ': >"${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID"; exit' TERM
-        while kill -0 $$; do sleep 1 & wait; done
-      }
-      (forgeyard_note_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it
+      if [ -n "$forgeyard_script" ]; then
+        forgeyard renew --pid "$forgeyard_script" || [ $? = 116 ] || exit 115 # with 116, the renewals wait for the sidecar
+      fi
+      (forgeyard_await_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it
   after_script:
     - |
       forgeyard_release() ( # also tells the sidecar how the job has ended
