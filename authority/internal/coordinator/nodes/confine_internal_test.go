@@ -27,6 +27,7 @@ func TestOnlyWorkHasToBeConfined(t *testing.T) {
 		return checkConfined(r, found)
 	}
 	require.ErrorContains(t, check(Acquisition{Purpose: lease.Work}, "test", "prod"), `"acme/environment:prod": is only for confined jobs (policy.rules[0])`)
+	require.Error(t, check(Acquisition{Purpose: lease.Work, Options: lease.RequestOptions{EndsWithJob: true}}, "prod"))
 	require.NoError(t, check(Acquisition{Purpose: lease.Work}, "test"))
 	require.NoError(t, check(Acquisition{Purpose: lease.Work, Confined: true}, "prod"))
 	require.NoError(t, check(Acquisition{Purpose: lease.Clean}, "prod"))
