@@ -82,6 +82,12 @@ const exitingFlag = 0x4
 // IsExiting reports whether a thread is exiting or dead.
 func (s Stat) IsExiting() bool { return s.IsDead() || s.flags&exitingFlag != 0 }
 
+// forkNoExecFlag is PF_FORKNOEXEC of the kernel.
+const forkNoExecFlag = 0x40
+
+// IsForkWithoutExec reports whether a process still runs the program of the one that has forked it.
+func (s Stat) IsForkWithoutExec() bool { return s.flags&forkNoExecFlag != 0 }
+
 // IsPaused reports whether a thread is stopped, dead, or waiting in vfork. The cgroup freezer counts the last
 // case too: such a parent handles SIGSTOP only after its child has called exec, which a stopped child never does.
 func (s Stat) IsPaused() bool {
