@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -22,12 +23,46 @@ const signalDelay = 250 * time.Millisecond
 // wrapperName is the process name of the parent of a wrapped command.
 const wrapperName = "forgeyard"
 
-// TerminateOnCancel sends this process SIGTERM when a shell of its step is killed, unless a signal has
-// asked it to end. The caller must be notified of the signals already. The watch lasts until this process ends.
-func TerminateOnCancel(a *cli.App) {
+// CancelWatch is how a process learns of a cancel of its CI job.
+type CancelWatch struct {
+	// Signals has the signals of this process. One cancel on GitLab is one SIGTERM here.
+	Signals <-chan os.Signal
+	// StartedAfterCancel is true if a GitLab job was cancelled before the watch began. No signal is sent for that.
+	StartedAfterCancel bool
+}
+
+// WatchCancel sends this process SIGTERM when a shell of its step is killed, unless a signal has asked it to end.
+// received must be notified of the signals already, and the caller must not read it any more. Call it before this
+// process starts any child. The watch lasts until this process ends.
+func WatchCancel(a *cli.App, received <-chan os.Signal) CancelWatch {
+	watch := CancelWatch{Signals: received}
 	shells := findStepShells(a.Process)
+	if !isGitLab(a.Process) {
+		terminateOnKill(a, shells)
+		return watch
+	}
+	if script, found := findGitLabScript(); found {
+		if outer, found := script.findOuterShell(); found {
+			shells = append(shells, outer)
+		}
+		watch.StartedAfterCancel = script.hasLostOuterShell() // second, so that no death falls between the two
+	}
+	hasTerminatedSelf := terminateOnKill(a, shells)
+	watch.Signals = dropRepeatedTerm(received, hasTerminatedSelf.Load)
+	return watch
+}
+
+// DescribeCancel returns the message of a command that does nothing because of StartedAfterCancel.
+func DescribeCancel(consequence string) string {
+	return "this job was cancelled or has timed out (its outer shell has died), so " + consequence +
+		". Put a cleanup into after_script, or run it under a lease that the job already holds"
+}
+
+// terminateOnKill sends this process one SIGTERM when a shell ends before its command. The result is set before that.
+func terminateOnKill(a *cli.App, shells []stepShell) (hasTerminatedSelf *atomic.Bool) {
+	hasTerminatedSelf = new(atomic.Bool)
 	if len(shells) == 0 {
-		return
+		return hasTerminatedSelf
 	}
 	signalled := make(chan os.Signal, 1)
 	signal.Notify(signalled, syscall.SIGINT, syscall.SIGTERM)
@@ -35,6 +70,7 @@ func TerminateOnCancel(a *cli.App) {
 		select {
 		case <-signalled:
 		case <-time.After(signalDelay):
+			hasTerminatedSelf.Store(true)
 			terminateSelf()
 			a.Say("the shell of this CI step was killed, which counts as SIGTERM")
 		}
@@ -46,6 +82,7 @@ func TerminateOnCancel(a *cli.App) {
 			}
 		}()
 	}
+	return hasTerminatedSelf
 }
 
 // TerminateOnExit sends this process SIGTERM when another one ends. It fails if that one does not run.
@@ -72,7 +109,7 @@ type stepShell struct{ shell, command observe.Process }
 // findStepShells returns none for a process in the background, and for one inside another wrapper, which
 // passes the signal on.
 func findStepShells(p cli.Process) []stepShell {
-	if signal.Ignored(syscall.SIGINT) { // as after "&" (POSIX, Shell Command Language, "Signals and Error Handling")
+	if isSelfInBackground() {
 		return nil
 	}
 	child, err := observe.ReadStat(os.Getpid())
@@ -85,10 +122,14 @@ func findStepShells(p cli.Process) []stepShell {
 		if err != nil || !isOfStep(parent) {
 			break
 		}
-		if observe.IsShell(parent.PID) {
-			shells = append(shells, stepShell{parent.Process(), child.Process()})
-		} else if parent.Name == wrapperName {
+		isShell := observe.IsShell(parent.PID)
+		if !isShell && parent.Name == wrapperName {
 			return nil
+		}
+		// On GitLab the outer shell, which leads the group, still shows a cancel.
+		mayOutliveParent := isGitLab(p) && isBackgroundShell(child) && parent.PID != parent.Group
+		if isShell && !mayOutliveParent {
+			shells = append(shells, stepShell{parent.Process(), child.Process()})
 		}
 		child = parent
 	}

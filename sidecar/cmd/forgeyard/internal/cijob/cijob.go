@@ -22,7 +22,7 @@ func IsJenkins(p cli.Process) bool { return p.Env("JENKINS_URL", "") != "" }
 // IsGitLabContainer reports whether p may run under the Docker executor of GitLab. No variable names the executor,
 // but the shell and ssh executors set CI_SHARED_ENVIRONMENT.
 func IsGitLabContainer(p cli.Process) bool {
-	return p.Env("GITLAB_CI", "") == "true" && p.Env("CI_SHARED_ENVIRONMENT", "") != "true"
+	return isGitLab(p) && p.Env("CI_SHARED_ENVIRONMENT", "") != "true"
 }
 
 // stepMembership returns a predicate for the processes of the step that self runs in. It is nil outside a
@@ -33,7 +33,7 @@ func stepMembership(p cli.Process, self observe.Stat) func(observe.Stat) bool {
 			return func(other observe.Stat) bool { return other.Session == self.Session && hasVariable(other.PID, name) }
 		}
 	}
-	if p.Env("GITLAB_CI", "") == "true" { // the script sets its variables itself, and has a process group of its own
+	if isGitLab(p) { // the script sets its variables itself, and has a process group of its own
 		return func(other observe.Stat) bool { return other.Group == self.Group }
 	}
 	return nil

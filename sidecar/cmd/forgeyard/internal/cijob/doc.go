@@ -8,15 +8,44 @@
 //
 // A shell waits for a command in the foreground. So a shell that ends before that command was killed.
 //
+// # GitLab
+//
+// The runner starts an outer shell for each stage. That runs the script in a subshell, which exports the variables
+// of the job (Finish in shells/bash.go of gitlab-runner 19.4). `su -c` makes the outer shell the leader of a
+// session, and kills only that shell at a cancel (login-utils/su-common.c of util-linux).
+//
+// So a job is cancelled if the script's own shell lives, in the process group of a session leader that has died.
+// A dead leader alone proves nothing, and no other start of a healthy job looks like this:
+//
+//   - Without su, the outer shell leads a group inside the runner's session (helpers/process/job_unix.go).
+//   - The ssh and instance executors start an outer shell too, and the driver of a custom executor does. It stays
+//     the parent of the script, whatever has become of their sessions.
+//   - Docker, Kubernetes and gitlab-ci-local start their shells with the variables of the job.
+//
 // # Guarantees
 //
 //   - The death of a shell of the step sends this process one SIGTERM, also through scripts in between
 //     and with nested runs (TestTheDeathOfTheStepsShellTerminatesTheCommand).
 //   - Nothing is sent outside a CI job, or to a process that was started with "&" or setsid
-//     (TestARunThatIsMeantToOutliveItsShellGoesOn).
+//     (TestARunThatIsMeantToOutliveItsShellGoesOn, TestGitLabJob_LeavesABackgroundRunAloneWhenItEnds).
+//   - On GitLab with su, that death is also noticed above a wrapper with its own process group, such as timeout.
+//     The next SIGTERM counts as the same cancel, however late it comes (TestGitLabCancel_GivesTheCommandOneTerm).
+//   - On GitLab with su, a cancel before the start of this process is reported (TestGitLabCancel_RefusesANewLease).
+//     It sends no signal (TestGitLabCancel_AllowsCleanupsAndBackgroundRuns).
+//   - A healthy job does not count as cancelled, also if the runner's session leader has died
+//     (TestGitLabJob_IsHealthyUnderEachExecutor). Nor do the programs that it leaves behind
+//     (TestGitLabJob_IsHealthyForWhatItLeavesBehind).
 //
-// Not guaranteed: that a shell is noticed which died before this process started, or that is outside
-// its container.
+// When in doubt, a job is healthy. So it is not guaranteed that an earlier cancel is noticed:
+//
+//   - without su, outside GitLab, or across the border of a container, a session or a user;
+//   - after the script has replaced its shell with another program, as with `exec timeout`. That looks like
+//     `timeout ... &` in a job that has ended;
+//   - by `exec forgeyard`, if its standard error is redirected, or if the script has run no command before.
+//
+// Also not guaranteed: that `timeout ... forgeyard run &` outlives a cancel, because timeout hides the "&". And a
+// detached script that ends with `exec forgeyard` counts as cancelled if its session leader has died, it has not
+// been started with "&", and its standard error is still a pipe.
 //
 // To test it:
 //

@@ -3,8 +3,10 @@
 package cijob
 
 import (
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
@@ -12,4 +14,20 @@ import (
 // hasVariable reports whether a process was started with this variable. It is false for one of another user.
 func hasVariable(pid int, name string) bool {
 	return slices.ContainsFunc(observe.Environment(pid), func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
+}
+
+// isSubshell reports whether a process is a fork of a shell.
+func isSubshell(s observe.Stat) bool { return s.IsForkWithoutExec() && observe.IsShell(s.PID) }
+
+// isSelfInBackground reports whether this process was started with "&". A shell then ignores INT and QUIT for it
+// (POSIX, Shell Command Language, "Signals and Error Handling").
+func isSelfInBackground() bool { return signal.Ignored(syscall.SIGINT) }
+
+// isBackgroundShell reports whether a process is a shell that was started with "&". Its commands do not always
+// show that: bash and timeout(1) give them the default signals again.
+func isBackgroundShell(s observe.Stat) bool {
+	if isSubshell(s) { // bash handles INT in a function, and for a trap
+		return observe.IgnoresSignal(s.PID, syscall.SIGQUIT)
+	}
+	return observe.IsShell(s.PID) && observe.IgnoresSignal(s.PID, syscall.SIGINT) // any bash ignores QUIT
 }

@@ -161,10 +161,10 @@ func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	if e.State != effect.Started {
 		return u.reportEarlierOutcome(e)
 	}
-	signals := make(chan os.Signal, 8) // from here on they are the command's
-	signal.Notify(signals, supervise.Signals()...)
-	defer signal.Stop(signals)
-	cijob.TerminateOnCancel(u.app)
+	received := make(chan os.Signal, 8) // from here on they are the command's
+	signal.Notify(received, supervise.Signals()...)
+	defer signal.Stop(received)
+	signals := cijob.WatchCancel(u.app, received).Signals // an effect is under the job's lease, so it may clean up after a cancel
 	w, stop := u.newHoldWatcher(ctx, c, e, signals)
 	defer stop()
 	select {

@@ -106,12 +106,16 @@ func newOnceRun(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
 
 // runOnce begins the request, and runs the command if this process is to execute it.
 func (o *onceRun) runOnce(ctx context.Context) error {
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, supervise.Signals()...)
-	defer signal.Stop(signals)
-	cijob.TerminateOnCancel(o.app)
+	received := make(chan os.Signal, 8)
+	signal.Notify(received, supervise.Signals()...)
+	defer signal.Stop(received)
+	watch := cijob.WatchCancel(o.app, received)
+	isUnderLease := o.app.Env(cli.OwnPrefix+"LEASE", "") != ""
+	if watch.StartedAfterCancel && !isUnderLease {
+		return &cli.ExitError{Code: cli.ExitInterrupted, Text: cijob.DescribeCancel("the command was not started")}
+	}
 	o.until = o.clock.Boot().Add(o.flags.wait.Time)
-	return o.runOnceAtOwningSite(ctx, signals)
+	return o.runOnceAtOwningSite(ctx, watch.Signals)
 }
 
 // runOnceAtOwningSite begins at the sidecar in use, and retries at that of the site which has the

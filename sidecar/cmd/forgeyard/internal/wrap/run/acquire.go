@@ -27,7 +27,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -156,10 +155,8 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	a := r.app
 	r.secrets.Out = a.Err // standard output has the variables, and standard error is never empty
 	endsAt := f.findEndOfLease(r)
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, supervise.Signals()...)
-	defer signal.Stop(signals)
-	cijob.TerminateOnCancel(r.app)
+	signals, stopSignals := r.notifySignals()
+	defer stopSignals()
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed output must release the scopes
 	if f.pid != 0 {
 		if err := cijob.TerminateOnExit(a, int(f.pid)); err != nil {

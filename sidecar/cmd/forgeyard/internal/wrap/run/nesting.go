@@ -64,13 +64,21 @@ func (r *scopeRun) findKeyOfSameJob(ctx context.Context, c *client.Client) strin
 	return ""
 }
 
-// acquireInsideParent requests the scopes with the key of the parent. A sidecar that does not know that
-// key is asked again without it: the hold has ended, or is of another user or another sidecar.
+// acquireInsideParent requests the scopes with the key of the parent.
 func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, onEvent client.Option) (*client.Hold, error) {
 	options, parent := append(slices.Clip(r.request.options), onEvent), r.parent
 	if r.mayBeAfterScript() {
 		parent = r.findKeyOfSameJob(ctx, c)
 	}
+	if r.startedAfterCancel {
+		return r.shareLeasesOfJob(ctx, c, parent, options)
+	}
+	return r.sendRequest(ctx, c, parent, options)
+}
+
+// sendRequest asks again without the key of the parent if the sidecar does not know it: the hold has ended, or
+// is of another user or another sidecar.
+func (r *scopeRun) sendRequest(ctx context.Context, c *client.Client, parent string, options []client.Option) (*client.Hold, error) {
 	h, err := r.request.send(ctx, c, append(options, client.Parent(parent))...)
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Scope == "" && parent != "" && isUnknownKey(ctx, c, parent) {
 		return r.request.send(ctx, c, options...)

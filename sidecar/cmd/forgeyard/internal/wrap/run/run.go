@@ -24,7 +24,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -87,6 +86,8 @@ type scopeRun struct {
 	job ownership.Job
 	// parent is the secret key of the hold in which the run is nested, or empty.
 	parent string
+	// startedAfterCancel is true if the CI job was cancelled before the run. The run can then only share its leases.
+	startedAfterCancel bool
 	// outerSocket leads to the sidecar of the holds around this process.
 	outerSocket string
 	// killed is true if the run killed the command because the hold had ended. It is also true if a check was
@@ -160,10 +161,8 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 }
 
 func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, supervise.Signals()...)
-	defer signal.Stop(signals)
-	cijob.TerminateOnCancel(r.app)
+	signals, stopSignals := r.notifySignals()
+	defer stopSignals()
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
 	if err := r.checkConfinement(signals); err != nil {
 		return err
@@ -377,13 +376,18 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 				return a.hold, a.err
 			}
 			if a.err == nil {
-				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interruptReleaseTimeout)
-				defer cancel()
-				_, _ = a.hold.Release(ctx) // it ends with this process at the latest
+				releaseUnused(ctx, a.hold)
 			}
 			return nil, errInterrupted
 		}
 	}
+}
+
+// releaseUnused releases a hold that was granted to an interrupted run.
+func releaseUnused(ctx context.Context, h *client.Hold) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interruptReleaseTimeout)
+	defer cancel()
+	_, _ = h.Release(ctx) // it ends with this process at the latest
 }
 
 func takePendingSignal(signals <-chan os.Signal) bool {

@@ -1,0 +1,123 @@
+//go:build linux
+
+package cijob
+
+import (
+	"os"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+)
+
+// gitLabVariable is exported by the script of a job. The shells that a shell executor starts do not have it.
+const gitLabVariable = "GITLAB_CI"
+
+func isGitLab(p cli.Process) bool { return p.Env(gitLabVariable, "") == "true" }
+
+// gitLabScript is the part of a job's script that leads to this process.
+type gitLabScript struct {
+	// top is the script's shell, or the program that has replaced it. After the end of a job, it can also be
+	// what the script has left behind.
+	top observe.Stat
+	// below has the other processes, down to this one.
+	below []observe.Stat
+}
+
+// findGitLabScript follows the parents of this process within its session, for as long as they are subshells
+// or were started with the job's variables. It finds none for a process in the background.
+func findGitLabScript() (script gitLabScript, found bool) {
+	self, err := observe.ReadStat(os.Getpid())
+	if err != nil || isSelfInBackground() {
+		return gitLabScript{}, false
+	}
+	script.top = self
+	for {
+		parent, err := observe.ReadStat(script.top.Parent)
+		if err != nil || parent.Session != self.Session || !isOfScript(parent) {
+			return script, !slices.ContainsFunc(script.below, isBackgroundShell)
+		}
+		script.below = append(script.below, script.top)
+		script.top = parent
+	}
+}
+
+func isOfScript(s observe.Stat) bool { return isSubshell(s) || hasVariable(s.PID, gitLabVariable) }
+
+// findOuterShell returns the session leader, if that is the shell which waits for the script. It returns
+// none inside another wrapper, which passes the signal on.
+func (s gitLabScript) findOuterShell() (shell stepShell, found bool) {
+	leader, err := observe.Identify(s.top.Session)
+	isOuterShell := err == nil && s.top.Parent == leader.PID && observe.IsShell(leader.PID)
+	if !isOuterShell || s.isInsideWrapper() {
+		return stepShell{}, false
+	}
+	return stepShell{shell: leader, command: s.top.Process()}, true
+}
+
+func (s gitLabScript) isInsideWrapper() bool {
+	isWrapper := func(other observe.Stat) bool { return other.PID != os.Getpid() && other.Name == wrapperName }
+	return isWrapper(s.top) || slices.ContainsFunc(s.below, isWrapper)
+}
+
+// hasLostOuterShell reports whether the script has outlived the shell that su has started for it.
+func (s gitLabScript) hasLostOuterShell() bool {
+	// Without su, a job has a group of its own in the runner's session, whose leader says nothing about the job.
+	isInLeadersGroup := s.top.Group == s.top.Session
+	if !isInLeadersGroup || !s.isTopScriptShell() || s.hasOtherParentInSession() {
+		return false
+	}
+	leader, _ := observe.Identify(s.top.Session) // the kernel does not reuse the pid while the session exists
+	// The script is read last, because it ends before its outer shell in a healthy job.
+	return leader.HasBegunToExit() && s.top.Process().State() == observe.Alive
+}
+
+// isTopScriptShell tells the script's shell from an orphan that a healthy job has left behind.
+func (s gitLabScript) isTopScriptShell() bool {
+	if s.top.PID == os.Getpid() {
+		return hasReplacedScriptShell()
+	}
+	return isSubshell(s.top) && !isBackgroundShell(s.top) && !hasVariable(s.top.PID, gitLabVariable)
+}
+
+// hasOtherParentInSession is true below an outer shell that does not lead the session. getsid also answers
+// for a process that /proc hides.
+func (s gitLabScript) hasOtherParentInSession() bool {
+	session, err := unix.Getsid(s.top.Parent)
+	return err == nil && session == s.top.Session && s.top.Parent != session
+}
+
+// hasReplacedScriptShell tells `exec forgeyard` from a process that a launcher has left behind. That one has not
+// waited for commands, whose usage outlasts exec (getrusage(2)). A daemon may have, but it has closed the
+// pipe of the job's log. Call it before this process starts any child.
+func hasReplacedScriptShell() bool {
+	var children unix.Rusage
+	err := unix.Getrusage(unix.RUSAGE_CHILDREN, &children)
+	hasRunCommands := err == nil && children.Minflt > 0
+
+	log, err := os.Stderr.Stat()
+	hasJobLog := err == nil && log.Mode().Type() == os.ModeNamedPipe
+	return hasRunCommands && hasJobLog
+}
+
+// dropRepeatedTerm passes on all signals but the second SIGTERM, if this process has sent itself one of the two.
+// The component signals the whole script when it notices the same cancel.
+func dropRepeatedTerm(received <-chan os.Signal, hasTerminatedSelf func() bool) <-chan os.Signal {
+	passed := make(chan os.Signal, cap(received))
+	go func() {
+		terms := 0
+		for s := range received {
+			if s == syscall.SIGTERM {
+				terms++
+			}
+			isRepeat := s == syscall.SIGTERM && terms == 2 && hasTerminatedSelf()
+			if !isRepeat {
+				passed <- s
+			}
+		}
+	}()
+	return passed
+}

@@ -1,0 +1,96 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"slices"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// notifySignals returns the signals of this process, among them a SIGTERM for a cancel of its CI job. It also
+// notes a cancel that has come before.
+func (r *scopeRun) notifySignals() (signals <-chan os.Signal, stop func()) {
+	received := make(chan os.Signal, 8)
+	signal.Notify(received, supervise.Signals()...)
+	watch := cijob.WatchCancel(r.app, received)
+	r.startedAfterCancel = watch.StartedAfterCancel
+	return watch.Signals, func() { signal.Stop(received) }
+}
+
+// jobCancelledError refuses a lease to a job that was cancelled before the request. It counts as errInterrupted.
+type jobCancelledError struct{ scopes string }
+
+func (e *jobCancelledError) Error() string {
+	return cijob.DescribeCancel("it gets no new lease on " + e.scopes)
+}
+
+func (e *jobCancelledError) Unwrap() error { return errInterrupted }
+
+// shareLeasesOfJob is sendRequest for a cancelled job. It sends the request only if the job has a lease for each
+// scope, because any other request could wait in the queue, or replace another job.
+func (r *scopeRun) shareLeasesOfJob(ctx context.Context, c *client.Client, parent string, options []client.Option) (*client.Hold, error) {
+	refusal := &jobCancelledError{scopes: r.request.String()}
+	neverShares := r.flags.heir || len(r.request.selectors) > 0
+	hasNoJob := parent == "" && r.job == ""
+	if neverShares || hasNoJob {
+		return nil, refusal
+	}
+	holds, err := wrap.ListHolds(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	holds = r.selectShareableHolds(holds, parent)
+	for _, name := range r.request.scopeNames() {
+		if !slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetScope() == name }) {
+			return nil, refusal
+		}
+	}
+	hold, err := r.sendRequest(ctx, c, parent, options)
+	if err != nil {
+		return nil, err
+	}
+	for _, part := range hold.Parts() { // a lease may have ended since the list
+		if !slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() == part.Lease() }) {
+			releaseUnused(ctx, hold)
+			return nil, refusal
+		}
+	}
+	return hold, nil
+}
+
+// selectShareableHolds returns the holds of this job whose lease the sidecar would share with the request.
+func (r *scopeRun) selectShareableHolds(holds []*pb.HoldEvent, parent string) (shareable []*pb.HoldEvent) {
+	parentLineage := ""
+	if i := slices.IndexFunc(holds, func(h *pb.HoldEvent) bool { return h.GetHoldKey() == parent }); i >= 0 {
+		parentLineage = holds[i].GetLineage()
+	}
+	for _, h := range holds {
+		isAround := lease.PartOf(r.request.lineage, h.GetLineage()) || lease.PartOf(parentLineage, h.GetLineage())
+		isWorking := wrap.IsHeld(h) && h.GetSupersededBy() == ""
+		hasFence := h.GetFence() != string(ownership.FenceNone)
+		isUsable := isWorking && hasFence
+		if isAround && isUsable && r.isOfSameJob(h, parent) {
+			shareable = append(shareable, h)
+		}
+	}
+	return shareable
+}
+
+// isOfSameJob tells the jobs of one lineage apart. The outermost run of a job has no id, but gives out its key.
+func (r *scopeRun) isOfSameJob(h *pb.HoldEvent, parent string) bool {
+	other := ownership.Job(h.GetJob())
+	if r.job == "" || other == "" {
+		return parent != ""
+	}
+	return r.job.Includes(other) || other.Includes(r.job)
+}
