@@ -35,6 +35,7 @@ const (
 // Lines of a script. A gate is a named pipe, at which a process waits until the test opens it.
 const (
 	awaitGate    = `cat "$GATE"; `
+	awaitCancel  = `echo ready; ` + awaitGate
 	deployLine   = `"$FY" run --scope $S -- echo deployed`
 	acquireFirst = `eval "$("$FY" acquire --scope $S --for 1h --lineage p)"; `
 )
@@ -132,8 +133,6 @@ func (r *gitLabRunner) runCancelled(script string) (lines []string, said string)
 	r.openGate()
 	return stage.finish(), stage.stderr()
 }
-
-const awaitCancel = `echo ready; ` + awaitGate
 
 func TestGitLabCancel_RefusesANewLease(t *testing.T) {
 	t.Parallel()

@@ -42,7 +42,7 @@ func WatchCancel(a *cli.App, received <-chan os.Signal) CancelWatch {
 		return watch
 	}
 	if script, found := findGitLabScript(); found {
-		if outer, found := script.findOuterShell(); found {
+		if outer, isAlive := script.findOuterShell(); isAlive {
 			shells = append(shells, outer)
 		}
 		watch.StartedAfterCancel = script.hasLostOuterShell() // second, so that no death falls between the two

@@ -15,11 +15,11 @@
 // session, and kills only that shell at a cancel (login-utils/su-common.c of util-linux).
 //
 // So a job is cancelled if the script's own shell lives, in the process group of a session leader that has died.
-// A dead leader alone proves nothing, and no other start of a healthy job looks like this:
+// A dead leader alone proves nothing, and no executor gives a healthy job that shape:
 //
 //   - Without su, the outer shell leads a group inside the runner's session (helpers/process/job_unix.go).
-//   - The ssh and instance executors start an outer shell too, and the driver of a custom executor does. It stays
-//     the parent of the script, whatever has become of their sessions.
+//   - Under the ssh, instance and custom executors, the outer shell stays the parent of the script, whatever has
+//     become of the leader of its session.
 //   - Docker, Kubernetes and gitlab-ci-local start their shells with the variables of the job.
 //
 // # Guarantees
@@ -43,9 +43,12 @@
 //     `timeout ... &` in a job that has ended;
 //   - by `exec forgeyard`, if its standard error is redirected, or if the script has run no command before.
 //
-// Also not guaranteed: that `timeout ... forgeyard run &` outlives a cancel, because timeout hides the "&". And a
-// detached script that ends with `exec forgeyard` counts as cancelled if its session leader has died, it has not
-// been started with "&", and its standard error is still a pipe.
+// Three processes cannot be told from the script of a cancelled job:
+//
+//   - `timeout ... forgeyard run &` ends at a cancel, because timeout hides the "&".
+//   - It also ends with a session leader that has started it directly, and has set GITLAB_CI itself.
+//   - A detached script that ends with `exec forgeyard` gets no new lease if its session leader has died, it was
+//     not started with "&", and its standard error is still a pipe.
 //
 // To test it:
 //
