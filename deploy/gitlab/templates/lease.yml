@@ -87,7 +87,9 @@ spec:
           return
         fi
         until forgeyard_has_ended $$ || forgeyard_has_ended "${forgeyard_runner:-$$}"; do sleep 1 & wait; done
-        # Under su, a cancel or a timeout kills only the outer shell, which is $$.
+        # Under su, a cancel or a timeout kills only the outer shell, which is $$. A run under timeout(1) gets no
+        # signal, and needs a moment to see that the script has outlived that shell.
+        sleep 1 & wait
         forgeyard_has_ended "$forgeyard_script" || kill -TERM 0
       }
       forgeyard_runner=$(forgeyard_find_runner)
