@@ -31,7 +31,7 @@ func newTiedJob(t *testing.T, flags string) *tiedJob {
 	dir := t.TempDir()
 	j := &tiedJob{steps: newSteps(t, s), sidecar: s, finishFile: filepath.Join(dir, "finish")}
 	j.env = append(j.env, fmt.Sprintf("AWAIT=while [ -d %s ] && [ ! -e %s ]; do sleep 0.1 || :; done", dir, j.finishFile))
-	j.acquire("--scope $S --for 24h --ends-with-job " + flags)
+	j.acquire("--scope $S --for 12h --ends-with-job " + flags)
 	return j
 }
 
