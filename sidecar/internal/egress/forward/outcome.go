@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
+	"github.com/forgeyard/concurrency/sidecar/internal/outage"
 )
 
 // judgeConnection takes the error with which the connection has ended.
@@ -78,8 +78,7 @@ func (c *connection) isInOutage() bool {
 	now := c.f.cfg.Clock.Boot()
 	return slices.ContainsFunc(c.permit.Leases(), func(lease gate.Permit) bool {
 		t := lease.Term()
-		isUnconfirmed := t.State == ownership.Uncertain || !now.Before(t.UncertainAt)
-		return t.State.IsHeld() && isUnconfirmed
+		return outage.Affects(&t, now)
 	})
 }
 
