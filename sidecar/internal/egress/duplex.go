@@ -70,25 +70,29 @@ func firstRootCause(errs ...error) error {
 // connection open.
 const closeTimeout = 250 * time.Millisecond
 
+// callerConn is the caller's end of a connection.
+type callerConn interface{ CloseRead() error }
+
 // HangUp ends the caller's half of a connection. Data that the caller has sent is still
 // delivered, and the provider has a moment to end its own half. ctx ends with the connection.
-func HangUp(ctx context.Context, c clock.Clock, caller interface{ CloseRead() error }, cut func()) {
-	_ = caller.CloseRead() // the caller may have closed it
-	go func() {
-		if clock.Wait(ctx, c, closeTimeout) == nil {
-			cut()
-		}
-	}()
+func HangUp(ctx context.Context, c clock.Clock, caller callerConn, cut func()) {
+	neverWait := func(context.Context) bool { return false }
+	hangUp(ctx, c, caller, cut, neverWait)
 }
 
 // HangUpAtRelease is HangUp, but the moment of the provider does not pass while an alarm of the witness holds the
 // data back.
-func (p *Permit) HangUpAtRelease(ctx context.Context, c clock.Clock, caller interface{ CloseRead() error }, cut func()) {
+func (p *Permit) HangUpAtRelease(ctx context.Context, c clock.Clock, caller callerConn, cut func()) {
+	hangUp(ctx, c, caller, cut, p.AwaitHeartbeat)
+}
+
+// hangUp starts closeTimeout again each time that awaitData has waited.
+func hangUp(ctx context.Context, c clock.Clock, caller callerConn, cut func(), awaitData func(context.Context) (hasWaited bool)) {
 	_ = caller.CloseRead() // the caller may have closed it
 	go func() {
-		p.AwaitHeartbeat(ctx)
+		awaitData(ctx)
 		for clock.Wait(ctx, c, closeTimeout) == nil {
-			if !p.AwaitHeartbeat(ctx) {
+			if !awaitData(ctx) {
 				cut()
 				return
 			}
