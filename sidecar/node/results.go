@@ -7,6 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // maxResults bounds the recorded results that a node keeps for a data loss.
@@ -42,7 +43,7 @@ func (n *results) restoreResults(stored []LeaseResult) {
 // storeSuccess stores the ordinal of a hold that has succeeded.
 func (n *results) storeSuccess(h *hold) {
 	if h.hasLeaseSucceeded() && h.options.Ordinal != 0 {
-		r := n.resultOf(h)
+		r := n.resultOf(h.lease, h.term.Scope, h.term.Epoch)
 		r.Ordinal = h.options.Ordinal
 		n.putResult(r)
 	}
@@ -50,7 +51,7 @@ func (n *results) storeSuccess(h *hold) {
 
 // storeReset stores the outcome of a reset hook. One that runs again after a restart replaces a failure.
 func (n *results) storeReset(h *hold) {
-	r := n.resultOf(h)
+	r := n.resultOf(h.lease, h.term.Scope, h.term.Epoch)
 	if h.reset.Result != ResetInterrupted && r.ResetFailed != h.reset.Note {
 		r.ResetFailed = h.reset.Note
 		n.putResult(r)
@@ -69,10 +70,7 @@ func (n *results) storeInterruption(id string) {
 	if n.accounts.mayActUnder(id) { // the job around an interrupted step may still succeed
 		return
 	}
-	r := n.byLease[id]
-	if r.Epoch != c.Epoch {
-		r = LeaseResult{Lease: id, Scope: c.Scope, Epoch: c.Epoch, At: n.now.Wall}
-	}
+	r := n.resultOf(id, c.Scope, c.Epoch)
 	if !r.Interrupted {
 		r.Interrupted = true
 		n.putResult(r)
@@ -89,11 +87,12 @@ func (n *results) isReportingInterruption() bool {
 	return false
 }
 
-func (n *results) resultOf(h *hold) LeaseResult {
-	if r := n.byLease[h.lease]; r.Epoch == h.term.Epoch {
+// resultOf returns the stored result of a grant, or an empty one.
+func (n *results) resultOf(id string, s scope.Scope, e epoch.Epoch) LeaseResult {
+	if r := n.byLease[id]; r.Epoch == e {
 		return r
 	}
-	return LeaseResult{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, At: n.now.Wall}
+	return LeaseResult{Lease: id, Scope: s, Epoch: e, At: n.now.Wall}
 }
 
 func (n *results) putResult(r LeaseResult) {
