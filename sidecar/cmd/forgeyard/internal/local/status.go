@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
+	"github.com/forgeyard/concurrency/sidecar/internal/witness"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -100,7 +101,7 @@ func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 		g.Row("warning", r.GetWarning())
 	}
 	if r.GetWitness() != "" {
-		g.Row("witness", r.GetWitness()+describeWitness(r.GetWitness()))
+		g.Row("witness", r.GetWitness()+describeWitness(witness.Condition(r.GetWitness())))
 	}
 	var held, waiting []*pb.HoldEvent
 	for _, h := range r.GetHolds() {
@@ -121,18 +122,18 @@ func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 }
 
 // describeWitness says what the condition of the witness means.
-func describeWitness(condition string) string {
+func describeWitness(condition witness.Condition) string {
 	const unnoticed = ", so a pause of this machine goes unnoticed"
 	switch condition {
-	case "working":
+	case witness.Working:
 		return ": a pause of this machine is noticed, if its hardware clock runs on"
-	case "none":
+	case witness.None:
 		return ": this is no virtual machine, or one whose pauses go unnoticed"
-	case "failing":
+	case witness.Failing:
 		return ": the hardware clock cannot be read" + unnoticed
-	case "slow":
+	case witness.Slow:
 		return ": reading the hardware clock takes too long" + unnoticed
-	case "erratic":
+	case witness.Erratic:
 		return ": the hardware clock keeps jumping" + unnoticed
 	}
 	return ""
