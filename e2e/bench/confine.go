@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/accept"
 	"github.com/forgeyard/concurrency/e2e/internal/loopssh"
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
@@ -57,18 +58,9 @@ func startEchoServer(l *lab) (*net.TCPAddr, error) {
 		return nil, err
 	}
 	l.atClose(func() { listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				io.Copy(conn, conn) // the client notices a failure
-			}()
-		}
-	}()
+	go accept.Serve(listener, func(conn net.Conn) {
+		io.Copy(conn, conn) // the client notices a failure
+	})
 	return listener.Addr().(*net.TCPAddr), nil
 }
 

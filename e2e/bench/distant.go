@@ -5,6 +5,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"github.com/forgeyard/concurrency/e2e/internal/accept"
 )
 
 // remoteSystems has the systems of the rows with a link. Each starts when a turn first needs it.
@@ -121,21 +123,12 @@ func startLink(l *lab, target string) (address string, err error) {
 		return "", err
 	}
 	l.atClose(func() { listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go relayConnection(conn, target)
-		}
-	}()
+	go accept.Serve(listener, func(conn net.Conn) { relayConnection(conn, target) })
 	return listener.Addr().String(), nil
 }
 
 // relayConnection returns when both directions have ended. The client notices a failure.
 func relayConnection(client net.Conn, target string) {
-	defer client.Close()
 	time.Sleep(roundTrip) // the handshake of TCP
 	server, err := net.Dial("tcp", target)
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/e2e/internal/accept"
 )
 
 // adbHeader begins each message of adb's transport.
@@ -31,20 +33,11 @@ func servePhoneAt(t *testing.T, address, serial string) int {
 	listener, err := net.Listen("tcp", address)
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go respondToADB(conn, serial)
-		}
-	}()
+	go accept.Serve(listener, func(conn net.Conn) { respondToADB(conn, serial) })
 	return listener.Addr().(*net.TCPAddr).Port
 }
 
 func respondToADB(conn net.Conn, serial string) {
-	defer conn.Close()
 	for h := (adbHeader{}); binary.Read(conn, binary.LittleEndian, &h) == nil; {
 		_, _ = io.CopyN(io.Discard, conn, int64(h.Length))
 		switch string(h.Command[:]) {

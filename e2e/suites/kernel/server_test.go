@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/accept"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
@@ -51,18 +52,7 @@ func serveTCP(t testing.TB, serve func(net.Conn)) (port int) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				serve(conn)
-			}()
-		}
-	}()
+	go accept.Serve(listener, serve)
 	return listener.Addr().(*net.TCPAddr).Port
 }
 

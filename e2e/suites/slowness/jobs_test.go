@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/accept"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
@@ -177,19 +178,10 @@ func (j *jobs) listen(port string) net.Listener {
 
 func (j *jobs) serveLines() {
 	listener := j.listen(linePort)
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go j.recordLines(conn)
-		}
-	}()
+	go accept.Serve(listener, j.recordLines)
 }
 
 func (j *jobs) recordLines(conn net.Conn) {
-	defer conn.Close()
 	lines := bufio.NewScanner(conn)
 	for lines.Scan() {
 		j.recordStep(lines.Text())
