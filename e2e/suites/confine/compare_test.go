@@ -94,12 +94,13 @@ func (m *machine) compare(in setting, rows []row) {
 	m.t.Logf("%d rows as %s:\n%s", len(rows), in.name, strings.Join(table, "\n"))
 }
 
-// cutLinkToGuide removes the line with which each confined job begins in CI.
+var linkToGuide = regexp.MustCompile(`(?m)^forgeyard: --confine: .* namespaces? hides? .* https://\S+/docs/guides/scripts.md#what-differs-under---confine\n`)
+
+// cutLinkToGuide removes the line that follows the failure of a confined job in CI.
 func cutLinkToGuide(t *testing.T, log string) string {
-	first, rest, _ := strings.Cut(log, "\n")
-	require.Regexp(t, `^forgeyard: --confine: .* namespaces? hides? .* https://\S+/docs/guides/scripts.md#what-differs-under---confine$`, first)
+	require.Regexp(t, linkToGuide, log)
 	require.Contains(t, poll.ReadText(guide), "\n## What differs under `--confine`\n")
-	return rest
+	return linkToGuide.ReplaceAllString(log, "")
 }
 
 func (m *machine) compareRow(t *testing.T, in setting, r row) (line string) {
@@ -118,7 +119,7 @@ func (m *machine) compareRow(t *testing.T, in setting, r row) (line string) {
 		wrapper = append(slices.Clip(wrapper), "env", "CI=true")
 	}
 	confined, log := m.runScript(t, slices.Concat(wrapper, in.confine), r.script)
-	if differs {
+	if differs && confined.exitCode != 0 {
 		log = cutLinkToGuide(t, log)
 	}
 

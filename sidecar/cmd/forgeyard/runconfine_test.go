@@ -76,14 +76,6 @@ func (p *program) output() string {
 	return strings.Join(lines, "\n")
 }
 
-// dropNamespaceNotice removes the line with which a confined job begins in CI.
-func dropNamespaceNotice(log string) string {
-	if first, rest, _ := strings.Cut(log, "\n"); strings.Contains(first, "#what-differs-under---confine") {
-		return rest
-	}
-	return log
-}
-
 // startWeb starts a server that responds with the path, and returns its address.
 func startWeb(t *testing.T, network, address string) string {
 	l, err := net.Listen(network, address)
@@ -116,7 +108,7 @@ func TestConfineRelaysEachKindOfAddress(t *testing.T) {
 		}
 		p := r.startScript(sidecartest.Start(t, opts), `$run `+prod+` --scope acme/migration:shop --confine bash -ec "$1"`, job)
 		require.Equal(t, want, p.output())
-		require.Empty(t, dropNamespaceNotice(p.stderr()))
+		require.Empty(t, p.stderr())
 	})
 }
 

@@ -51,7 +51,7 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 			perl -MIO::Socket -e '$l = IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1:8080"); IO::Socket::INET->new("127.0.0.1:8080") or die; print "own\n"'`)
 		require.Equal(t, "7\n7\n7\n7\n7\n6\nown", p.output())
 		var said []string
-		for line := range strings.Lines(dropNamespaceNotice(p.stderr())) {
+		for line := range strings.Lines(p.stderr()) {
 			what, _, _ := strings.Cut(strings.TrimPrefix(line, "forgeyard: "), ": with --confine only the sidecar is reachable")
 			said = append(said, strings.TrimSuffix(what, ". If that is a service of this machine"))
 		}
@@ -129,14 +129,29 @@ func TestAPolicyRefusesWhatIsNotConfined(t *testing.T) {
 	require.Equal(t, h.Lease(), inner.Lease())
 }
 
-func TestConfineNamesItsNamespacesOnlyToAReader(t *testing.T) {
+func TestConfine_NamesItsNamespacesOnlyIfVerboseOrAfterAFailure(t *testing.T) {
+	const (
+		run    = `$run ` + prod + ` --confine `
+		nested = `$run acme/migration:shop --confine `
+	)
 	eachRunner(t, func(t *testing.T, r runner) {
-		s := sidecartest.Start(t, slow())
-		const nested = `$run ` + prod + ` --confine $run acme/migration:shop --confine true`
-		for variable, lines := range map[string]int{"CI=true": 1, "CI=": 0} {
-			p := r.startScript(s, variable+" "+nested, "")
-			p.output()
-			require.Equal(t, lines, strings.Count(p.stderr(), "scripts.md#what-differs-under---confine\n"), p.stderr())
+		for name, tc := range map[string]struct {
+			script string
+			lines  int
+		}{
+			"a success":                  {"CI=true " + run + "true", 0},
+			"a failure":                  {"CI=true " + run + "false", 1},
+			"a killed command":           {"CI=true " + run + `sh -c 'kill -KILL $$'`, 1},
+			"a failure in a nested run":  {"CI=true " + run + nested + "false", 1},
+			"a failure without a reader": {"CI= " + run + "false", 0},
+			"a verbose success":          {"CI= " + run + "-v true", 1},
+			"a verbose failure":          {"CI=true " + run + "-v false", 1},
+		} {
+			t.Run(name, func(t *testing.T) {
+				p := r.startScript(sidecartest.Start(t, slow()), tc.script, "")
+				p.end()
+				require.Equal(t, tc.lines, strings.Count(p.stderr(), "scripts.md#what-differs-under---confine\n"), p.stderr())
+			})
 		}
 	})
 }

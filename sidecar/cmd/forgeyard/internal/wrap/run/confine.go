@@ -45,9 +45,16 @@ func (r *scopeRun) finishNotConfined(err error) error {
 	return r.finishWithStatus(cli.ExitRefused, "cannot-confine", fmt.Sprintf("--confine: %v", err))
 }
 
-// reportNamespaces leads the reader of a failed job to the differences that --confine makes.
+// reportNamespaces leads the reader of a verbose run to the differences that --confine makes.
 func (r *scopeRun) reportNamespaces() {
-	if r.needsNamespace() && joblog.HasReader(r.app) {
+	if r.needsNamespace() && r.flags.verbose {
+		r.app.Say("%s", confine.DescribeNamespaces())
+	}
+}
+
+// reportNamespacesAfterFailure does that for any other run, because one of the differences may be the cause.
+func (r *scopeRun) reportNamespacesAfterFailure() {
+	if r.needsNamespace() && !r.flags.verbose && joblog.HasReader(r.app) {
 		r.app.Say("%s", confine.DescribeNamespaces())
 	}
 }

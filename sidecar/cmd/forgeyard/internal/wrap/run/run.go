@@ -213,6 +213,9 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	r.wasUnconfirmed = unconfirmed != nil
 	hasSucceeded := err == nil && group.Code() == 0 && !r.cancelled
 	r.hasBypassed = !hasSucceeded && !r.isAllFenced(ctx)
+	if !hasSucceeded {
+		r.reportNamespacesAfterFailure()
+	}
 	if err != nil && unconfirmed == nil && superseded == nil {
 		if !r.killed && !isKilledExitCode(group.Code()) { // else the end of this process tells the sidecar that the outcome is unknown
 			r.releaseHold(ctx, hold, signals)
