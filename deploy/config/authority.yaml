@@ -66,6 +66,16 @@ policy:
   #   - acme/environment:prod
   #   - acme/environment:preview-*
   rules:
+    - match: "*/environment:*"
+      why: remote work ends within this time, so the next job may start after a cancel, a crash or a lost runner
+      reopen_after: &time 5m
+      reopen_covers: interruptions
+    # The deployments that `forgeyard convert` prints get the same time.
+    - {match: "*/workflow-group:github:*", reopen_after: *time, reopen_covers: interruptions}
+    - {match: "*/custom:gitlab:*", reopen_after: *time, reopen_covers: interruptions}
+    - {match: "*/custom:buildkite:*", reopen_after: *time, reopen_covers: interruptions}
+    - {match: "*/custom:azure:*", reopen_after: *time, reopen_covers: interruptions}
+    - {match: "*/custom:jenkins:*", reopen_after: *time, reopen_covers: interruptions}
     - match: acme/environment:preview-*
       why: previews are rebuilt from nothing, an interrupted one needs no inspection
       on_unclean_end: free

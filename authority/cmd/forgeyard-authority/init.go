@@ -61,8 +61,8 @@ func newInitCommand() *cobra.Command {
 			"configuration, and the token of the first administrator. Then print the next commands.\n\n" +
 			"init overwrites nothing. If an authority is already set up, it says so and changes\n" +
 			"nothing. Replicas share the files: create them once, with a --host for each replica.",
-		Example: "  forgeyard-authority init --host authority.example.com\n" +
-			"  forgeyard-authority init --host authority.example.com --store 'postgres:///forgeyard?host=/var/run/postgresql'",
+		Example: "  forgeyard-authority init --host authority.example.com --reopen-after 5m\n" +
+			"  forgeyard-authority init --host authority.example.com --reopen-after 5m --store 'postgres:///forgeyard?host=/var/run/postgresql'",
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.OutOrStdout(), cmd.Flags().Changed) },
 	}
 	f := cmd.Flags()

@@ -8,10 +8,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/archtest"
 )
+
+const chartGuide = "../../../deploy/helm/README.md"
 
 // newChartSite defines render, which prints the objects of the chart. The suite packages installs it.
 func newChartSite(t *testing.T) (s *site, render string) {
@@ -41,7 +45,7 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 
 // adaptedValues returns the flags for the example under "Adapt the pods".
 func adaptedValues(t *testing.T) string {
-	blocks := archtest.CodeBlocks(poll.ReadText("../../../deploy/helm/README.md"), "yaml")
+	blocks := archtest.CodeBlocks(poll.ReadText(chartGuide), "yaml")
 	require.Len(t, blocks, 1)
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(blocks[0]), 0o644))
@@ -63,6 +67,44 @@ func TestTheChartAdaptsEachPodAndContainer(t *testing.T) {
 	} {
 		require.Equal(t, want, strings.Count(out, text), text)
 	}
+}
+
+// Helm applies the defaults of a new chart at an upgrade, so a rule in them would change the policy of each release.
+func TestChart_HasNoPolicyByDefault(t *testing.T) {
+	t.Parallel()
+	requirePrograms(t, false, "helm")
+	s, render := newChartSite(t)
+	require.NotContains(t, renderConfig(s, render), "policy")
+}
+
+func TestChart_GuideSetsTheTimedBlockOfInit(t *testing.T) {
+	t.Parallel()
+	requirePrograms(t, false, "helm")
+	s, render := newChartSite(t)
+	s.setenv("IMAGE=forgeyard")
+	const withoutCluster = "kubectl() { :; }; jq() { echo https://issuer.example.com; }\n"
+	s.runShell(withoutCluster + archtest.CodeBlocks(poll.ReadText(chartGuide), "sh")[0])
+	config := strings.ReplaceAll(renderConfig(s, render+"-f values.yaml "), "/etc/forgeyard/keys", s.work+"/keys")
+	fromChart := s.writeServerFile("authority.yaml", config)
+	s.runShell(`forgeyard-authority init --dir team --data-dir team/data --user "$(id -u)" --reopen-after 5m`)
+
+	fixture.RequireTimedBlock(t, s.runShell("forgeyard-authority check-config --scope acme/environment:prod -c "+fromChart))
+	require.Equal(t, readPolicy(t, s.work+"/team/authority.yaml"), readPolicy(t, fromChart))
+}
+
+// renderConfig returns the authority.yaml of the chart.
+func renderConfig(s *site, render string) string {
+	var configMap struct{ Data map[string]string }
+	require.NoError(s.t, yaml.Unmarshal([]byte(s.runShell(render+"--show-only templates/config.yaml")), &configMap))
+	require.Contains(s.t, configMap.Data, "authority.yaml")
+	return configMap.Data["authority.yaml"]
+}
+
+func readPolicy(t *testing.T, file string) map[string]any {
+	text := strings.ReplaceAll(poll.ReadText(file), "5m0s", "5m") // as init writes it
+	var config struct{ Policy map[string]any }
+	require.NoError(t, yaml.Unmarshal([]byte(text), &config))
+	return config.Policy
 }
 
 func TestTheChartRendersTheAlerts(t *testing.T) {

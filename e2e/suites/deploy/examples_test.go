@@ -47,8 +47,9 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	write("operator.yaml", fmt.Sprintf("{address: %q, ca: %s/etc/ca.pem, token_file: %s/etc/admin.token}\n", operatorAPI, dir, dir))
 	out, err = runProgram(t, nil, "forgeyard-authority", "migrate", "-c", dir+"/authority.yaml")
 	require.NoError(t, err, out)
-	out, err = runProgram(t, nil, "forgeyard-authority", "check-config", "-c", dir+"/authority.yaml")
+	out, err = runProgram(t, nil, "forgeyard-authority", "check-config", "-c", dir+"/authority.yaml", "--scope", "acme/environment:prod")
 	require.NoError(t, err, out)
+	fixture.RequireTimedBlock(t, out)
 	authority := startProgram(t, bin, dir, "forgeyard-authority", "serve", "-c", dir+"/authority.yaml")
 	retryUntilSuccess(t, func() error { return checkReady(ops) }, authority.Tail)
 

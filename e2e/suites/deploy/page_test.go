@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -38,6 +39,7 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 			t.Logf("%s", out)
 			require.NoError(t, err)
 			printed := afterSteps(string(out))
+			fixture.RequireTimedBlock(t, printed)
 			sent := regexp.MustCompile(`(?m)^with token (\d+): 204$`).FindStringSubmatch(printed)
 			require.NotNil(t, sent)
 			for _, want := range []string{`PUT "/prod" with token ` + sent[1], "Node machine-1 has joined", "runner-2 has joined", "backups are private"} {
@@ -65,6 +67,7 @@ func readSteps(t *testing.T, repository, except string) []string {
 	authority, printsLine := strings.CutSuffix(options[0], " --join-line\n")
 	require.True(t, printsLine, options[0])
 	steps := []string{"make install\n", authority + " --join-line >/run/join-line\n", ". /run/join-line\nforgeyard --config kim.yaml status\n"}
+	steps = append(steps, "forgeyard-authority check-config --scope acme/environment:prod\n")
 	steps = append(steps, options[1:]...)
 	for _, name := range []string{"docs/operate/backup.md", "docs/operate/upgrade.md", "docs/operate/nodes.md"} {
 		steps = append(steps, "cd "+repository+"\n")

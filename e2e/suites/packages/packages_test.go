@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
 // What an operator does with the packages: install them, write the configuration,
@@ -112,6 +114,8 @@ func TestImageServes(t *testing.T) {
 	echo, _, isJoinLine := strings.Cut(printed[len(printed)-1], " | forgeyard-sidecar init ")
 	require.True(t, isJoinLine)
 	token := strings.TrimPrefix(echo, "echo ")
+	checkPolicy := strings.Fields("--user 65532 authority forgeyard-authority check-config --scope acme/environment:prod")
+	fixture.RequireTimedBlock(t, d.run("exec", checkPolicy))
 
 	files, how := unpackImage(t, file)
 	require.Equal(t, "65532:65532", how.User)
