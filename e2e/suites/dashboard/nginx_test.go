@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -30,20 +31,6 @@ access_log off;
 client_body_temp_path nginx; proxy_temp_path nginx; fastcgi_temp_path nginx; uwsgi_temp_path nginx; scgi_temp_path nginx;
 %s}
 `
-
-// findNginx returns the program. Without it, it skips the test, or fails it in CI.
-func findNginx(t *testing.T) string {
-	t.Helper()
-	for _, name := range []string{"nginx", "/usr/sbin/nginx"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	const missing = "needs nginx, which `deploy/deps install e2e` installs"
-	require.Empty(t, os.Getenv("CI"), missing)
-	t.Skip(missing)
-	return ""
-}
 
 // readNginxBlock returns the block of the manual, with the addresses and files of the test.
 func (s *stack) readNginxBlock(listen string) string {
@@ -134,7 +121,7 @@ const countEvents = `{
 
 func TestChromiumSignsInThroughNginxAtAStandardProvider(t *testing.T) {
 	t.Parallel()
-	program, nginx := findChromium(t), findNginx(t)
+	program, nginx := findChromium(t), fixture.FindProgram(t, "nginx")
 	s := startStack(t, cluster.Serving{})
 	var groups []string
 	for i := range 250 {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -53,7 +54,7 @@ func (f *fleet) startController() *controller {
 	})
 	c.process = startProcess(f.t, cluster.Command{
 		Name: "controller",
-		Path: findProgram(f.t, "kube-controller-manager"),
+		Path: fixture.FindProgram(f.t, "kube-controller-manager"),
 		Dir:  c.dir,
 		Args: []string{
 			"--secure-port", "0", "--controllers", "replicaset-controller", "--leader-elect-resource-name", "shop",
@@ -76,7 +77,7 @@ func (c *controller) startAPIServer() {
 	etcd, _ := startEtcd(c.t, c.dir)
 	startProcess(c.t, cluster.Command{
 		Name: "apiserver",
-		Path: findProgram(c.t, "kube-apiserver"),
+		Path: fixture.FindProgram(c.t, "kube-apiserver"),
 		Dir:  c.dir,
 		Args: []string{
 			"--etcd-servers", "http://" + etcd, "--cert-dir", c.dir,
@@ -103,7 +104,7 @@ func (c *controller) writeFile(name, text string) (path string) {
 // kubectl calls the API server without the sidecar.
 func (c *controller) kubectl(args ...string) (string, error) {
 	args = append([]string{"--server", c.server, "--certificate-authority", c.caFile(), "--token", "dummy"}, args...)
-	cmd := exec.CommandContext(c.t.Context(), findProgram(c.t, "kubectl"), args...)
+	cmd := exec.CommandContext(c.t.Context(), fixture.FindProgram(c.t, "kubectl"), args...)
 	cmd.Env = []string{"HOME=" + c.dir}
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -75,7 +76,7 @@ func (f *fleet) pythonCommand(on *cluster.Sidecar, name, stopFile string, grace 
 	require.NoError(f.t, err)
 	return cluster.Command{
 		Name: name,
-		Path: findProgram(f.t, "python3"),
+		Path: fixture.FindProgram(f.t, "python3"),
 		Dir:  f.Dir,
 		Env:  append(f.jobEnv(on.Socket), "PYTHONPATH="+module),
 		Args: []string{"-B", "-c", pythonScript, name, stopFile, fmt.Sprint(grace)},

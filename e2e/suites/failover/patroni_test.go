@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -58,8 +59,8 @@ type member struct {
 
 func startDatabase(t *testing.T, mode replication) *database {
 	t.Helper()
-	haproxy := findProgram(t, "haproxy")
-	findProgram(t, "patroni")
+	haproxy := fixture.FindProgram(t, "haproxy")
+	fixture.FindProgram(t, "patroni")
 	d := &database{t: t, dir: shortdir.NewForLogs(t), mode: mode, port: reservePort(t)}
 	require.NoError(t, os.Chmod(d.dir, 0o711))
 
@@ -123,7 +124,7 @@ func (d *database) stopPostgresAtExit(m *member) {
 func (d *database) startMember(m *member) {
 	m.patroni = startProcess(d.t, cluster.Command{
 		Name:    m.name,
-		Path:    findProgram(d.t, "patroni"),
+		Path:    fixture.FindProgram(d.t, "patroni"),
 		Args:    []string{"patroni.yaml"},
 		Dir:     d.dir,
 		Env:     []string{"HOME=" + m.dir},

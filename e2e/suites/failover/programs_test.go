@@ -16,26 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 )
-
-// findProgram skips the test if a program of another project is missing, but not in CI.
-func findProgram(t *testing.T, name string) string {
-	t.Helper()
-	for _, candidate := range []string{name, "/usr/sbin/" + name, "../../../bin/clients/bin/" + name} {
-		if path, err := exec.LookPath(candidate); err == nil {
-			path, err = filepath.Abs(path)
-			require.NoError(t, err)
-			return path
-		}
-	}
-	if os.Getenv("CI") == "true" {
-		t.Fatalf("%s is missing: run `make deps` and `deploy/clients ready`", name)
-	}
-	t.Skipf("%s is not installed: `make deps` or `deploy/clients ready` installs it", name)
-	return ""
-}
 
 // startProcess starts a process that ends with the test.
 func startProcess(t *testing.T, c cluster.Command) *cluster.Process {
@@ -118,7 +102,7 @@ func startEtcd(t *testing.T, dir string) (string, *cluster.Process) {
 	clients, peers := loopbackAddress(reservePort(t)), "http://"+loopbackAddress(reservePort(t))
 	p := startProcess(t, cluster.Command{
 		Name: "etcd",
-		Path: findProgram(t, "etcd"),
+		Path: fixture.FindProgram(t, "etcd"),
 		Dir:  dir,
 		Args: []string{
 			"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,

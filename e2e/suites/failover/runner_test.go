@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
@@ -76,7 +77,7 @@ type countingJob struct {
 func startRunner(t *testing.T) *runner {
 	exectest.NeedNamespaces(t)
 	for _, program := range []string{"ssh", "sshd", "psql", "curl", "python3"} {
-		findProgram(t, program)
+		fixture.FindProgram(t, program)
 	}
 	r := &runner{fleet: startIdleFleet(t, strict, "lossless"), targets: startTargets(t), running: map[string]*countingJob{}}
 	startIdleProcesses(t, r.Dir, idleProcesses)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/device"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/loopssh"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
@@ -64,7 +65,7 @@ func (s *targets) startSSH() {
 		Path:    "sh",
 		Dir:     s.records,
 		Prepare: asUser,
-		Args:    []string{"-ec", serveSSH, fmt.Sprint(reservePort(s.t)), findProgram(s.t, "sshd")},
+		Args:    []string{"-ec", serveSSH, fmt.Sprint(reservePort(s.t)), fixture.FindProgram(s.t, "sshd")},
 	})
 	waitUntil(s.t, "sshd listens", func() bool {
 		require.False(s.t, hasEnded(sshd), sshd.Tail())
@@ -123,7 +124,7 @@ func (s *targets) readConsole(string) (lines []string) {
 
 // runSQL returns the values of the result.
 func (s *targets) runSQL(query string) []string {
-	out, err := exec.CommandContext(s.t.Context(), findProgram(s.t, "psql"), "-XAtq", "-c", query, s.database).CombinedOutput()
+	out, err := exec.CommandContext(s.t.Context(), fixture.FindProgram(s.t, "psql"), "-XAtq", "-c", query, s.database).CombinedOutput()
 	require.NoError(s.t, err, "%s", out)
 	return strings.Fields(string(out))
 }
