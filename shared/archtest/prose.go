@@ -25,7 +25,6 @@ func allowedProseReaders() map[string]string {
 	return map[string]string{
 		"shared/door/json.go withAllowedFields":                                        "protojson has no type for an unknown field; it only adds advice",
 		"sidecar/internal/uplink/enroll.go explainEnrolFailure":                        "gRPC has the cause of a failed dial only in its text; it only shortens a message",
-		"sidecar/internal/uplink/uplink.go explainDialFailure":                         "crypto/tls has no exported type for this alert; it only adds advice",
 		"sidecar/internal/egress/proxy/protocol/graphqlresponse.go matchesAny":         "some GraphQL servers name the kind of an error only in its message",
 		"sidecar/cmd/forgeyard/internal/show/escape.go FormatError":                    "it finds the joined errors in their wrapper's text, to escape each; it knows no wording",
 		"sidecar/cmd/forgeyard/internal/show/epochs.go ShortenEpochs":                  "stored reasons and the messages of daemons have the long epoch; it only shortens a message",

@@ -27,7 +27,7 @@ import (
 const handshakeTimeout = 15 * time.Second
 
 // ErrOtherCA says that a server has no CA with the fingerprint.
-var ErrOtherCA = errors.New("its CA has another fingerprint: it is another server, or its CA was replaced since the line was printed")
+var ErrOtherCA = errors.New("its CA has another fingerprint: it is another server or a proxy that ends TLS, or its CA was replaced since the line was printed")
 
 // FetchCA returns the CA with this fingerprint as PEM, or nil if no host has proved that it is the
 // authority. It also returns why each other host has failed. It sends nothing but a TLS handshake.

@@ -41,7 +41,9 @@ type conn struct {
 	// attempt is the number by which Run has chosen addr.
 	attempt int
 	// server is the certificate of the replica.
-	server  *x509.Certificate
+	server *x509.Certificate
+	// facts are those of the TLS handshake.
+	facts   *serverFacts
 	calls   pb.SessionServiceClient
 	history pb.HistoryServiceClient
 	stream  tunnel.Stream[pb.OpenRequest, pb.OpenResponse]

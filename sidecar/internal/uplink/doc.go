@@ -46,7 +46,8 @@
 //     for as long as the authority has asked (TestTheNextAddressIsTried,
 //     TestAttemptsToConnectBackOffUpToTheLimit, TestAWaitAnswerIsRespected).
 //   - The keeper gets the reason for every failed attempt to connect
-//     (TestWhyNoConnectionCameAboutIsTold).
+//     (TestWhyNoConnectionCameAboutIsTold). It names a proxy that ends TLS, and a wrong port
+//     (TestConnect_NamesTheWrongServer).
 //   - With a site, no response of another one counts, and its address is left for the next
 //     (TestAnotherSiteIsLeftForTheNextAddress).
 //   - A site that waits is asked again soon, for about as long as a session lasts

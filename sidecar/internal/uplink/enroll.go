@@ -155,7 +155,7 @@ func (e Enrolment) callEnroll(ctx context.Context, server grpcdial.Config, csr [
 		Site:   e.Site,
 	})
 	if untrusted := transport.untrusted.Load(); err != nil && untrusted != nil {
-		return nil, fmt.Errorf("%w; check authority.people_address and authority.ca_file", untrusted)
+		return nil, fmt.Errorf("%w; check authority.people_address and authority.ca_file, and that no proxy ends TLS", untrusted)
 	}
 	if err != nil {
 		return nil, &callError{explainEnrolFailure(status.Convert(err)), err}

@@ -2,7 +2,6 @@ package uplink_test
 
 import (
 	"errors"
-	"net/http/httptest"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -21,13 +20,6 @@ func TestWhyNoConnectionCameAboutIsTold(t *testing.T) {
 		f := run(t, tunneltest.NewPKI(t), newRegistrar(), deadAddress(t))
 		f.pass()
 		require.Contains(t, receive(t, f.registrar.failures), "connection refused")
-	})
-	t.Run("the port is for HTTP", func(t *testing.T) {
-		t.Parallel()
-		web := httptest.NewTLSServer(nil)
-		defer web.Close()
-		f := run(t, tunneltest.NewPKI(t), newRegistrar(), web.Listener.Addr().String())
-		require.Contains(t, receive(t, f.registrar.failures), "this is not the port for sidecars")
 	})
 	t.Run("the authority ends the stream", func(t *testing.T) {
 		t.Parallel()

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -217,6 +216,8 @@ func (u *Uplink) reportConnectFailure(err error) {
 		u.cfg.Registrar.Waiting(refused.answer)
 	} else if waits, ok := errors.AsType[*node.SiteWaitsError](err); ok {
 		u.cfg.Registrar.Waiting(lease.Answer{Code: lease.Busy, Reason: lease.SiteWaits, Detail: waits.Why})
+	} else if proxy, ok := errors.AsType[*tlsProxyError](err); ok {
+		u.cfg.Registrar.ConnectFailed(proxy.explain())
 	} else {
 		u.cfg.Registrar.ConnectFailed(plainReason(err))
 	}
@@ -260,7 +261,7 @@ func (u *Uplink) connect(ctx context.Context, addr string, attempt int) error {
 	if err := u.registerSession(ctx, c); err != nil {
 		c.closeWithError(errStreamEnded)
 		u.cancelJoining()
-		return err
+		return explainNoResponse(addr, c.facts, err)
 	}
 	u.isRevoked.Store(false)
 	u.failOverIfNotRenewing(c, true)
@@ -279,17 +280,20 @@ func (u *Uplink) dial(ctx context.Context, addr string) (*conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("address %q: %w", addr, err)
 	}
-	t, err := tunnel.Dial(ctx, addr, tunnel.OfferDirect(u.cfg.Credential.ClientTLS(host)), u.tunnelOptions())
+	config := tunnel.OfferDirect(u.cfg.Credential.ClientTLS(host))
+	facts := observeHandshake(config)
+	t, err := tunnel.Dial(ctx, addr, config, u.tunnelOptions())
 	if err != nil {
-		return nil, explainDialFailure(err)
+		return nil, u.explainDialFailure(ctx, addr, config, err)
 	}
 	stop := serveNodeService(t, u.cfg)
 	c, err := openSessionStream(ctx, t, addr)
 	if err != nil {
 		stop()
 		t.Close()
-		return nil, err
+		return nil, explainNoResponse(addr, facts, err)
 	}
+	c.facts = facts
 	c.needed = u.needed
 	c.news = u.cfg.Registrar.News
 	go c.runReadLoop()
@@ -305,12 +309,4 @@ func (u *Uplink) dial(ctx context.Context, addr string) (*conn, error) {
 		t.Close()
 	})
 	return c, nil
-}
-
-// explainDialFailure names the usual cause of a server that wants to speak HTTP. The alert has no exported type.
-func explainDialFailure(err error) error {
-	if strings.HasSuffix(err.Error(), "tls: no application protocol") {
-		return fmt.Errorf("%w: this is not the port for sidecars. Change authority.addresses to listen.nodes of the authority, 7400 by default", err)
-	}
-	return err
 }
