@@ -81,7 +81,7 @@ spec:
         [ ! -d "/proc/$1" ] || grep -q '^State:.Z' "/proc/$1/status"
       }
       forgeyard_await_cancel() { # this shell would run a trap only after its command has ended
-        trap ': >"${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID"; exit' TERM
+        trap ': >"$forgeyard_cancel_file"; exit' TERM
         if [ -z "$forgeyard_script" ]; then
           while kill -0 $$; do sleep 1 & wait; done
           return
@@ -90,14 +90,18 @@ spec:
         # Under su, a cancel or a timeout kills only the outer shell, which is $$. A run under timeout(1) gets no
         # signal, and needs a moment to see that the script has outlived that shell.
         sleep 1 & wait
-        forgeyard_has_ended "$forgeyard_script" || kill -TERM 0
+        if forgeyard_has_ended "$forgeyard_script"; then return; fi
+        touch "$forgeyard_cancel_file" || true # first, because a run that finds no such file is no cleanup
+        kill -TERM 0
       }
+      forgeyard_cancel_file=${CI_PROJECT_DIR:-$PWD}/.forgeyard-cancel-$CI_JOB_ID
       forgeyard_runner=$(forgeyard_find_runner)
       forgeyard_script=$(forgeyard_find_script)
       forgeyard_exports=$(forgeyard_acquire) || exit
       eval "$forgeyard_exports"
       unset forgeyard_exports
       if [ -n "$forgeyard_script" ]; then
+        export FORGEYARD_CANCEL_FILE="$forgeyard_cancel_file" # a run that notices a cancel first then stops the script
         forgeyard renew --pid "$forgeyard_script" || [ $? = 116 ] || exit 115 # with 116, the renewals wait for the sidecar
       fi
       (forgeyard_await_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it

@@ -200,6 +200,40 @@ func TestGitLabCancel_AllowsCleanupsAndBackgroundRuns(t *testing.T) {
 	}
 }
 
+func TestGitLabCancel_StopsTheScriptOfTheComponent(t *testing.T) {
+	t.Parallel()
+	const (
+		cleanUpAtExit = `clean() { "$FY" run --scope $S -- sh -c 'sleep 1; echo cleaned'; }; trap clean EXIT; `
+		nextLine      = ` || true; echo "the next line"`
+		deployment    = `"$FY" run --scope $S -- sh -c 'echo ready; exec sleep 600'`
+	)
+	for name, c := range map[string]struct {
+		script string
+		isIdle bool // it waits at the gate
+	}{
+		"a run after the cancel":                {script: awaitCancel + deployLine, isIdle: true},
+		"a run under timeout after the cancel":  {script: awaitCancel + "timeout 1h " + deployLine, isIdle: true},
+		"a run during the cancel":               {script: deployment},
+		"a run under timeout during the cancel": {script: "timeout 1h " + deployment},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newGitLabRunner(t)
+			require.NoError(t, os.Chmod(r.dir, 0o777))
+			component := acquireFirst + "export FORGEYARD_CANCEL_FILE=" + filepath.Join(r.dir, "cancel") + "; "
+			stage := r.startStage(withSu, component+cleanUpAtExit+c.script+nextLine)
+			require.Equal(t, "ready", stage.hear(stage.lines))
+
+			stage.cancel()
+
+			if c.isIdle {
+				r.openGate()
+			}
+			require.Equal(t, []string{"cleaned"}, stage.finish(), stage.stderr())
+		})
+	}
+}
+
 func TestGitLabCancel_AllowsTheCleanupOfAWrappedScript(t *testing.T) {
 	t.Parallel()
 	const wrapped = `clean() { "$FY" run --scope $OTHER -- echo cleaned; exit; }; trap clean TERM; (echo ready; exec cat "$GATE") & wait`

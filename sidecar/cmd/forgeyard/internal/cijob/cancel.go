@@ -23,11 +23,14 @@ const signalDelay = 250 * time.Millisecond
 // wrapperName is the process name of the parent of a wrapped command.
 const wrapperName = "forgeyard"
 
+const shellKilled = "the shell of this CI step was killed, which counts as SIGTERM"
+
 // CancelWatch is how a process learns of a cancel of its CI job.
 type CancelWatch struct {
 	// Signals has the signals of this process. One cancel on GitLab is one SIGTERM here.
 	Signals <-chan os.Signal
-	// StartedAfterCancel is true if a GitLab job was cancelled before the watch began. No signal is sent for that.
+	// StartedAfterCancel is true if a GitLab job was cancelled before the watch began. No signal is sent for that,
+	// unless the component was about to stop the script.
 	StartedAfterCancel bool
 }
 
@@ -35,21 +38,30 @@ type CancelWatch struct {
 // received must be notified of the signals already, and the caller must not read it any more. Call it before this
 // process starts any child. The watch lasts until this process ends.
 func WatchCancel(a *cli.App, received <-chan os.Signal) CancelWatch {
-	watch := CancelWatch{Signals: received}
 	shells := findStepShells(a.Process)
 	if !isGitLab(a.Process) {
-		terminateOnKill(a, shells)
-		return watch
+		terminateOnKill(a, shells, func() {})
+		return CancelWatch{Signals: received}
 	}
-	if script, found := findGitLabScript(); found {
-		if outer, isAlive := script.findOuterShell(); isAlive {
-			shells = append(shells, outer)
+	script, isInScript := findGitLabScript()
+	if outer, isAlive := script.findOuterShell(); isInScript && isAlive {
+		shells = append(shells, outer)
+	}
+	isCancelled := isInScript && script.hasLostOuterShell() // second, so that no death falls between the two
+
+	var hasTerminatedSelf atomic.Bool
+	terminateOnKill(a, shells, func() {
+		hasTerminatedSelf.Store(true)
+		if isInScript {
+			script.stopForComponent(a.Process)
 		}
-		watch.StartedAfterCancel = script.hasLostOuterShell() // second, so that no death falls between the two
+	})
+	signals := dropRepeatedTerm(received, hasTerminatedSelf.Load)
+	if isCancelled && script.stopForComponent(a.Process) { // no trap has run yet, so this process is no cleanup
+		signals <- syscall.SIGTERM
+		a.Say(shellKilled)
 	}
-	hasTerminatedSelf := terminateOnKill(a, shells)
-	watch.Signals = dropRepeatedTerm(received, hasTerminatedSelf.Load)
-	return watch
+	return CancelWatch{Signals: signals, StartedAfterCancel: isCancelled}
 }
 
 // DescribeCancel returns the message of a command that does nothing because of StartedAfterCancel.
@@ -58,11 +70,10 @@ func DescribeCancel(consequence string) string {
 		". Put a cleanup into after_script, or run it under a lease that the job already holds"
 }
 
-// terminateOnKill sends this process one SIGTERM when a shell ends before its command. The result is set before that.
-func terminateOnKill(a *cli.App, shells []stepShell) (hasTerminatedSelf *atomic.Bool) {
-	hasTerminatedSelf = new(atomic.Bool)
+// terminateOnKill sends this process one SIGTERM when a shell ends before its command. It calls before first.
+func terminateOnKill(a *cli.App, shells []stepShell, before func()) {
 	if len(shells) == 0 {
-		return hasTerminatedSelf
+		return
 	}
 	signalled := make(chan os.Signal, 1)
 	signal.Notify(signalled, syscall.SIGINT, syscall.SIGTERM)
@@ -70,9 +81,9 @@ func terminateOnKill(a *cli.App, shells []stepShell) (hasTerminatedSelf *atomic.
 		select {
 		case <-signalled:
 		case <-time.After(signalDelay):
-			hasTerminatedSelf.Store(true)
+			before()
 			terminateSelf()
-			a.Say("the shell of this CI step was killed, which counts as SIGTERM")
+			a.Say(shellKilled)
 		}
 	})
 	for _, s := range shells {
@@ -82,7 +93,6 @@ func terminateOnKill(a *cli.App, shells []stepShell) (hasTerminatedSelf *atomic.
 			}
 		}()
 	}
-	return hasTerminatedSelf
 }
 
 // TerminateOnExit sends this process SIGTERM when another one ends. It fails if that one does not run.

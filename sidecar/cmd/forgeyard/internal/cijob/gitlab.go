@@ -75,6 +75,25 @@ func (s gitLabScript) hasLostOuterShell() bool {
 	return leader.HasBegunToExit() && s.top.Process().State() == observe.Alive
 }
 
+// cancelFileVariable is set by a component that stops its script after a cancel. It names a file, which exists once
+// that has happened.
+const cancelFileVariable = cli.OwnPrefix + "CANCEL_FILE"
+
+// stopForComponent sends SIGTERM to a cancelled script, if the component would do so a moment later. It reports
+// whether it has. So the script gets that signal before its next line starts a run, and before a trap starts a cleanup.
+func (s gitLabScript) stopForComponent(p cli.Process) bool {
+	path := p.Env(cancelFileVariable, "")
+	if path == "" || s.isInsideWrapper() || !s.hasLostOuterShell() {
+		return false
+	}
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	if err != nil { // the script was stopped already, or the component has to do it
+		return false
+	}
+	file.Close()
+	return syscall.Kill(-s.top.Group, syscall.SIGTERM) == nil
+}
+
 // isTopScriptShell tells the script's shell from an orphan that a healthy job has left behind.
 func (s gitLabScript) isTopScriptShell() bool {
 	if s.top.PID == os.Getpid() {
@@ -105,7 +124,7 @@ func hasReplacedScriptShell() bool {
 
 // dropRepeatedTerm passes on all signals but the second SIGTERM, if this process has sent itself one of the two.
 // The component signals the whole script when it notices the same cancel.
-func dropRepeatedTerm(received <-chan os.Signal, hasTerminatedSelf func() bool) <-chan os.Signal {
+func dropRepeatedTerm(received <-chan os.Signal, hasTerminatedSelf func() bool) chan os.Signal {
 	passed := make(chan os.Signal, cap(received))
 	go func() {
 		terms := 0
