@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 
 import { loadAppArmorProfile } from "./apparmor.mjs";
 import { offerFence, setFenceWait } from "./fencevariables.mjs";
-import { findHostOfJob, findRunner, readForgeyardOutput, runForgeyard } from "./processes.mjs";
+import { findRunner, findSharedRunner, isInContainer, readForgeyardOutput, runForgeyard } from "./processes.mjs";
 import { startSidecar } from "./sidecar.mjs";
 import { exportVariable, printCommand, readBooleanInput, readInput, runStep, saveState, StepError } from "./step.mjs";
 
@@ -44,9 +44,8 @@ async function acquire(flags, runner, cancel) {
   if (endsWithJob) args.push("--ends-with-job");
   if (runner) {
     args.push(`--pid=${runner.pid}`);
-  } else if (!endsWithJob) {
-    const risk = `If the runner is killed, the lease can last for ${readInput("for")}`;
-    printCommand("warning", `this job cannot see the process of its runner. ${risk}. To prevent that, set the input ends-with-job`);
+  } else if (!endsWithJob || !(findSharedRunner() || isInContainer())) {
+    printCommand("warning", `this job cannot see the process of its runner. If the runner is killed, the lease can last for ${readInput("for")}`);
   }
   const code = await runForgeyard(args, cancel);
   if (code !== 0) throw new StepError("", code);
@@ -54,14 +53,15 @@ async function acquire(flags, runner, cancel) {
 }
 
 /**
- * Leaves a process that renews the leases until the job's container ends. It has a session of its own, so that the
- * end of this step does not end it.
+ * Leaves a process that renews the leases until the job's runner or container ends. It has a session of its own, so
+ * that the end of this step does not end it.
  * @param {string} lineageFlag
  * @param {AbortSignal} cancel
  */
 async function startRenewals(lineageFlag, cancel) {
   const waitsForSidecar = 116;
-  const code = await runForgeyard(["renew", lineageFlag, `--pid=${findHostOfJob()}`], cancel, { detached: true });
+  const pid = findSharedRunner()?.pid ?? 1;
+  const code = await runForgeyard(["renew", lineageFlag, `--pid=${pid}`], cancel, { detached: true });
   if (code !== 0 && code !== waitsForSidecar) throw new StepError("", code);
 }
 

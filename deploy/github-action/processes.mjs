@@ -2,7 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { constants } from "node:os";
 import { text } from "node:stream/consumers";
 
@@ -41,21 +41,23 @@ export function isRunning(known) {
  * the runner is found by its name. A job in a container sees none.
  */
 export function findRunner() {
-  return findAncestor(["Runner.Worker", "act"]);
+  return findAncestor(/^(Runner\.Worker|act)$/);
 }
 
-/**
- * Returns the id of a process that the job does not outlive: a runner that serves many jobs, or else the first
- * process of the container or the machine.
- */
-export function findHostOfJob() {
-  return findAncestor(["gitea-runner", "act_runner", "forgejo-runner"])?.pid ?? 1;
+/** Returns a runner that serves many jobs. Its name can end with a version, as that of its download does. */
+export function findSharedRunner() {
+  return findAncestor(/^(gitea-runner|act_runner|forgejo-runner)/);
 }
 
-/** @param {string[]} names */
-function findAncestor(names) {
+/** The first PID namespace has a fixed inode: PROC_PID_INIT_INO of the kernel. */
+export function isInContainer() {
+  return statSync("/proc/self/ns/pid", { throwIfNoEntry: false })?.ino !== 0xeffffffc;
+}
+
+/** @param {RegExp} name */
+function findAncestor(name) {
   let ancestor = readProcess(process.ppid);
-  while (ancestor && !names.includes(ancestor.name)) ancestor = readProcess(ancestor.parent);
+  while (ancestor && !name.test(ancestor.name)) ancestor = readProcess(ancestor.parent);
   return ancestor;
 }
 

@@ -7,22 +7,24 @@ func renewalGuards() []mutant {
 	const (
 		renewals = "sidecar/internal/localapi/renewals.go"
 		binding  = "sidecar/internal/localapi/binding.go"
+		jobs     = "sidecar/node/jobs.go"
 		script   = "sidecar/cmd/forgeyard/internal/wrap/renew/script.go"
 		unit     = "./sidecar/internal/localapi -run=TestRenewals_"
 		command  = "./sidecar/cmd/forgeyard -run="
 	)
 	return []mutant{
-		{"an outage is no silence", renewals, "j.needsRenewals && j.isConfirmed", "j.needsRenewals", unit},
-		{"a watched process stands for the job", renewals, "b.IsRenewed || b.WatchedPID == 0", "true", unit},
-		{"a short renewal counts", renewals, "h.hasBegun || ", "", unit},
-		{"a dead runner needs no further wait", renewals, "case j.hasWatchedEnded:", "case false:", unit},
-		{"a running step is a sign of life", "sidecar/node/node.go", "endsWithJob && slices", "false && slices", command + "TestAcquire_EndsWithItsJob"},
+		{"an outage is no silence", renewals, "case held.Term.State == ownership.Owned:", "default:", unit},
+		{"a short renewal counts", renewals, " || h.hasBegun", "", unit},
+		{"a renewer counts after a restart", renewals, " || isFormerAlive", " || isFormerAlive && false", unit},
+		{"a watched process stands for the job", jobs, " && r.Binding.WatchedPID == 0", "", command + "TestAcquire_NeedsNoRenewals"},
+		{"a running step is a sign of life", renewals, " || held.HasRunningStep", "", command + "TestAcquire_EndsWithItsJob"},
 		{"a restart keeps the tie", "sidecar/node/restart.go", "r.Options.EndsWithJob = c.EndsWithJob", "", command + "TestRenew_GoesOnAfter"},
 		{"an extension keeps the renewer", binding, "withRenewerOf(b, before)", "b", command + "TestRenew_GoesOnAfter"},
-		{"a script outlasts its runner under the lease", binding, " || s.renewals.isRenewed(key)", "", command + "TestRenew_KeepsTheLease"},
-		{"a cleanup in the group keeps the lease", script, "s.wasCancelled.Load() && ", "false && ", command + "TestRenew_LastsUntil"},
-		{"a cleanup with the log keeps the lease", script, "slices.Contains(s.logs, pipe)", "false", command + "TestRenew_LastsUntil"},
-		{"a server in the background keeps no lease", script, "s.wasCancelled.Load() && ", "", command + "TestRenew_EndsWithItsScript"},
+		{"a cleanup in the group keeps the lease", script, "stat.Group == s.Group || ", "", command + "TestRenew_LastsUntil"},
+		{"a cleanup in another group keeps the lease", script, " || s.isOfSameJob(pid)", "", command + "TestRenew_LastsUntil"},
+		{"a cleanup with the log keeps the lease", script, "slices.Contains(s.Logs, pipe)", "false", command + "TestRenew_LastsUntil"},
+		{"a server in the background keeps no lease", script, "s.WasCancelled && ", "", command + "TestRenew_EndsWithItsScript"},
+		{"a daemon with the log keeps no lease", script, "stat.Session == s.Session && ", "", command + "TestRenew_EndsWithItsScript"},
 	}
 }
 

@@ -130,7 +130,7 @@ func Heir() Option { return func(o *options) { o.request.Heir = true } }
 
 // EndsWithJob is for a hold that you Detach. It then ends when nothing has renewed it for 40 s, and a lost runner
 // gets the timed block. `forgeyard renew` renews it, and so does a Watch of the API with Renews. After DetachToProcess
-// with a pid, the hold needs renewals only after the first.
+// with a pid, that process is the job, and the hold needs no renewals.
 func EndsWithJob() Option {
 	return func(o *options) { o.request.Options = &pb.RequestOptions{EndsWithJob: true} }
 }

@@ -132,9 +132,8 @@ type Binding struct {
 	// what it starts is not nested in the hold.
 	WatchedPID   int    `json:"watched_pid,omitempty"`
 	WatchedStart uint64 `json:"watched_start,omitempty"`
-	// IsRenewed says that the job has begun to renew a detached hold. RenewerPID and RenewerStart name the process
-	// that does so, if it is visible. That process stands for the renewals after a restart, until the next one arrives.
-	IsRenewed    bool   `json:"renewed,omitempty"`
+	// RenewerPID and RenewerStart name the process that renews a detached hold, if it is visible. It stands for the
+	// renewals after a restart, until the next one arrives.
 	RenewerPID   int    `json:"renewer_pid,omitempty"`
 	RenewerStart uint64 `json:"renewer_start,omitempty"`
 	// Elected says that the process is a Kubernetes controller that has led under this hold.
@@ -184,9 +183,10 @@ type Held struct {
 	IsController bool
 	// FreshPolicy is what the authority has named since FetchPolicy. It is empty until then.
 	FreshPolicy lease.OnUncleanEnd
-	// EndsWithJob says that the hold is detached, and that its request has that option.
-	EndsWithJob bool
-	// HasRunningStep says that a caller which is not detached shares the lease. It is set only with EndsWithJob.
+	// NeedsRenewals says that the hold is held, detached and ends with its job, and that no watched process stands
+	// for that job.
+	NeedsRenewals bool
+	// HasRunningStep says that a member of its job is not detached, and has a hold. It is set only with NeedsRenewals.
 	HasRunningStep bool
 }
 

@@ -76,6 +76,16 @@ func (r *request) listJob() []*request {
 	return all
 }
 
+// needsRenewals reports whether r ends when its job shows no sign of life (DESIGN 4.12).
+func (r *request) needsRenewals() bool {
+	return r.Options.EndsWithJob && r.isDetached() && r.Binding.WatchedPID == 0
+}
+
+func (r *request) hasRunningStep() bool {
+	isRunning := func(member *request) bool { return !member.isDetached() && member.holds[0].stage.isHeld() }
+	return slices.ContainsFunc(r.listJob(), isRunning)
+}
+
 // addRequest makes a new request a member of the job in which its caller works.
 func (n *jobs) addRequest(r *request) {
 	n.joinHolds(r, r.enclosing)

@@ -355,8 +355,7 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		return Held{}, false
 	}
 	r := h.request
-	endsWithJob := r.Options.EndsWithJob && r.isDetached()
-	isRunningStep := func(other *hold) bool { return other.stage.isHeld() && !other.request.isDetached() }
+	needsRenewals := h.stage.isHeld() && r.needsRenewals()
 	return Held{
 		Term:      n.holds.currentTerm(h),
 		UID:       r.UID,
@@ -371,8 +370,8 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 		IsController: r.IsController,
 		FreshPolicy:  h.policyFetch.result,
 
-		EndsWithJob:    endsWithJob,
-		HasRunningStep: endsWithJob && slices.ContainsFunc(n.holds.byLease[h.lease], isRunningStep),
+		NeedsRenewals:  needsRenewals,
+		HasRunningStep: needsRenewals && r.hasRunningStep(),
 	}, true
 }
 

@@ -51,8 +51,12 @@ spec:
       )
       forgeyard_find_script() { # prints the shell of this script, if the lease is to end with it
         case "${FORGEYARD_JOB_ENDS_WITH_JOB:-false}" in *[Ff]alse) return ;; esac
-        case $(forgeyard acquire --help) in *--ends-with-job*) exec sh -c 'echo $PPID' ;; esac
-        echo "forgeyard: ends-with-job has no effect, because forgeyard is older than 0.8 on this runner. Upgrade it" >&2
+        help=$(forgeyard acquire --help) || return 0 # the acquire then fails, and says why
+        status=$(forgeyard sidecar status -o json 2>/dev/null) || true # the acquire waits for a sidecar that is down
+        case "$help" in *--ends-with-job*)
+          case "$status" in "" | *'"ends-with-job"'*) exec sh -c 'echo $PPID' ;; esac
+        esac
+        echo "forgeyard: ends-with-job has no effect, because forgeyard or its sidecar is older than 0.8 on this runner. Upgrade both" >&2
       }
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
         set -f --
@@ -65,15 +69,15 @@ spec:
         fi
         if [ -n "$FORGEYARD_JOB_MODE" ]; then set -- "$@" "--mode=$FORGEYARD_JOB_MODE"; fi
         if [ -n "$FORGEYARD_JOB_ORDINAL" ]; then set -- "$@" "--ordinal=$FORGEYARD_JOB_ORDINAL"; fi
-        if [ -n "$forgeyard_script" ]; then set -- "$@" --ends-with-job; fi
         for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done
         IFS=$(printf '\n\t')
         for labels in $FORGEYARD_JOB_ANY; do set -- "$@" "--any=$labels"; done
-        # The shell of this script ends before after_script, so the lease is bound to the runner.
-        if [ -n "$forgeyard_runner" ]; then
+        if [ -n "$forgeyard_script" ]; then
+          set -- "$@" --ends-with-job
+        elif [ -n "$forgeyard_runner" ]; then # the shell of this script ends before after_script
           set -- "$@" "--pid=$forgeyard_runner"
-        elif [ -z "$forgeyard_script" ]; then
-          echo "forgeyard: this job cannot see the process of its runner. If the runner is killed, the lease can last for $limit. To prevent that, set the input ends-with-job" >&2
+        else
+          echo "forgeyard: this job cannot see the process of its runner. If the runner is killed, the lease can last for $limit. The input ends-with-job prevents that" >&2
         fi
         forgeyard acquire --format shell --with-key --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" --wait "$FORGEYARD_JOB_WAIT" --for "$limit" "$@"
       )

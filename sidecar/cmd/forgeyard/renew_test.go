@@ -30,7 +30,7 @@ func newTiedJob(t *testing.T, flags string) *tiedJob {
 	s := sidecartest.Start(t, slow())
 	dir := t.TempDir()
 	j := &tiedJob{steps: newSteps(t, s), sidecar: s, finishFile: filepath.Join(dir, "finish")}
-	j.env = append(j.env, fmt.Sprintf("AWAIT=while [ -d %s ] && [ ! -e %s ]; do sleep 0.1 || :; done", dir, j.finishFile))
+	j.env = append(j.env, "DIR="+dir, fmt.Sprintf("AWAIT=while [ -d %s ] && [ ! -e %s ]; do sleep 0.1 || :; done", dir, j.finishFile))
 	j.acquire("--scope $S --for 12h --ends-with-job " + flags)
 	return j
 }
@@ -38,11 +38,15 @@ func newTiedJob(t *testing.T, flags string) *tiedJob {
 // startScript starts a shell in a process group of its own, and returns when the sidecar has stored its renewer.
 func (j *tiedJob) startScript(script string) (shell, renewer int) {
 	j.t.Helper()
-	before := j.readBinding().RenewerPID
 	p := j.start(`exec setsid sh -ec '"$FY" renew; ` + script + `'`)
 	require.Equal(j.t, "started", p.hear(p.lines))
-	require.Eventually(j.t, func() bool { return j.readBinding().RenewerPID != before }, patience, 10*time.Millisecond)
-	return p.cmd.Process.Pid, j.readBinding().RenewerPID
+	return p.cmd.Process.Pid, j.awaitRenewerAfter(0)
+}
+
+func (j *tiedJob) awaitRenewerAfter(former int) int {
+	j.t.Helper()
+	require.Eventually(j.t, func() bool { return j.readBinding().RenewerPID != former }, patience, 10*time.Millisecond)
+	return j.readBinding().RenewerPID
 }
 
 func (j *tiedJob) readBinding() node.Binding {
@@ -81,7 +85,7 @@ const waitingScript = `echo started; eval "$AWAIT"`
 func TestRenew_EndsWithItsScript(t *testing.T) {
 	t.Parallel()
 	j := newTiedJob(t, "")
-	shell, renewer := j.startScript(`sleep 600 >/dev/null 2>&1 & ` + waitingScript)
+	shell, renewer := j.startScript(`sleep 600 >/dev/null 2>&1 & setsid sh -c "while [ -d $DIR ]; do sleep 0.1; done" & ` + waitingScript)
 	t.Cleanup(func() { _ = syscall.Kill(-shell, syscall.SIGKILL) })
 	j.requireKept()
 
@@ -93,22 +97,24 @@ func TestRenew_EndsWithItsScript(t *testing.T) {
 
 func TestRenew_LastsUntilTheCleanupHasEnded(t *testing.T) {
 	t.Parallel()
+	const withoutJobID = "env FORGEYARD_JOB_ID=other "
 	for name, script := range map[string]string{
 		"a trap of the script":       `trap "$AWAIT; exit" TERM; echo started; while :; do sleep 0.1 || :; done`,
-		"a child in its group":       `(trap "" TERM; echo started; exec >/dev/null 2>&1; eval "$AWAIT"); true`,
-		"a child that has the log":   `timeout 10m sh -c "echo started; $AWAIT"; true`,
+		"a child in its group":       `(trap "" TERM; echo started; exec ` + withoutJobID + `sh -c "$AWAIT" >/dev/null 2>&1); true`,
+		"a child that has the log":   withoutJobID + `timeout 10m sh -c "echo started; $AWAIT"; true`,
+		"a child in another group":   `timeout 10m sh -c "echo started; exec >/dev/null 2>&1; $AWAIT" 2>/dev/null | cat; true`,
 		"a script that renews twice": `"$FY" renew; (trap "" TERM; ` + waitingScript + `); true`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			j := newTiedJob(t, "")
-			shell, renewer := j.startScript(script)
+			shell, _ := j.startScript(script)
 
 			require.NoError(t, syscall.Kill(-shell, syscall.SIGTERM))
 
 			j.requireKeptInRealTime()
 			j.finish()
-			awaitGone(t, renewer)
+			awaitGone(t, j.readBinding().RenewerPID)
 			j.requireEndAsDead()
 		})
 	}
@@ -141,24 +147,46 @@ func TestRenew_GoesOnAfterARestartOfTheSidecar(t *testing.T) {
 	j.requireEndAsDead()
 }
 
-func TestRenew_KeepsTheLeaseOfADeadRunnerUntilItsScriptHasEnded(t *testing.T) {
+func TestRenew_HandsOverAtASignal(t *testing.T) {
+	t.Parallel()
+	j := newTiedJob(t, "")
+	_, renewer := j.startScript(waitingScript)
+
+	require.NoError(t, syscall.Kill(renewer, syscall.SIGTERM))
+
+	awaitGone(t, renewer)
+	successor := j.awaitRenewerAfter(renewer)
+	j.requireKept()
+	j.finish()
+	awaitGone(t, successor)
+	j.requireEndAsDead()
+}
+
+func TestRenew_LastsWithTheShellAboveAWrapper(t *testing.T) {
+	t.Parallel()
+	j := newTiedJob(t, "")
+	j.start(`timeout 1m "$FY" renew; eval "$AWAIT"`)
+	j.awaitRenewerAfter(0)
+	j.requireKeptInRealTime()
+}
+
+func TestAcquire_NeedsNoRenewalsWithAProcess(t *testing.T) {
 	t.Parallel()
 	runner := startProgram(t, []string{"sleep", "600"})
 	j := newTiedJob(t, "--pid "+strconv.Itoa(runner.cmd.Process.Pid))
-	j.requireKept()
-	j.startScript(waitingScript)
+	j.step(0, `"$FY" renew; true`)
+	j.requireKeptInRealTime()
 
 	require.NoError(t, runner.cmd.Process.Kill())
 	runner.end()
 
-	j.requireKept()
-	j.finish()
 	require.Equal(t, lease.CallerGone, released(t, j.sidecar).Why)
 }
 
 func TestAcquire_EndsWithItsJobOnlyAfterARunningStep(t *testing.T) {
 	t.Parallel()
 	j := newTiedJob(t, "")
+	j.acquire("--scope " + fleet + " --for 12h --ends-with-job")
 	step := j.start(`"$FY" run --scope $S -- sh -c '` + waitingScript + `'`)
 	require.Equal(t, "started", step.hear(step.lines))
 	j.requireKept()

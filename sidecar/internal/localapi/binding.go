@@ -170,7 +170,7 @@ func findProcessToWatch(ctx context.Context, pid int) (node.Binding, error) {
 }
 
 // watchDetached abandons a detached hold when the process that b watches ends, unless the hold watches
-// another one by then. A hold that is still renewed ends with its renewals instead.
+// another one by then.
 func (s *Server) watchDetached(key ownership.Key, b node.Binding) {
 	if b.WatchedPID == 0 {
 		return
@@ -189,7 +189,7 @@ func (s *Server) watchDetached(key ownership.Key, b node.Binding) {
 	go func() {
 		defer cancel()
 		watched := observe.Process{PID: b.WatchedPID, StartTime: b.WatchedStart}
-		if watched.AwaitExit(ctx) != nil || s.renewals.isRenewed(key) {
+		if watched.AwaitExit(ctx) != nil {
 			return
 		}
 		if held, err := s.cfg.Keeper.Held(ctx, key); err == nil && held.Binding.WatchedPID == b.WatchedPID && held.Binding.WatchedStart == b.WatchedStart {

@@ -25,31 +25,6 @@ const (
 	lifeCheckInterval = time.Second
 )
 
-// jobSigns is what one check has found of a job.
-type jobSigns struct {
-	// isAlive says that the job has renewed the hold since the last check, or that a step works under its lease.
-	isAlive bool
-	// needsRenewals is false while the watched process stands for the job.
-	needsRenewals bool
-	// hasWatchedEnded says that the watched process is gone, so no further script of the job can follow.
-	hasWatchedEnded bool
-	// isConfirmed is false during an outage. A release or a step waits then, and cannot show that the job lives.
-	isConfirmed bool
-}
-
-// addSilence returns for how long the job has been silent after a check.
-func (j jobSigns) addSilence(before time.Duration) time.Duration {
-	switch {
-	case j.isAlive:
-		return 0
-	case j.hasWatchedEnded:
-		return renewalTimeout
-	case j.needsRenewals && j.isConfirmed:
-		return before + lifeCheckInterval
-	}
-	return before
-}
-
 // renewals has the renewals of each hold whose job is watched.
 type renewals struct {
 	mu     sync.Mutex
@@ -64,10 +39,6 @@ type holdRenewals struct {
 	// former has renewed the hold at the previous process of the sidecar, and is zero once a call has arrived here.
 	// It may never arrive: a container does not see the socket after a stop has deleted its folder.
 	former observe.Process
-}
-
-func (h *holdRenewals) isRenewed() bool {
-	return h.open > 0 || (h.former.PID != 0 && h.former.State() != observe.Gone)
 }
 
 // add reports false if the hold is known already.
@@ -100,21 +71,17 @@ func (r *renewals) withHold(key ownership.Key, f func(*holdRenewals)) {
 	}
 }
 
-func (r *renewals) isRenewed(key ownership.Key) (isRenewed bool) {
-	r.withHold(key, func(h *holdRenewals) { isRenewed = h.isRenewed() })
-	return isRenewed
-}
-
 // checkRenewed reports whether the hold was renewed at any time since the last check.
 func (r *renewals) checkRenewed(key ownership.Key) (wasRenewed bool) {
 	r.withHold(key, func(h *holdRenewals) {
-		wasRenewed = h.hasBegun || h.isRenewed()
+		isFormerAlive := h.former.PID != 0 && h.former.State() != observe.Gone
+		wasRenewed = h.open > 0 || h.hasBegun || isFormerAlive
 		h.hasBegun = false
 	})
 	return wasRenewed
 }
 
-// beginRenewal renews a hold until end is called. It does nothing for a hold that does not end with its job.
+// beginRenewal renews a hold until end is called. It does nothing for a hold that needs no renewals.
 func (s *Server) beginRenewal(ctx context.Context, held node.Held) (end func()) {
 	if !s.startJobWatch(held) {
 		return func() {}
@@ -131,7 +98,7 @@ func (s *Server) beginRenewal(ctx context.Context, held node.Held) (end func()) 
 }
 
 func (s *Server) storeRenewer(held node.Held, peer Peer) {
-	renewer := node.Binding{IsRenewed: true, RenewerPID: peer.PID, RenewerStart: peer.StartTime}
+	renewer := node.Binding{RenewerPID: peer.PID, RenewerStart: peer.StartTime}
 	if withRenewerOf(held.Binding, renewer) == held.Binding {
 		return
 	}
@@ -147,7 +114,6 @@ func (s *Server) storeRenewer(held node.Held, peer Peer) {
 
 // withRenewerOf returns b with the renewer of other.
 func withRenewerOf(b, other node.Binding) node.Binding {
-	b.IsRenewed = other.IsRenewed
 	b.RenewerPID = other.RenewerPID
 	b.RenewerStart = other.RenewerStart
 	return b
@@ -160,9 +126,9 @@ func (s *Server) watchJob(key ownership.Key) {
 	}
 }
 
-// startJobWatch reports whether a hold ends with its job. It starts the watch for that, unless it runs already.
+// startJobWatch reports whether a hold needs renewals. It starts the watch for them, unless that runs already.
 func (s *Server) startJobWatch(held node.Held) bool {
-	if !held.EndsWithJob || !held.Term.State.IsHeld() {
+	if !held.NeedsRenewals {
 		return false
 	}
 	if s.renewals.add(held) {
@@ -177,26 +143,20 @@ func (s *Server) abandonAfterJob(key ownership.Key) {
 	var silence time.Duration
 	for clock.Wait(s.root, s.cfg.Clock, lifeCheckInterval) == nil {
 		held, err := s.cfg.Keeper.Held(s.root, key)
-		if err != nil || !held.EndsWithJob || !held.Term.State.IsHeld() {
+		if err != nil || !held.NeedsRenewals {
 			return
 		}
-		silence = s.readJobSigns(held).addSilence(silence)
+		switch {
+		case s.renewals.checkRenewed(key) || held.HasRunningStep:
+			silence = 0
+		case held.Term.State == ownership.Owned: // in an outage a release or a step waits, and shows no life
+			silence += lifeCheckInterval
+		}
 		if silence >= renewalTimeout {
 			s.cfg.Log.Warn("a job has ended without a release, so its lease ends as that of a job that has died",
 				zap.Stringer("scope", held.Term.Scope), zap.String("lease", held.Term.Lease))
 			s.cfg.Keeper.Abandon(key)
 			return
 		}
-	}
-}
-
-func (s *Server) readJobSigns(held node.Held) jobSigns {
-	b := held.Binding
-	watched := observe.Process{PID: b.WatchedPID, StartTime: b.WatchedStart}
-	return jobSigns{
-		isAlive:         s.renewals.checkRenewed(held.Term.Key) || held.HasRunningStep,
-		needsRenewals:   b.IsRenewed || b.WatchedPID == 0,
-		hasWatchedEnded: b.WatchedPID != 0 && watched.State() == observe.Gone,
-		isConfirmed:     held.Term.State == ownership.Owned,
 	}
 }

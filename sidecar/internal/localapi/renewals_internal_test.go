@@ -34,7 +34,7 @@ type tiedHold struct {
 
 func startTiedHold(t *testing.T, b node.Binding) *tiedHold {
 	b.Detach = time.Hour
-	h := &tiedHold{t: t, held: node.Held{Term: ownership.Term{State: ownership.Owned}, Binding: b, EndsWithJob: true}}
+	h := &tiedHold{t: t, held: node.Held{Term: ownership.Term{State: ownership.Owned}, Binding: b, NeedsRenewals: true}}
 	h.server = &Server{root: t.Context(), cfg: Config{Keeper: h, Clock: clock.System(), Log: zap.NewNop()}}
 	require.True(t, h.server.startJobWatch(h.held))
 	return h
@@ -123,15 +123,11 @@ func TestRenewals_CountOnlyTheSilenceOfTheJob(t *testing.T) {
 			h.requireKeptFor(time.Hour)
 			h.change(func() { h.stall = 0 })
 		}},
-		{"the watched process is the job until the first renewal", node.Binding{WatchedPID: os.Getpid()}, func(h *tiedHold) {
-			h.requireKeptFor(time.Hour)
-			h.renew()()
-		}},
-		{"a renewer that cannot reach the restarted sidecar", node.Binding{IsRenewed: true, RenewerPID: os.Getpid()}, func(h *tiedHold) {
+		{"a renewer that cannot reach the restarted sidecar", node.Binding{RenewerPID: os.Getpid()}, func(h *tiedHold) {
 			h.requireKeptFor(10 * time.Minute)
 			h.renew()()
 		}},
-		{"a renewer that has died during the restart", node.Binding{IsRenewed: true, RenewerPID: freePID, WatchedPID: os.Getpid()}, func(*tiedHold) {}},
+		{"a renewer that has died during the restart", node.Binding{RenewerPID: freePID}, func(*tiedHold) {}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -143,22 +139,11 @@ func TestRenewals_CountOnlyTheSilenceOfTheJob(t *testing.T) {
 	}
 }
 
-func TestRenewals_OutlastTheWatchedProcessOnlyWhileTheyGoOn(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		h := startTiedHold(t, node.Binding{WatchedPID: freePID})
-		end := h.renew()
-		h.requireKeptFor(10 * time.Minute)
-		end()
-		require.True(t, h.isAbandonedAfter(lifeCheckInterval))
-	})
-}
-
 func TestRenewals_ForgetAHoldThatHasEnded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := startTiedHold(t, node.Binding{})
-		h.change(func() { h.held.Term.State = ownership.Lost })
+		h.change(func() { h.held.NeedsRenewals = false })
 		h.requireKeptFor(time.Minute)
 		h.renew()()
 		require.Empty(t, h.server.renewals.byHold)

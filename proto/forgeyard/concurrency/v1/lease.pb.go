@@ -142,7 +142,7 @@ type RequestOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The lease ends with its job. Under reopen_covers: interruptions, a lost runner then gets the timed block.
 	// A detached hold ends when nothing has renewed it for 40 s: see renews in WatchRequest. One that ends with a
-	// pid needs renewals only after the first. A sidecar without the ability ends-with-job ends no hold for this.
+	// pid needs no renewals: that process is the job. A sidecar without the ability ends-with-job ends no hold for this.
 	EndsWithJob   bool `protobuf:"varint,1000,opt,name=ends_with_job,json=endsWithJob,proto3" json:"ends_with_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -6,6 +6,7 @@
 //
 //   - It acquires nothing, and revives no lease (TestRenew_RevivesNoLease).
 //   - It goes on after SIGTERM, until the cleanup of the script has ended (TestRenew_LastsUntilTheCleanupHasEnded).
+//     The process that gets the signal ends at once, and so delays no runner (TestRenew_HandsOverAtASignal).
 //   - A process that the script has left in the background does not keep the lease
 //     (TestRenew_EndsWithItsScript).
 //   - It ends with the last hold (TestRenew_EndsWithTheRelease).

@@ -17,12 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-const (
-	retryPause = time.Second
-	// firstRenewalTimeout is how long the renewals go on at least. A hold with --pid needs renewals only after the
-	// first, so that one must arrive even if the script has just been killed.
-	firstRenewalTimeout = 2 * time.Second
-)
+const retryPause = time.Second
 
 // hold is a hold of the job, with the socket of its sidecar.
 type hold struct {
@@ -30,16 +25,8 @@ type hold struct {
 	socket string
 }
 
-// renewWhileScriptRuns blocks until the script or the last hold has ended.
-func (r *renewal) renewWhileScriptRuns(ctx context.Context) {
-	s := findScript(r.pid)
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	go func() {
-		defer stop()
-		_ = clock.Wait(ctx, clock.System(), firstRenewalTimeout) // awaitEnd returns after a cancel too
-		s.awaitEnd(ctx)
-	}()
+// renewHolds blocks until the last hold has ended, or ctx is done.
+func (r *renewal) renewHolds(ctx context.Context) {
 	var renewals sync.WaitGroup
 	for _, h := range r.awaitHolds(ctx) {
 		renewals.Go(func() { h.renewUntilEnd(ctx) })

@@ -6,15 +6,16 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // pollInterval is how often the processes that outlive the shell are checked.
@@ -22,33 +23,51 @@ const pollInterval = 500 * time.Millisecond
 
 // script is the shell of a job's script, and what may go on working after that shell has died of a signal.
 type script struct {
-	shell observe.Process
-	// logs are the pipes to which the shell writes. A runner waits until nobody has them open.
-	logs []string
-	// group is the process group in which this process was started.
-	group int
-	// wasCancelled says that this process, and so probably its group, was told to end.
-	wasCancelled atomic.Bool
+	Shell observe.Process
+	// Logs are the pipes to which the shell writes. A runner waits until nobody has them open.
+	Logs []string
+	// Group, Session and Job are those in which `forgeyard renew` was started.
+	Group   int
+	Session int
+	Job     ownership.Job
+	// WasCancelled says that the background process, and so probably the script, was told to end.
+	WasCancelled bool
 }
 
-// findScript also keeps the signals of a cancel from ending this process.
-func findScript(pid int) *script {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+// findScript takes the value of --pid, or 0.
+func findScript(p cli.Process, pid int) (script, error) {
+	if pid == 0 {
+		pid = findNearestShell()
+	}
 	shell, _ := observe.Identify(pid) // one that /proc hides runs while its pid is in use
-	s := &script{shell: shell, logs: listOutputPipes(pid), group: syscall.Getpgrp()}
-	go func() {
-		<-signals
-		s.wasCancelled.Store(true)
-		_ = syscall.Setpgid(0, 0) // else two such processes wait for each other. It fails only for a group leader
-	}()
-	return s
+	if pid <= 0 || shell.State() == observe.Gone {
+		return script{}, fmt.Errorf("--pid %d: must be a process that runs in this container or on this machine", pid)
+	}
+	self, _ := observe.ReadStat(os.Getpid()) // without /proc, only the shell counts
+	return script{
+		Shell:   shell,
+		Logs:    listOutputPipes(pid),
+		Group:   self.Group,
+		Session: self.Session,
+		Job:     wrap.CurrentJob(p).Root(),
+	}, nil
+}
+
+// findNearestShell skips wrappers such as timeout, which end with this command. Without a shell it returns the parent.
+func findNearestShell() int {
+	parent, _ := observe.Identify(os.Getppid()) // one that is not visible has no ancestry
+	for _, ancestor := range parent.Ancestry() {
+		if observe.IsShell(ancestor.PID) {
+			return ancestor.PID
+		}
+	}
+	return os.Getppid()
 }
 
 // awaitEnd blocks until no process of the script is left, or ctx is done. It reads all processes of the machine
 // only when the one that it knows has ended.
-func (s *script) awaitEnd(ctx context.Context) {
-	if s.shell.AwaitExit(ctx) != nil {
+func (s script) awaitEnd(ctx context.Context) {
+	if s.Shell.AwaitExit(ctx) != nil {
 		return
 	}
 	var working int
@@ -56,7 +75,7 @@ func (s *script) awaitEnd(ctx context.Context) {
 		if s.isWorking(working) {
 			continue
 		}
-		pids, _ := observe.ListPIDs() // without /proc, only the shell counts
+		pids, _ := observe.ListPIDs()
 		at := slices.IndexFunc(pids, s.isWorking)
 		if at < 0 {
 			return
@@ -65,15 +84,26 @@ func (s *script) awaitEnd(ctx context.Context) {
 	}
 }
 
-// isWorking reports whether a process continues the script. A server that it has left in the background does not.
-func (s *script) isWorking(pid int) bool {
+// isWorking reports whether a process continues the script. A daemon does not, and a server in the background does
+// so only after a cancel, because it then looks like a cleanup.
+func (s script) isWorking(pid int) bool {
 	stat, err := observe.ReadStat(pid)
-	if err != nil || stat.IsDead() || stat.StartTime < s.shell.StartTime || pid == os.Getpid() {
+	if err != nil || stat.IsDead() {
 		return false
 	}
-	isCleaningUp := s.wasCancelled.Load() && stat.Group == s.group
-	isLog := func(pipe string) bool { return slices.Contains(s.logs, pipe) }
+	mayBeOfScript := stat.Session == s.Session && stat.StartTime >= s.Shell.StartTime
+	if !mayBeOfScript {
+		return false
+	}
+	isCleaningUp := s.WasCancelled && (stat.Group == s.Group || s.isOfSameJob(pid))
+	isLog := func(pipe string) bool { return slices.Contains(s.Logs, pipe) }
 	return isCleaningUp || slices.ContainsFunc(listOutputPipes(pid), isLog)
+}
+
+// isOfSameJob tells the jobs apart that share the session of their runner.
+func (s script) isOfSameJob(pid int) bool {
+	other := cli.Process{Environ: observe.Environment(pid)}
+	return wrap.HasJobIdentity(other) && wrap.CurrentJob(other).Root() == s.Job
 }
 
 // listOutputPipes returns the pipes among the standard output and error of a process.

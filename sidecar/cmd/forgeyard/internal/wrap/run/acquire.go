@@ -84,7 +84,7 @@ func (f *acquireFlags) addFlags(set *pflag.FlagSet) {
 		set.Var(&f.limit, "for", "how long the lease lasts from its grant on, unless it is released; at most 24h (required)")
 		set.Func("since", "count --for from this `time` and not from the grant, such as from the start of the job", f.parseSince)
 		set.Func("pid", "also end the lease when the process with this `id` ends, such as the runner of the job", f.parsePID)
-		set.BoolVar(&f.endsWithJob, "ends-with-job", false, "also end the lease with the job: with the process of --pid, or 40 s after the last script that has called forgeyard renew")
+		set.BoolVar(&f.endsWithJob, "ends-with-job", false, "the lease ends with the job. That is the process of --pid, or else each script that calls forgeyard renew")
 		f.out.addFlags(set)
 	})
 	ofRun, ofCommand := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)

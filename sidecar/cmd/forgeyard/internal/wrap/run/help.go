@@ -57,8 +57,8 @@ const acquireHelpEnd = `How long the lease lasts:
   The sidecar keeps the lease until ` + "`forgeyard release`" + `, until --for expires, or until the
   process of --pid ends. With the variables, an acquire with --scope extends the lease.
 
-  With --ends-with-job, call ` + "`forgeyard renew`" + ` next, unless the process of --pid ends with
-  the job. A lost runner then gets the timed block of the policy, and needs no operator.
+  With --ends-with-job, a lost runner gets the timed block, if the policy has one. Without
+  --pid, the lease then ends after 40 s unless a script calls ` + "`forgeyard renew`" + `.
 
   A loan of devices needs no variables. It has --holder and --lineage, and is the whole
   command of ssh or of setsid -w. The same user extends it by repeating that command, with
