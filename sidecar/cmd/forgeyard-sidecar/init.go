@@ -151,10 +151,11 @@ func (o initOptions) obtainCA(ctx context.Context, warnings io.Writer, want setu
 	}
 	ca, failures := want.FetchCA(ctx, o.fingerprint)
 	if ca == nil {
+		const proxyAdvice = "\nIf a proxy ends TLS at this address, let it pass TCP through"
 		err := errors.Join(failures...)
-		advice := "Check that the authority runs, and that this machine reaches it under that name. Then repeat the command"
+		advice := "Check that the authority runs, and that this machine reaches it under that name. Then repeat the command" + proxyAdvice
 		if errors.Is(err, setup.ErrOtherCA) {
-			advice = newLineAdvice
+			advice = newLineAdvice + proxyAdvice
 		}
 		if _, isOtherName := errors.AsType[x509.HostnameError](err); isOtherName {
 			advice = "Give --authority a name of that certificate. To add a name, an administrator runs `forgeyard-authority ca renew-server --host NAMES`"

@@ -226,7 +226,7 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 			return &cli.ExitError{
 				Code: cli.ExitLost,
 				Text: fmt.Sprintf(
-					"%s: lease %s of `forgeyard acquire` had ended before: its --for expired, it was lost, or it was released already", scope, leases[scope]),
+					"%s: lease %s of `forgeyard acquire` had ended before: its --for expired, it was lost or released already, or the job did not call `forgeyard renew`", scope, leases[scope]),
 			}
 		}
 	}

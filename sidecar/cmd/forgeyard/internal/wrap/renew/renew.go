@@ -16,7 +16,7 @@ import (
 )
 
 const help = `Keep the leases of ` + "`forgeyard acquire --ends-with-job`" + ` for as long as this script runs. The command
-returns at once, and leaves a process in the background. Call it in each script of the job.
+leaves a process in the background, and exits. Call it in each script of the job.
 
 The leases end 40 s after the last such script, as those of a job that has died. After a
 SIGTERM, the script counts as running until its cleanup has ended.
@@ -26,7 +26,7 @@ It never acquires a scope, does not extend --for, and sends nothing to the autho
 const helpEnd = `Exit codes:
   0     the job has a lease
   115   the job has no lease on this machine: it was refused, or its lease has ended
-  116   the sidecar does not respond. If the job has a lease, the renewals begin when it does
+  116   the sidecar has not responded within 10 s. If the job has a lease, the renewals begin when it does
   2     invalid arguments`
 
 const pidFlag = "pid"
