@@ -174,6 +174,16 @@ func TestGitLabCancel_RefusesANewLease(t *testing.T) {
 	}
 }
 
+func TestGitLabCancel_IsNoticedBelowALauncherThatIgnoresQuit(t *testing.T) {
+	t.Parallel()
+	r := newGitLabRunner(t)
+	stage := r.startStage("trap '' QUIT; "+withSu, awaitCancel+`code=$(`+deployLine+` || echo $?); echo "$code"`)
+	require.Equal(t, "ready", stage.hear(stage.lines))
+	stage.cancel()
+	r.openGate()
+	require.Equal(t, []string{"130"}, stage.finish(), stage.stderr())
+}
+
 func TestGitLabCancel_AllowsCleanupsAndBackgroundRuns(t *testing.T) {
 	t.Parallel()
 	// The command outlasts the delay after which a watch would send TERM.

@@ -46,12 +46,13 @@
 //     `timeout ... &` in a job that has ended;
 //   - by `exec forgeyard`, if its standard error is redirected, or if the script has run no command before.
 //
-// Three processes cannot be told from the script of a cancelled job:
+// Four processes cannot be told from the script of a cancelled job:
 //
 //   - `timeout ... forgeyard run &` ends at a cancel, because timeout hides the "&".
 //   - It also ends with a session leader that has started it directly, and has set GITLAB_CI itself.
 //   - A detached script that ends with `exec forgeyard` gets no new lease if its session leader has died, it was
 //     not started with "&", and its standard error is still a pipe.
+//   - The same holds for a bash function after "&" that sets a trap, keeps that pipe, and outlives the script.
 //
 // To test it:
 //

@@ -3,6 +3,7 @@
 package cijob
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"syscall"
@@ -38,11 +39,27 @@ func findGitLabScript() (script gitLabScript, found bool) {
 	for {
 		parent, err := observe.ReadStat(script.top.Parent)
 		if err != nil || parent.Session != self.Session || !isOfScript(parent) {
-			return script, !slices.ContainsFunc(script.below, isBackgroundShell)
+			return script, !slices.ContainsFunc(script.below, script.isInBackground)
 		}
 		script.below = append(script.below, script.top)
 		script.top = parent
 	}
+}
+
+// isInBackground is isBackgroundShell, also below a launcher that ignores QUIT. Every shell ignores it then, so it
+// shows no "&". The script's shell is known by the runner's trap for TERM, which a subshell does not inherit.
+func (s gitLabScript) isInBackground(shell observe.Stat) bool {
+	hasRunnersTrap := observe.CatchesSignal(s.top.PID, syscall.SIGTERM) && isLogPipe(fmt.Sprintf("/proc/%d/fd/2", s.top.PID))
+	if hasRunnersTrap && observe.IgnoresSignal(s.top.PID, syscall.SIGQUIT) && isSubshell(s.top) {
+		return observe.IsShell(shell.PID) && observe.IgnoresSignal(shell.PID, syscall.SIGINT)
+	}
+	return isBackgroundShell(shell)
+}
+
+// isLogPipe reports whether the link of a descriptor leads to a pipe, as that of a job's log does.
+func isLogPipe(link string) bool {
+	log, err := os.Stat(link)
+	return err == nil && log.Mode().Type() == os.ModeNamedPipe
 }
 
 func isOfScript(s observe.Stat) bool { return isSubshell(s) || hasVariable(s.PID, gitLabVariable) }
@@ -99,7 +116,7 @@ func (s gitLabScript) isTopScriptShell() bool {
 	if s.top.PID == os.Getpid() {
 		return hasReplacedScriptShell()
 	}
-	return isSubshell(s.top) && !isBackgroundShell(s.top) && !hasVariable(s.top.PID, gitLabVariable)
+	return isSubshell(s.top) && !s.isInBackground(s.top) && !hasVariable(s.top.PID, gitLabVariable)
 }
 
 // hasOtherParentInSession is true below an outer shell that does not lead the session. getsid also answers
@@ -116,10 +133,7 @@ func hasReplacedScriptShell() bool {
 	var children unix.Rusage
 	err := unix.Getrusage(unix.RUSAGE_CHILDREN, &children)
 	hasRunCommands := err == nil && children.Minflt > 0
-
-	log, err := os.Stderr.Stat()
-	hasJobLog := err == nil && log.Mode().Type() == os.ModeNamedPipe
-	return hasRunCommands && hasJobLog
+	return hasRunCommands && isLogPipe("/proc/self/fd/2")
 }
 
 // dropRepeatedTerm passes on all signals but the second SIGTERM, if this process has sent itself one of the two.
