@@ -149,7 +149,7 @@ func TestFencedStep_HasNoVariablesAfterTheRelease(t *testing.T) {
 	t.Parallel()
 	j := newSite(t).newJob(t)
 	require.True(t, j.startWorker([]inputs{{"scope": prod}}).awaitExit())
-	exported, err := os.ReadFile(j.path("repo/env"))
+	exported, err := os.ReadFile(j.path("repo/env-2")) // of the post step
 	require.NoError(t, err)
 	require.Equal(t, "FORGEYARD_NODE_OPTIONS=\nFORGEYARD_BASH_ENV=\n", string(exported))
 }
