@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -65,6 +66,8 @@ var runnerCount atomic.Int64
 // installRunnerFiles puts what runners need where the user ci can read it.
 func (m *machine) installRunnerFiles() {
 	m.run("cp", "-r", "../../../deploy/github-action", "../runners/testdata/worker.mjs", "/etc/forgeyard/ca.pem", "/srv")
+	out, err := exec.Command("go", "build", "-o", "/srv/gitlab-runner", "../../internal/gitlabrunner").CombinedOutput()
+	require.NoError(m.t, err, "%s", out)
 	m.run("chmod", "-R", "a+rX", "/srv")
 }
 
@@ -142,8 +145,12 @@ func (r *runner) formatEnter(command ...string) []string {
 
 // formatAsUser returns a command line for the user ci. It takes the arguments of env(1).
 func (r *runner) formatAsUser(args ...string) []string {
-	env := []string{"env", "-C", r.folder, "TMPDIR=" + r.dataDir(), "FORGEYARD_SOCKET=" + r.socket(), shortGrace}
-	return slices.Concat([]string{"env"}, asUser().wrapper, env, args)
+	return slices.Concat([]string{"env"}, asUser().wrapper, r.formatInFolder(args...))
+}
+
+// formatInFolder returns a command line with the folder and the variables of the job. It takes the arguments of env(1).
+func (r *runner) formatInFolder(args ...string) []string {
+	return append([]string{"env", "-C", r.folder, "TMPDIR=" + r.dataDir(), "FORGEYARD_SOCKET=" + r.socket(), shortGrace}, args...)
 }
 
 func (r *runner) startProcess(name string, command []string) *cluster.Process {
@@ -191,12 +198,12 @@ func (r *runner) startOnGitHub(run string) {
 	r.Process = r.startProcess(r.name, r.formatAsUser("node", "/srv/worker.mjs", "/srv/github-action", string(text), "exec "+run))
 }
 
-// startOnGitLab runs the job in a subshell of process 1 of a container, as the Docker executor does.
 func (r *runner) startOnGitLab(run string) {
-	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
-	script := "trap 'exit 1' TERM; (" + r.formatScript(run) + "); exit"
-	shell := r.formatAsUser("GITLAB_CI=true", "CI_JOB_ID="+r.name, "bash", "-ec", script)
-	r.Process = r.startProcess(r.name, append(container, shell...))
+	pipeline, err := json.Marshal(map[string]any{"deploy": map[string]string{"script": r.formatScript(run)}})
+	require.NoError(r.t, err)
+	require.NoError(r.t, os.WriteFile(filepath.Join(r.folder, ".gitlab-ci.yml"), pipeline, 0o644))
+	command := r.formatInFolder("HOME=/home/ci", "/srv/gitlab-runner", "-once", "-executor=docker", "-user=ci", "-id="+r.name)
+	r.Process = r.startProcess(r.name, command)
 }
 
 func (r *runner) startOnJenkins(run string) {
@@ -215,12 +222,12 @@ func (r *runner) formatScript(run string) string {
 	return startSidecar + run
 }
 
-// agentPID returns GitHub's worker, the parent of GitLab's container, or the shell of Jenkins.
+// agentPID returns GitHub's worker, GitLab's runner, or the shell of Jenkins.
 func (r *runner) agentPID() int { return r.awaitChild(r.PID()) }
 
 func (r *runner) cancelOnGitHub() { require.NoError(r.t, syscall.Kill(r.agentPID(), syscall.SIGINT)) }
 
-func (r *runner) cancelOnGitLab() { proctree.AbortAsGitLab(r.awaitChild(r.agentPID())) }
+func (r *runner) cancelOnGitLab() { require.NoError(r.t, syscall.Kill(r.agentPID(), syscall.SIGUSR1)) }
 
 func (r *runner) cancelOnJenkins() { proctree.AbortAsJenkins(r.agentPID()) }
 

@@ -1,7 +1,7 @@
 // Package runners runs the GitHub Action and the GitLab component of deploy/ against real programs:
-// under act, under gitlab-ci-local, and under a stand-in that sends the signals of GitHub's runner. It also
-// runs the steps that `forgeyard convert` prints under the first two, and jobs and the guides' recipes in
-// containers, which are namespaces of `unshare`.
+// under act, under gitlab-ci-local, and under stand-ins that start and end jobs as the runners of GitHub and
+// GitLab do. It also runs the steps that `forgeyard convert` prints under the first two, and jobs and the
+// guides' recipes in containers, which are namespaces of `unshare`.
 //
 // `deploy/clients ready` installs act, gitlab-ci-local and Node.js 20 and 24 into bin/runners.
 package runners

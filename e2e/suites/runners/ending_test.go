@@ -64,8 +64,6 @@ func finishWith(code int) func(*job) { return func(j *job) { j.finishWork(code) 
 
 func signalRunner(s syscall.Signal) func(*job) { return func(j *job) { j.signal(s) } }
 
-func terminateGroup(j *job) { require.NoError(j.t, syscall.Kill(-j.cmd.Process.Pid, syscall.SIGTERM)) }
-
 func TestAction_ReportsHowItsJobHasEnded(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -106,55 +104,46 @@ func TestAction_LetsACleanupStepWriteBeforeTheNextJob(t *testing.T) {
 	require.Equal(t, cancelled, s.awaitEnding(t, prod))
 }
 
-// newGitLabShell returns one shell of the job with this id. Its scope has the same name.
-func (s *site) newGitLabShell(t *testing.T, id string, variables ...string) *job {
-	t.Helper()
-	j := s.newJob(t)
-	j.env = append(j.env, "GITLAB_CI=true", "CI_PROJECT_ID=8", "CI_JOB_ID="+id, "CI_JOB_URL=https://ci.example.com/"+id)
-	j.env = append(j.env, "FORGEYARD_JOB_SCOPE=acme/environment:"+id, "FORGEYARD_JOB_WAIT=1h")
-	j.env = append(j.env, variables...)
-	return j
-}
-
 func TestGitLabComponent_ReportsHowItsJobHasEnded(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	before, after := readComponent(t)
-	const cleanup = `forgeyard run --scope "$FORGEYARD_JOB_SCOPE" --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" -- true; `
+	const cleanup = `forgeyard run --scope "$FORGEYARD_JOB_SCOPE" --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" -- true`
 	for name, c := range map[string]struct {
-		status string
+		script string
 		end    func(*job)
+		// status replaces the one that the runner gives to after_script.
+		status string
 		want   ending
 	}{
-		"success":         {"success", finishWith(0), success},
-		"own-signal":      {"success", terminateGroup, success},
-		"failure":         {"failed", finishWith(3), failure},
-		"cancel":          {"canceled", terminateGroup, cancelled},
-		"hidden-cancel":   {"canceled", finishWith(0), cancelled},
-		"older-runner":    {"failed", terminateGroup, failedByCancel},
-		"script-timeout":  {"timedout", finishWith(1), cancelled},
-		"runner-shutdown": {"terminated", finishWith(1), cancelled},
+		"success":         {workUnderRun, finishWith(0), "$CI_JOB_STATUS", success},
+		"own-signal":      {"trap '' TERM; kill 0; " + work, finishWith(0), "success", success},
+		"failure":         {workUnderRun, finishWith(3), "$CI_JOB_STATUS", failure},
+		"cancel":          {workUnderRun, signalRunner(cancelJob), "$CI_JOB_STATUS", cancelled},
+		"hidden-cancel":   {workUnderRun, finishWith(0), "canceled", cancelled},
+		"older-runner":    {workUnderRun, signalRunner(cancelJob), "failed", failedByCancel},
+		"script-timeout":  {workUnderRun, finishWith(1), "timedout", cancelled},
+		"runner-shutdown": {workUnderRun, finishWith(1), "terminated", cancelled},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			project := "CI_PROJECT_DIR=" + t.TempDir()
-			script := s.newGitLabShell(t, name, project)
-			c.end(script.start("bash", "-ec", before+workUnderRun).awaitLog(holding))
-			script.awaitNoProcesses()
+			scope := "acme/environment:" + name
+			own := keys{"script": c.script, "after_script": beforeRelease("CI_JOB_STATUS=" + c.status + "; " + cleanup)}
+			j := s.newJob(t).startComponent(plainShell, inputs{"scope": scope}, own).awaitLog(holding)
 
-			last := s.newGitLabShell(t, name, project, "CI_JOB_STATUS="+c.status)
-			require.True(t, last.start("sh", "-ec", cleanup+after).awaitExit())
+			c.end(j)
 
-			require.Equal(t, c.want, s.awaitEnding(t, "acme/environment:"+name))
+			require.Equal(t, c.want, s.awaitEnding(t, scope))
+			j.awaitStatus()
+			require.NotContains(t, j.readLog(), "after_script has failed")
 		})
 	}
 }
 
-// GitLab runs no after_script then.
+// GitLab runs no after_script then. The timeout is that of the variable alone, so that it cannot precede the grant.
 func TestGitLabComponent_ReportsTheTimeoutOfItsJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	before, _ := readComponent(t)
-	require.True(t, s.newGitLabShell(t, "prod", "CI_JOB_TIMEOUT=1").start("sh", "-ec", before).awaitExit())
+	variables := keys{"CI_JOB_TIMEOUT": "1", "CI_JOB_STARTED_AT": ""}
+	s.newJob(t).startComponent(plainShell, inputs{"scope": prod}, keys{"variables": variables, "script": work})
 	require.Equal(t, ending{reason: lease.CallerGone, interruption: lease.JobTimeOver}, s.awaitEnding(t, prod))
 }

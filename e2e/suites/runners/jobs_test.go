@@ -158,17 +158,18 @@ func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
 func TestAGitLabLeaseEndsWithTheTimeoutOfItsJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	before, _ := readComponent(t)
-	started := "CI_JOB_STARTED_AT=" + time.Now().Add(-90*time.Minute).Format(time.RFC3339)
-	for name, c := range map[string]struct{ variables, lasts string }{
-		"default": {"CI_JOB_TIMEOUT=7200", `(2\d|30)m`},
-		"input":   {"CI_JOB_TIMEOUT=7200 FORGEYARD_JOB_FOR=3h", "3h"},
-		"long":    {"CI_JOB_TIMEOUT=172800", "(24h|1d)"},
+	started := time.Now().Add(-90 * time.Minute).Format(time.RFC3339)
+	own := keys{"variables": keys{"CI_JOB_STARTED_AT": started}, "script": "true"}
+	for name, c := range map[string]struct{ timeout, input, lasts string }{
+		"default": {"2h", "", `(2\d|30)m`},
+		"input":   {"2h", "3h", "3h"},
+		"long":    {"48h", "", "(24h|1d)"},
 	} {
-		j := s.newJob(t)
-		j.env = append(j.env, started, "CI_JOB_ID="+name, "FORGEYARD_JOB_SCOPE=acme/environment:"+name, "FORGEYARD_JOB_WAIT=1h")
-		j.env = append(j.env, strings.Fields(c.variables)...)
-		require.True(t, j.start("sh", "-ec", before).awaitExit())
-		require.Regexp(t, "for at most "+c.lasts, j.readLog())
+		t.Run(name, func(t *testing.T) {
+			with := inputs{"scope": "acme/environment:" + name, "for": c.input}
+			j := s.newJob(t).startComponent(plainShell.with("-timeout="+c.timeout), with, own)
+			require.Equal(t, "success", j.awaitStatus())
+			require.Regexp(t, "for at most "+c.lasts, j.readLog())
+		})
 	}
 }

@@ -60,12 +60,12 @@ func TestReopenAfter_CoversEachInterruptedJobOfTheAction(t *testing.T) {
 func TestReopenAfter_CoversTheTimeoutOfAGitLabJob(t *testing.T) {
 	t.Parallel()
 	s := newTeamSite(t)
-	before, _ := readComponent(t)
 	const step = `exec forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c '
 		while forgeyard run --scope "$FORGEYARD_SCOPE" -- true; do sleep 0.5; done
 		` + work + `'`
+	j := s.newJob(t).startComponent(plainShell, inputs{"scope": prod, "for": "15s"}, keys{"script": step})
 
-	terminateGroup(s.newGitLabShell(t, "prod", "CI_JOB_TIMEOUT=15").start("bash", "-ec", before+step).awaitLog(holding))
+	j.awaitLog(holding).signal(dropJob)
 
 	require.True(t, s.hasBlockedScope(t, prod))
 	s.requireFree(t, prod)

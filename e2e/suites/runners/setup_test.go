@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -103,12 +104,17 @@ type job struct {
 	env  []string
 	cmd  *exec.Cmd
 	gone chan struct{}
+
+	// deployDir has the component and the Action that the stand-ins run.
+	deployDir string
+	// workerFlags are for the stand-in for GitHub's runner.
+	workerFlags []string
 }
 
 // newJob gives the job none of the credentials and proxies of this machine.
 func (s *site) newJob(t *testing.T) *job {
 	t.Helper()
-	j := &job{t: t, dir: shortdir.New(t), gone: make(chan struct{})}
+	j := &job{t: t, dir: shortdir.New(t), gone: make(chan struct{}), deployDir: absolutePath(t, "deploy")}
 	for _, folder := range []string{"repo", "tmp"} {
 		require.NoError(t, os.Mkdir(j.path(folder), 0o700))
 	}
@@ -256,7 +262,8 @@ type inputs map[string]string
 // startWorker runs the action and the scripts under the stand-in for GitHub's runner.
 func (j *job) startWorker(uses []inputs, scripts ...string) *job {
 	j.t.Helper()
-	text, err := os.ReadFile(root + "deploy/github-action/action.yml")
+	folder := filepath.Join(j.deployDir, "github-action")
+	text, err := os.ReadFile(filepath.Join(folder, "action.yml"))
 	require.NoError(j.t, err)
 	var action struct {
 		Inputs map[string]struct{ Default string }
@@ -274,8 +281,9 @@ func (j *job) startWorker(uses []inputs, scripts ...string) *job {
 	}
 	encoded, err := json.Marshal(complete)
 	require.NoError(j.t, err)
-	args := []string{absolutePath(j.t, "e2e/suites/runners/testdata/worker.mjs"), absolutePath(j.t, "deploy/github-action"), string(encoded)}
-	return j.start(findProgram(j.t, "node"), append(args, scripts...)...)
+	worker := absolutePath(j.t, "e2e/suites/runners/testdata/worker.mjs")
+	args := slices.Concat([]string{worker}, j.workerFlags, []string{folder, string(encoded)}, scripts)
+	return j.start(findProgram(j.t, "node"), args...)
 }
 
 func (j *job) startAct(with inputs) *job {

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+// shutdownTimeout is how long a runner that got SIGTERM waits for its job.
+const shutdownTimeout = 30 * time.Second
+
+// options are the configuration of the runner, and what the server knows of the job.
+type options struct {
+	executor string
+	user     string
+	volume   string
+	jobID    string
+	timeout  time.Duration
+	gap      time.Duration
+	once     bool
+}
+
+func main() {
+	log.SetFlags(0)
+	log.SetPrefix("gitlab-runner: ")
+	if err := run(parseOptions()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func parseOptions() options {
+	var o options
+	flag.StringVar(&o.executor, "executor", "shell", "shell or docker")
+	flag.StringVar(&o.user, "user", "", "the user of the job. The shell executor starts it with su, as GitLab's packages do")
+	flag.StringVar(&o.volume, "volume", "", "a folder that each container mounts, as SOURCE:TARGET")
+	flag.StringVar(&o.jobID, "id", fmt.Sprint(os.Getpid()), "the id of the job and of its pipeline")
+	flag.DurationVar(&o.timeout, "timeout", time.Hour, "the timeout of the job")
+	flag.DurationVar(&o.gap, "gap", 0, "how long after_script takes to start")
+	flag.BoolVar(&o.once, "once", false, "exit after the job")
+	flag.Parse()
+	return o
+}
+
+func run(o options) error {
+	job, err := loadJob(".gitlab-ci.yml", "deploy")
+	if err != nil {
+		return err
+	}
+	b, err := newBuild(job, o)
+	if err != nil {
+		return err
+	}
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGQUIT, syscall.SIGTERM)
+
+	jobCtx, drop := context.WithTimeout(context.Background(), o.timeout)
+	defer drop()
+	scriptCtx, cancel := context.WithCancel(jobCtx)
+	defer cancel()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		log.Printf("the job has ended: %s", b.run(jobCtx, scriptCtx))
+	}()
+
+	var exit <-chan struct{}
+	if o.once {
+		exit = ended
+	}
+	for {
+		select {
+		case <-exit:
+			return nil
+		case s := <-signals:
+			switch s {
+			case syscall.SIGUSR1:
+				cancel()
+			case syscall.SIGUSR2:
+				drop()
+			case syscall.SIGQUIT:
+				exit = ended
+			case syscall.SIGTERM:
+				drop()
+				awaitClosed(ended, shutdownTimeout)
+				return nil
+			}
+		}
+	}
+}
+
+// awaitClosed reports whether the channel was closed before the timeout.
+func awaitClosed(c <-chan struct{}, timeout time.Duration) bool {
+	select {
+	case <-c:
+		return true
+	case <-time.After(timeout):
+		return false
+	}
+}
