@@ -25,8 +25,9 @@ type executor interface {
 // build is a job on this runner.
 type build struct {
 	job
-	executor executor
-	gap      time.Duration
+	executor   executor
+	gap        time.Duration
+	legacyEval bool
 }
 
 func newBuild(j job, o options) (*build, error) {
@@ -47,7 +48,7 @@ func newBuild(j job, o options) (*build, error) {
 		"CI_JOB_STATUS":     "running",
 		"PATH":              os.Getenv("PATH"), // a login shell forgets where the programs of the test are
 	}
-	b := &build{job: j, gap: o.gap}
+	b := &build{job: j, gap: o.gap, legacyEval: o.legacyEval}
 	switch o.executor {
 	case "shell":
 		b.executor = shellExecutor{user: o.user}
@@ -114,7 +115,7 @@ func (b *build) runStage(ctx context.Context, commands []string) error {
 func (b *build) wrap(commands string) string {
 	const trap = "trap 'exit 1' TERM"
 	subshell := fmt.Sprintf("(%s; eval %s) </dev/null", trap, quote(commands))
-	if b.variables["FF_USE_LEGACY_BASH_EVAL"] == "true" {
+	if b.legacyEval {
 		subshell = ": | eval " + quote(commands)
 	}
 	return strings.Join([]string{trap, "set -e -o pipefail", subshell, "exit 0", ""}, "\n")

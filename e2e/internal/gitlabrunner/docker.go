@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log"
 	"os"
 	"os/exec"
@@ -32,14 +33,20 @@ type dockerExecutor struct {
 	volume string
 }
 
-// runStage gives the container the log itself. So it outlives a killed runner, as one of Docker's daemon does.
+// runStage lets another process read the log, as Docker's daemon does. So a container outlives a killed runner.
 func (e dockerExecutor) runStage(ctx context.Context, script string, variables []string) error {
 	source, target, _ := strings.Cut(e.volume, ":")
 	container := exec.Command("unshare", "--pid", "--fork", "--mount-proc", "setsid", "sh", "-ec", entrypoint, "sh", source, target, e.user)
 	container.Env = append(os.Environ(), variables...)
 	container.Stdin = strings.NewReader(script)
-	container.Stdout = os.Stdout
-	container.Stderr = os.Stdout
+	logReader, err := container.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	container.Stderr = container.Stdout
+	daemon := exec.Command("cat")
+	daemon.Stdin = logReader
+	daemon.Stdout = os.Stdout
 	if err := container.Start(); err != nil {
 		return err
 	}
@@ -52,7 +59,7 @@ func (e dockerExecutor) runStage(ctx context.Context, script string, variables [
 		}
 	})
 	defer stopWatching()
-	err := container.Wait()
+	err = errors.Join(daemon.Run(), container.Wait())
 	log.Print(shellExited)
 	return err
 }

@@ -16,13 +16,14 @@ const shutdownTimeout = 30 * time.Second
 
 // options are the configuration of the runner, and what the server knows of the job.
 type options struct {
-	executor string
-	user     string
-	volume   string
-	jobID    string
-	timeout  time.Duration
-	gap      time.Duration
-	once     bool
+	executor   string
+	user       string
+	volume     string
+	jobID      string
+	timeout    time.Duration
+	gap        time.Duration
+	once       bool
+	legacyEval bool
 }
 
 func main() {
@@ -42,6 +43,7 @@ func parseOptions() options {
 	flag.DurationVar(&o.timeout, "timeout", time.Hour, "the timeout of the job")
 	flag.DurationVar(&o.gap, "gap", 0, "how long after_script takes to start")
 	flag.BoolVar(&o.once, "once", false, "exit after the job")
+	flag.BoolVar(&o.legacyEval, "legacy-eval", false, "run the commands in a pipeline, as with FF_USE_LEGACY_BASH_EVAL")
 	flag.Parse()
 	return o
 }
