@@ -33,6 +33,8 @@ var (
 	plainShell = executor{"shell", []string{"-executor=shell"}}
 	// packagedShell needs root, and a site whose sidecar runs as jobUser.
 	packagedShell = executor{"su", []string{"-executor=shell", "-user=" + jobUser}}
+	// legacyShell is packagedShell with the script of older runners.
+	legacyShell = executor{"su-legacy-eval", packagedShell.with("-legacy-eval").flags}
 	// docker needs root.
 	docker = executor{"docker", []string{"-executor=docker"}}
 )

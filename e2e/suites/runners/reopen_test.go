@@ -6,20 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
-// newTeamSite has the policy of `init --reopen-after`.
 func newTeamSite(t *testing.T) *site {
 	t.Helper()
-	rule := map[string]string{
-		"match":         "acme/environment:*",
-		"reopen_after":  "10s",
-		"reopen_covers": "interruptions",
-	}
-	config := map[string]any{"policy": map[string]any{"rules": []any{rule}}}
-	return newSiteOn(t, fixture.Start(t, cluster.Serving{More: config}))
+	return newSiteOn(t, fixture.Start(t, teamPolicy()))
 }
 
 // No job has a connection open, as between two polls of a rollout.

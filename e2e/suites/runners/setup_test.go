@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,6 +33,8 @@ const (
 	work = `echo "holds with epoch $FORGEYARD_EPOCH"; while [ ! -s "$CODE" ] && [ -d "${CODE%/*}" ]; do sleep 0.1; done; exit "$(cat "$CODE")"`
 	// holding is printed by work, and is not in the scripts that a runner echoes.
 	holding = "holds with epoch 1"
+	// waiting is printed by a job that has joined the queue.
+	waiting = "waiting up to"
 )
 
 // site is an authority, the sidecar of the runner, and that of another machine.
@@ -212,14 +215,16 @@ func (j *job) prependPath(folder string) {
 	j.env[0] = strings.Replace(j.env[0], "PATH=", "PATH="+j.path(folder)+":", 1)
 }
 
-// listProcesses returns the command lines of all that the job has started. Steps and sidecars outlive a
-// killed runner for a moment, and write to the folder that the cleanup removes.
-func (j *job) listProcesses() (commands []string) {
+// listProcesses returns the command lines of all that the job has started, by their ids. Steps and sidecars
+// outlive a killed runner for a moment, and write to the folder that the cleanup removes.
+func (j *job) listProcesses() map[int]string {
+	commands := map[int]string{}
 	files, _ := filepath.Glob("/proc/[0-9]*/environ") // the pattern is well formed
 	for _, file := range files {
 		if env, err := os.ReadFile(file); err == nil && strings.Contains(string(env), "CODE="+j.path("code")) {
 			command, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline")) // it may have ended
-			commands = append(commands, string(command))
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))               // the kernel has named it
+			commands[pid] = string(command)
 		}
 	}
 	return commands
