@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/internal/previous"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -85,7 +84,7 @@ func renewAfterRefusal(t *testing.T, _ func()) {
 func TestEndsWithJob_WorksWithThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	checkout := shortdir.New(t)
-	require.NoError(t, previous.CheckOut(root, checkout))
+	require.NoError(t, readPreviousRelease(t).CheckOut(checkout))
 	for name, c := range map[string]struct{ copy, command, sidecar release }{
 		"previous-copy":     {previousRelease, thisRelease, thisRelease},
 		"previous-programs": {thisRelease, previousRelease, previousRelease},

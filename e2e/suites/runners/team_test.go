@@ -14,7 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
-	"github.com/forgeyard/concurrency/e2e/internal/previous"
+	"github.com/forgeyard/concurrency/e2e/internal/released"
 	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
@@ -108,7 +108,7 @@ func sharePrograms(t *testing.T, r release) string {
 	}
 	source := fixture.Programs(t)
 	if r == previousRelease {
-		source, err = previous.Programs(root)
+		source, err = readPreviousRelease(t).Programs()
 		require.NoError(t, err)
 	}
 	runShell(t, `install -D -t "$2" "$1"/forgeyard*`, source, dir)
@@ -136,4 +136,11 @@ func (m *team) withRunner(t *testing.T, c cluster.SidecarConfig) *team {
 	c.Providers = []cluster.Provider{{Name: "all", URL: "connect://*"}}
 	stack := m.Clone(t)
 	return &team{site: &site{Stack: stack, runner: stack.StartSidecar(c), other: m.other}, link: link}
+}
+
+func readPreviousRelease(t *testing.T) released.Release {
+	t.Helper()
+	release, err := released.Previous(root)
+	require.NoError(t, err)
+	return release
 }

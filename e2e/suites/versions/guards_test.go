@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
+	"github.com/forgeyard/concurrency/e2e/internal/released"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -169,7 +170,7 @@ func pushBranch(t *testing.T, address, name string, n int) error {
 	dir := t.TempDir()
 	mustRunGit(t, dir, "init")
 	mustRunGit(t, dir, "-c", "user.name=ci", "-c", "user.email=ci@shop.test", "commit", "--allow-empty", "-m", fmt.Sprint(name, n))
-	_, err := runGit(t.Context(), dir, "push", "--force", address+"/shop.git", "HEAD:refs/heads/"+name)
+	_, err := released.RunGit(t.Context(), dir, "push", "--force", address+"/shop.git", "HEAD:refs/heads/"+name)
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/released"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
@@ -33,7 +34,7 @@ go build -C "$1" -trimpath -buildvcs=false -o old ./guards`
 // buildGuards returns a folder with two builds of testdata/guards, each under the name of its version.
 func buildGuards(t *testing.T, from release) string {
 	t.Helper()
-	require.NoError(t, findCommit(t.Context(), root, from.commit))
+	require.NoError(t, released.FindCommit(t.Context(), root, from.commit))
 	dir := t.TempDir()
 	out, err := exec.CommandContext(t.Context(), "sh", "-ec", buildGuardsScript, "sh", dir, root, from.commit).CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -79,7 +80,7 @@ func newGitServer(t *testing.T, v version, dir string) http.Handler {
 
 func mustRunGit(t *testing.T, dir string, args ...string) string {
 	t.Helper()
-	out, err := runGit(t.Context(), dir, args...)
+	out, err := released.RunGit(t.Context(), dir, args...)
 	require.NoError(t, err)
 	return out
 }

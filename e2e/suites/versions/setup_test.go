@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
+	"github.com/forgeyard/concurrency/e2e/internal/released"
 	"github.com/forgeyard/concurrency/e2e/internal/short"
 )
 
@@ -73,7 +74,7 @@ func buildVersions(t *testing.T, from release) (old, new version) {
 	t.Helper()
 	newBin := fixture.Programs(t)
 	oldBin, err := from.programs()
-	if errors.Is(err, errNoHistory) && os.Getenv("CI") == "" {
+	if errors.Is(err, released.ErrNoHistory) && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
 	require.NoError(t, err)

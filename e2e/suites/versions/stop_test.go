@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/released"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -23,7 +24,7 @@ func TestStop_LetsTheJobsOfOldAndNewClientsWaitForTheNextProcess(t *testing.T) {
 	from := previousRelease(t)
 	old, new := buildVersions(t, from)
 	dir := shortdir.NewForLogs(t)
-	oldModule, err := runGit(t.Context(), root, "show", from.commit+":sidecar/client/python/forgeyard.py")
+	oldModule, err := released.RunGit(t.Context(), root, "show", from.commit+":sidecar/client/python/forgeyard.py")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "forgeyard.py"), []byte(oldModule), 0o600))
 	provider, err := net.Listen("tcp", "127.0.0.1:0")
