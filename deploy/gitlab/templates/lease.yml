@@ -101,6 +101,7 @@ spec:
       forgeyard_cancel_file=${CI_PROJECT_DIR:-$PWD}/.forgeyard-cancel-$CI_JOB_ID
       forgeyard_runner=$(forgeyard_find_runner)
       forgeyard_script=$(forgeyard_find_script)
+      (forgeyard_await_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it
       forgeyard_exports=$(forgeyard_acquire) || exit
       eval "$forgeyard_exports"
       unset forgeyard_exports
@@ -108,7 +109,6 @@ spec:
         export FORGEYARD_CANCEL_FILE="$forgeyard_cancel_file" # a run that notices a cancel first then stops the script
         forgeyard renew --pid "$forgeyard_script" || [ $? = 116 ] || exit 115 # with 116, the renewals wait for the sidecar
       fi
-      (forgeyard_await_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it
   after_script:
     - |
       forgeyard_release() ( # also tells the sidecar how the job has ended

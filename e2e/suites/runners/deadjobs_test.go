@@ -126,6 +126,9 @@ func listGitLabEndings(on executor, printed printedJob) []deadJob {
 			deadJob{cause: runnerKill, during: build, goesOn: survivesRunner},
 		)
 	}
+	if !survivesRunner {
+		rows = append(rows, deadJob{cause: runnerKill, during: queue})
+	}
 	for i := range rows {
 		row := &rows[i]
 		configured := on
@@ -136,6 +139,9 @@ func listGitLabEndings(on executor, printed printedJob) []deadJob {
 		row.printed = printed
 		row.start = func(d *deployment) { d.startPipeline(configured, d.readPrintedJob(printed.text)) }
 		row.awaitEnd = func(d *deployment) { d.awaitStatus() }
+		if row.cause.name == runnerKill.name {
+			row.awaitEnd = func(d *deployment) { d.awaitNoProcesses() }
+		}
 	}
 	return rows
 }
