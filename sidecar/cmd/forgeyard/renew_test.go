@@ -237,14 +237,14 @@ func TestRenew_TiesNoOtherLeaseToItsScript(t *testing.T) {
 
 func TestRenew_RejectsWrongArguments(t *testing.T) {
 	t.Parallel()
-	j := newSteps(t, sidecartest.Start(t, slow()))
+	s := sidecartest.Start(t, slow())
 	for flags, want := range map[string]string{
 		"":                          "--lineage: must be given",
 		"--lineage a --pid -1":      "--pid -1: must be a process that runs",
 		"--lineage a --pid 4194305": "--pid 4194305: must be a process that runs",
 	} {
 		t.Run(flags, func(t *testing.T) {
-			_, said := j.step(cli.ExitUsage, `"$FY" renew `+flags)
+			_, said := newSteps(t, s).step(cli.ExitUsage, `"$FY" renew `+flags)
 			require.Contains(t, said, want)
 		})
 	}

@@ -32,7 +32,7 @@ func (f *filler) fillValue(v reflect.Value) {
 		f.fillByKind(v)
 		to.State = effect.Unknown // no other one has a cause
 	case *lease.RequestOptions: // package wire tests its other fields
-		to.Unknown = "c03e01" // field 1000
+		to.Unknown = "f87c01" // field 1999, which no release has
 	default:
 		f.fillByKind(v)
 	}
