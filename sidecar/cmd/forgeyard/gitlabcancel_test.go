@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -102,8 +103,16 @@ func (r *gitLabRunner) startStage(executor, script string) gitLabStage {
 // cancel signals only su, and returns when that has killed the outer shell.
 func (s gitLabStage) cancel() {
 	s.t.Helper()
+	require.Eventually(s.t, s.isSuWaiting, patience, 10*time.Millisecond)
 	require.NoError(s.t, s.cmd.Process.Signal(syscall.SIGTERM))
 	awaitGone(s.t, s.outerShell)
+}
+
+// isSuWaiting can be false although the script runs: su handles SIGTERM only after it has started the shell.
+func (s gitLabStage) isSuWaiting() bool {
+	catchesTerm := observe.CatchesSignal(s.cmd.Process.Pid, syscall.SIGTERM)
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid)) // without it, the wait fails
+	return catchesTerm && strings.Contains(string(status), "State:\tS")
 }
 
 // finish returns the rest of the log, when no process has that open any more.
