@@ -88,8 +88,10 @@ func (l *randomLab) submitJob(devices int) {
 }
 
 // endOldestJob releases the devices of the job that has run for longest on a host, and does not wait for more.
-func (l *randomLab) endOldestJob(s session) {
-	leases := slices.DeleteFunc(s.set().Leases, func(held lease.Lease) bool { return s.isWaiting(held.Holder.ID) })
+func (l *randomLab) endOldestJob(s session) { l.endOldestOtherJob(s, &program{}) }
+
+func (l *randomLab) endOldestOtherJob(s session, except *program) {
+	leases := slices.DeleteFunc(s.set().Leases, func(held lease.Lease) bool { return s.isWaiting(held.Holder.ID) || except.holds(held) })
 	if len(leases) == 0 {
 		return
 	}
@@ -319,6 +321,33 @@ func TestSetAside_DeadlocksAndStarvesNoProgramThatHoldsADevice(t *testing.T) {
 				l.runProgramsForAStep(l.pickHost())
 			}
 			l.requireNoStarvation(l.runProgramsForAStep)
+		})
+	}
+}
+
+// A test program has one thread for each device of its host. Each asks for the same model again when it is done.
+func TestSetAside_StarvesNoJobBesideThreads(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(12) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			l := &threadLab{*newRandomLab(t, seed)}
+			p := &program{name: "threads", s: l.hosts[0]}
+			for _, model := range []string{"a", "a", "a", "b", "b", "o"} {
+				p.s = l.connect(p.s)
+				p.ask(model)
+			}
+			takeStep := func(host session) {
+				l.endOldestOtherJob(host, p)
+				if held := p.listLeases(); len(held) > 0 {
+					l.finishTest(p, held[l.dice.IntN(len(held))])
+				}
+			}
+			for range 6 {
+				l.submitJob(2 + l.dice.IntN(2))
+				takeStep(l.pickHost())
+			}
+			l.requireNoStarvation(takeStep)
 		})
 	}
 }

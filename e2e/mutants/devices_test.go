@@ -5,6 +5,7 @@ func deviceRules() []mutant {
 	const (
 		decide  = "authority/internal/engine/decide/"
 		line    = "authority/internal/fleet/inventory/line.go"
+		passing = "authority/internal/fleet/inventory/passing.go"
 		lab     = "./authority/inmemory -run=Device|ByLabel"
 		reloads = "./authority/inmemory -run=TestReplicasWithDifferentInventories"
 	)
@@ -19,9 +20,15 @@ func deviceRules() []mutant {
 		{"an outdated free list gives no kept device away", decide + "devicequeue.go", "s.listUncheckedDevices(passed, choice)", "s.listUncheckedDevices(passed[:0], choice)", "./authority/inmemory -run=TestSetAside"},
 		{"a job keeps the device that returns from an outage", decide + "devicequeue.go", "return s.unparkAfterOutage(f, w)", "return w", "./authority/inmemory -run=TestSetAside"},
 		{"a nested job passes a job for several devices", line, "!isSetAside || w.Nested", "!isSetAside", "./authority/inmemory -run=TestKeptDevice"},
-		{"a process passes a job that waits for its device", line, "return len(w.HeldDevices) > 0 &&", "return false &&", story("devices-program-passes")},
-		{"a process passes no job that waits for another one", line, "= l.lacksDeviceOfWaiter(w, lacking)", "= true", "./authority/inmemory -run=TestKeptDevice"},
-		{"a process without a device passes no job", line, "return len(w.HeldDevices) > 0 &&", "return", "./authority/inmemory -run=TestKeptDevice"},
+		{"a process passes a job that waits for its device", line, "return l.mayPass(w, first)", "return false && l.mayPass(w, first)", story("devices-program-passes")},
+		{"a process passes no job that waits for another one", passing, " && l.isCovered(d, claims)", "", "./authority/inmemory -run=TestKeptDevice"},
+		{"a process without a device passes no job", line, "return l.mayPass(w, first)", "return true || l.mayPass(w, first)", "./authority/inmemory -run=TestKeptDevice"},
+		{"a process passes a job that waits for it through another", passing, "if !isFollowed[other.ID] && l.holdsAny(", "if false && l.holdsAny(", "./authority/inmemory -run=TestKeptDevice"},
+		{"a device that was taken gives no right to pass", passing, "countsTaken || !k.wasTaken(held)", "true", "./authority/inmemory -run=TestPassing_EndsForThreads"},
+		{"a random job starves beside no threads", passing, "countsTaken || !k.wasTaken(held)", "true", "./authority/inmemory -run=TestSetAside_StarvesNoJob"},
+		{"a stall ends", passing, "l.waitsFor(k, w, isStallOver)", "l.waitsFor(k, w, isStallOver && false)", "./authority/inmemory -run=TestPassing_EndsEachStall"},
+		{"each stall is longer", passing, "p.Stalls++", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
+		{"the end of a stall is due", decide + "devicepassing.go", "s.scheduleQueueCheck(w.Asks[0].Scope, inventory.FindEndOfStall(waiter))", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
 		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},
 		{"I9: a lost follow-up leaves its device due", decide + "queue.go", "appendMissing(queued, s.listDueDevices()...)", "queued", lab},

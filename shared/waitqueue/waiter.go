@@ -84,6 +84,9 @@ type Waiter struct {
 	// SessionTTL is the ttl of Session, which the policy of a device must allow. It is zero until that is checked.
 	SessionTTL time.Duration `json:"session_ttl,omitempty"`
 
+	// Passes changes in the queue, and only for a waiter for several devices.
+	Passes PassRecord `json:"passes,omitzero"`
+
 	// All times are by the clock of the store.
 
 	// EnqueuedAt is when the authority received this attempt. Enqueue sets it.

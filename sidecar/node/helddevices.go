@@ -5,6 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/runlineage"
 )
 
 // A request for any device names the devices that its process holds. A job that waits for one of these must keep
@@ -23,6 +24,16 @@ func (r *request) identifyOwner() Binding {
 		return Binding{PID: b.WatchedPID, StartTime: b.WatchedStart}
 	}
 	return Binding{Client: r.Binding.Client}
+}
+
+// isOtherJobOfRunner reports whether r is owned only by the process that ends it, and names another lineage than
+// asking does. Such a process is usually a runner, which has many jobs.
+func (r *request) isOtherJobOfRunner(asking *request) bool {
+	isOfRunner := r.process().PID == 0 && r.Binding.WatchedPID != 0
+	own := runlineage.TrimInvented(r.Lineage)
+	other := runlineage.TrimInvented(asking.Lineage)
+	areBothNamed := own != "" && other != ""
+	return isOfRunner && areBothNamed && own != other
 }
 
 func isDevice(s scope.Scope) bool { return s.Kind() == scope.Device && !device.IsQueue(s) }
@@ -60,7 +71,9 @@ func (n *sharing) listHeldDevices(r *request) []scope.Scope {
 			continue
 		}
 		for h := range n.devicesByOwner[owner] {
-			addDevice(h)
+			if !h.request.isOtherJobOfRunner(r) {
+				addDevice(h)
+			}
 		}
 	}
 	slices.SortFunc(devices, scope.Scope.Compare)

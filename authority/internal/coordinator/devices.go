@@ -67,7 +67,8 @@ func (c *Core) ExplainWait(w waitqueue.Waiter) waitqueue.Waiter {
 	}
 	waitsForDevices := w.AsksForDevices() && w.State == waitqueue.Waiting
 	if waitsForDevices && w.Parked == "" {
-		w.Detail = c.ExplainShortage(w, inventory.DescribeShortage(w))
+		keptFor := c.availability.Load().FindJobInWayOf(c.DeviceRules(), w)
+		w.Detail = c.ExplainShortage(w, inventory.DescribeShortage(w, keptFor))
 	}
 	return w
 }

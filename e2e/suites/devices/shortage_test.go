@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -73,11 +74,28 @@ func TestShortage_EveryCallerLearnsOfTheLoanAndTheOtherHost(t *testing.T) {
 
 func TestAcquire_GetsTheDeviceThatIsKeptForAJobBehindItsProcess(t *testing.T) {
 	t.Parallel()
-	l := startLab(t, cluster.Serving{}, phoneEntry(1), phoneEntry(2))
-	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
-	acquire := []string{"acquire", "--any", "model=pixel8", "--for", "1h", "--pid", strconv.Itoa(os.Getpid())}
-	l.runForgeyard(node, 0, acquire...)
-	l.startJob(node, "", "--any", "model=pixel8", "--any", "model=pixel8").awaitQueued()
-	l.awaitStates("held kept")
-	l.runForgeyard(node, 0, acquire...)
+	const busy = 113
+	for _, tt := range []struct {
+		name          string
+		first, second []string
+		want          int
+	}{
+		{name: "no lineage"},
+		{name: "a lineage and none", first: []string{"--lineage", "job-1"}},
+		{name: "the lineages of two jobs", first: []string{"--lineage", "job-1"}, second: []string{"--lineage", "job-2"}, want: busy},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			l := startLab(t, cluster.Serving{}, phoneEntry(1), phoneEntry(2))
+			node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+			acquire := []string{"acquire", "--any", "model=pixel8", "--for", "1h", "--pid", strconv.Itoa(os.Getpid())}
+			l.runForgeyard(node, 0, slices.Concat(acquire, tt.first)...)
+			l.startJob(node, "", "--any", "model=pixel8", "--any", "model=pixel8", "--holder", "run:pair").awaitQueued()
+			l.awaitStates("held kept")
+
+			said := l.runForgeyard(node, tt.want, slices.Concat(acquire, tt.second)...)
+
+			require.Equal(t, tt.want == busy, strings.Contains(said, "kept for run:pair"), said)
+		})
+	}
 }

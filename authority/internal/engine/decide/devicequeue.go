@@ -101,16 +101,18 @@ func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide 
 		})
 		if choice.IsComplete() {
 			if s.tryGrantDevices(f, w, choice, s.listUncheckedDevices(passed, choice)) {
+				s.recordPasses(line, passed, w, choice)
 				continue
 			}
 			addDevices(assigned, choice)
 		} else {
 			if !isSkipped(w) {
-				w = s.keepWaitingForDevices(f, w)
+				w = s.keepWaitingForDevices(f, line, w)
 			}
 			if w.State != waitqueue.Waiting || w.Parked != "" {
 				continue
 			}
+			s.recordStalls(f, line, w)
 			line.Add(w, choice)
 		}
 		if w.AsksForSeveralDevices() {
@@ -217,9 +219,10 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 
 // keepWaitingForDevices handles a waiter that lacks a device, and returns its new state. With its candidates
 // locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
-func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+func (s *txState) keepWaitingForDevices(f lease.Facts, line *inventory.Line, w waitqueue.Waiter) waitqueue.Waiter {
 	queue := w.Asks[0].Scope
-	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: inventory.DescribeShortage(w)}}
+	ahead, _ := line.FindWaiterInWayOf(w)
+	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: inventory.DescribeShortage(w, ahead.Holder)}}
 	if !s.areCandidatesLocked(w) {
 		return s.unparkAfterOutage(f, w)
 	}

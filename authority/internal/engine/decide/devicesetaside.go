@@ -22,7 +22,7 @@ const maxResetDelay = 30 * time.Second
 // newDeviceLine expects the best of a device that is not locked. So a transaction may set too much aside, until
 // the next recheck, but it never denies the first waiter its devices.
 func (s *txState) newDeviceLine(f lease.Facts, waiting []waitqueue.Waiter) *inventory.Line {
-	return inventory.NewLine(s.currentInventory(), s.decider.Devices.Rules, waiting, func(w waitqueue.Waiter, d *inventory.Device) bool {
+	return inventory.NewLine(s.currentInventory(), s.decider.Devices.Rules, f.Now, waiting, func(w waitqueue.Waiter, d *inventory.Device) bool {
 		if !s.isLocked(d) {
 			return true
 		}

@@ -61,6 +61,8 @@ type laterFields struct {
 
 	OneJob      map[string]bool          `json:"one_job,omitempty"`      // like Options
 	HeldDevices map[string][]scope.Scope `json:"held_devices,omitempty"` // like Options
+
+	Passes map[string]waitqueue.PassRecord `json:"passes,omitempty"` // by the id of the waiter; only the latest count
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
@@ -73,6 +75,7 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		UncheckedEnds: map[int]string{},
 		OneJob:        map[string]bool{},
 		HeldDevices:   map[string][]scope.Scope{},
+		Passes:        map[string]waitqueue.PassRecord{},
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
@@ -87,6 +90,11 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 			later.HeldDevices[w.ID] = w.HeldDevices
 			w.HeldDevices = nil
 		}
+		delete(later.Passes, w.ID)
+		if !w.Passes.IsZero() {
+			later.Passes[w.ID] = w.Passes
+		}
+		w.Passes = waitqueue.PassRecord{}
 		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) {
 			if a.Selector != "" {
 				later.Selectors[a.Lease] = a.Selector
@@ -134,6 +142,7 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 		w.Options = later.Options[w.ID]
 		w.OneJob = later.OneJob[w.ID]
 		w.HeldDevices = later.HeldDevices[w.ID]
+		w.Passes = later.Passes[w.ID]
 		w.Devices = mapCopies(w.Devices, func(a *waitqueue.DeviceAsk) { a.Selector = later.Selectors[a.Lease] })
 	})
 	l = l.mapEvidence(func(e *lease.Evidence) {

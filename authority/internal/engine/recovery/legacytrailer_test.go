@@ -24,7 +24,8 @@ func isLaterField(path string) bool {
 		"Commits.Changes.Waiters.one_job",
 		"Commits.Changes.Waiters.held_devices",
 	}, path)
-	return isOfEffect || isOfWaiter || isSingle
+	isOfPasses := strings.HasPrefix(path, "Commits.Changes.Waiters.passes.")
+	return isOfEffect || isOfWaiter || isOfPasses || isSingle
 }
 
 // splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/device"
-	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -16,13 +15,14 @@ type Line struct {
 	inventory *Inventory
 	rules     Rules
 	mayExpect ExpectFunc
+	now       time.Time
 
 	// waiting has all waiters of the pass, also those that were not added yet.
 	waiting []waitqueue.Waiter
 
-	setAside map[*Device]waitqueue.Waiter
-	// waitsForWaiter says for the id of each waiter in setAside whether it lacks a device of a waiting process.
-	waitsForWaiter map[string]bool
+	setAside map[*Device]*keeper
+	// keepers are the waiters in setAside, in queue order.
+	keepers []*keeper
 	// claims are what the waiters so far lack. Equal ones appear once.
 	claims   []claim
 	hasClaim map[claimKey]bool
@@ -36,7 +36,11 @@ type ExpectFunc func(w waitqueue.Waiter, d *Device) bool
 // claim is a selector for which a waiter lacks a device.
 type claim struct {
 	waiter waitqueue.Waiter
-	wanted device.Selector
+	key    claimKey
+}
+
+func newClaim(w waitqueue.Waiter, wanted device.Selector) claim {
+	return claim{waiter: w, key: newClaimKey(w, wanted)}
 }
 
 // claimKey has all that decides which devices a claim covers.
@@ -52,37 +56,35 @@ func newClaimKey(w waitqueue.Waiter, wanted device.Selector) claimKey {
 }
 
 // NewLine returns an empty line, for a pass over waiting.
-func NewLine(inv *Inventory, rules Rules, waiting []waitqueue.Waiter, mayExpect ExpectFunc) *Line {
+func NewLine(inv *Inventory, rules Rules, now time.Time, waiting []waitqueue.Waiter, mayExpect ExpectFunc) *Line {
 	return &Line{
-		inventory:      inv,
-		rules:          rules,
-		mayExpect:      mayExpect,
-		waiting:        waiting,
-		setAside:       map[*Device]waitqueue.Waiter{},
-		waitsForWaiter: map[string]bool{},
-		hasClaim:       map[claimKey]bool{},
-		claimed:        map[*Device]bool{},
+		inventory: inv,
+		rules:     rules,
+		mayExpect: mayExpect,
+		now:       now,
+		waiting:   waiting,
+		setAside:  map[*Device]*keeper{},
+		hasClaim:  map[claimKey]bool{},
+		claimed:   map[*Device]bool{},
 	}
 }
 
 // MayTake reports whether the waiters so far leave a free device to w. A nested request may take any,
-// because they may wait for what its operation holds. A process that holds a device may take one from a waiter that
-// waits for this process, or for another one that waits in turn.
+// because they may wait for what its operation holds.
 func (l *Line) MayTake(w waitqueue.Waiter, d *Device) bool {
 	first, isSetAside := l.setAside[d]
 	if !isSetAside || w.Nested {
 		return true
 	}
-	return len(w.HeldDevices) > 0 && l.waitsForWaiter[first.ID]
+	return l.mayPass(w, first)
 }
 
 // SetAsideFor returns the waiter for which d is set aside. A nil Line sets nothing aside.
 func (l *Line) SetAsideFor(d *Device) (waitqueue.Waiter, bool) {
-	if l == nil {
+	if l == nil || l.setAside[d] == nil {
 		return waitqueue.Waiter{}, false
 	}
-	w, isSetAside := l.setAside[d]
-	return w, isSetAside
+	return l.setAside[d].Waiter, true
 }
 
 // Add appends a waiter that is not parked, and lacks a device. free is what Match has found for it among
@@ -90,33 +92,32 @@ func (l *Line) SetAsideFor(d *Device) (waitqueue.Waiter, bool) {
 func (l *Line) Add(w waitqueue.Waiter, free Choice) {
 	lacking := free.listLacking(w.Devices)
 	if l.canStartNext(w, free, lacking) {
-		l.waitsForWaiter[w.ID] = l.lacksDeviceOfWaiter(w, lacking)
-		for _, d := range free {
-			_, isSetAside := l.setAside[d]
-			if d != nil && !isSetAside {
-				l.setAside[d] = w
-			}
-		}
+		l.setAsideDevices(w, free, lacking)
 	}
 	for _, wanted := range lacking {
-		key := newClaimKey(w, wanted)
-		if !l.hasClaim[key] {
-			l.hasClaim[key] = true
-			l.claims = append(l.claims, claim{waiter: w, wanted: wanted})
+		c := newClaim(w, wanted)
+		if !l.hasClaim[c.key] {
+			l.hasClaim[c.key] = true
+			l.claims = append(l.claims, c)
 		}
 	}
 }
 
-// lacksDeviceOfWaiter reports whether the process of another waiter holds a device that w waits for.
-func (l *Line) lacksDeviceOfWaiter(w waitqueue.Waiter, lacking []device.Selector) bool {
-	isLacking := func(held scope.Scope) bool {
-		d := l.inventory.Find(held)
-		matches := func(wanted device.Selector) bool { return wanted.Matches(d.Labels) }
-		return d != nil && slices.ContainsFunc(lacking, matches) && l.rules.MayUse(w, d)
+func (l *Line) setAsideDevices(w waitqueue.Waiter, free Choice, lacking []device.Selector) {
+	k := &keeper{Waiter: w, awaited: map[bool][]claim{}}
+	for _, wanted := range lacking {
+		k.lacking = append(k.lacking, newClaim(w, wanted))
 	}
-	return slices.ContainsFunc(l.waiting, func(other waitqueue.Waiter) bool {
-		return other.ID != w.ID && slices.ContainsFunc(other.HeldDevices, isLacking)
-	})
+	for _, d := range free {
+		if d != nil && l.setAside[d] == nil {
+			l.setAside[d] = k
+			k.kept = append(k.kept, d)
+		}
+	}
+	for _, earlier := range l.keepers { // they may wait for w now
+		clear(earlier.awaited)
+	}
+	l.keepers = append(l.keepers, k)
 }
 
 // canStartNext reports whether devices for which w is first in line complete its free ones. It searches
@@ -145,16 +146,12 @@ func (l *Line) canStartNext(w waitqueue.Waiter, free Choice, lacking []device.Se
 
 // isClaimed reports whether one of the waiters so far waits for d.
 func (l *Line) isClaimed(d *Device) bool {
-	if l.claimed[d] {
-		return true
-	}
-	for _, c := range l.claims {
-		if c.wanted.Matches(d.Labels) && l.rules.MayUse(c.waiter, d) {
-			l.claimed[d] = true
-			return true
-		}
-	}
-	return false
+	l.claimed[d] = l.claimed[d] || l.isCovered(d, l.claims)
+	return l.claimed[d]
+}
+
+func (l *Line) isCovered(d *Device, claims []claim) bool {
+	return slices.ContainsFunc(claims, func(c claim) bool { return c.key.wanted.Matches(d.Labels) && l.rules.MayUse(c.waiter, d) })
 }
 
 // listLacking returns the selectors for which one more device would enlarge a maximum matching. These are

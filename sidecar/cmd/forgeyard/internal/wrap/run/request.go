@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/runlineage"
 )
 
 // scopeRequest is a request to the authority, read from the flags.
@@ -166,10 +167,8 @@ func (f *runFlags) parseHolder(command string) (lease.Holder, error) {
 func (f *runFlags) chooseLineage(outer string) (string, error) {
 	name, from := f.lineage, "--lineage"
 	if name == "" {
-		name, from = "run-"+rand.Text()[:10], wrap.LineageVariable
-		if outer != "" {
-			name = outer + "/" + rand.Text()[:10]
-		}
+		name = runlineage.New(outer, rand.Text())
+		from = wrap.LineageVariable
 	}
 	if !utf8.ValidString(name) { // of the environment: flags are checked
 		return "", fmt.Errorf("%s %q: %w", from, name, cli.ErrNotText)
