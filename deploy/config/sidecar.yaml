@@ -111,7 +111,8 @@ providers:
 # under a lease of its own, on any node that has it. FORGEYARD_SCOPE, _LEASE and
 # _EPOCH are in its environment; it may be run again after a crash. When it fails
 # or takes too long, the scope is quarantined. With `every` it is retried first,
-# and also checks each device that has been idle for so long.
+# and also checks each device that has been idle for so long. Under any other
+# policy a hook runs only after a release, and not after a crash.
 cleaning:
   - match: acme/device:*
     command: [/bin/sh, /etc/forgeyard/reset-device.sh]

@@ -52,14 +52,29 @@ func startRecipeBench(t *testing.T) *recipeBench {
 	}
 	b := &recipeBench{bench: startWith(t, "sqlite", config.Policy), work: t.TempDir()}
 	all := map[string]any{"name": "all", "url": "connect://*"}
+	hooks := b.installPoolHook()
 	for _, node := range []string{"node-a", "node-b"} {
 		b.runners = append(b.runners, b.StartSidecar(cluster.SidecarConfig{
-			Node:    node,
-			Session: longSession(),
-			More:    map[string]any{"providers": []any{all}},
+			Node:     node,
+			Session:  longSession(),
+			Cleaning: hooks,
+			More:     map[string]any{"providers": []any{all}},
 		}))
 	}
 	return b
+}
+
+// installPoolHook returns the manual's hook for the test accounts. It removes the file NAME.dirty of an account.
+func (b *recipeBench) installPoolHook() []cluster.Cleaning {
+	b.t.Helper()
+	readRelocated := func(text string) string {
+		return strings.ReplaceAll(readCodeBlock(b.t, policiesPage, text), "/etc/forgeyard", b.work)
+	}
+	b.writeFile("clean-pool.sh", readRelocated("# clean-pool.sh"))
+	b.writeFile("clean-account", "#!/bin/sh\nrm -f \"$(dirname \"$0\")/$1.dirty\"\n")
+	var config struct{ Cleaning []cluster.Cleaning }
+	require.NoError(b.t, yaml.Unmarshal([]byte(readRelocated("cleaning:")), &config))
+	return config.Cleaning
 }
 
 func (b *recipeBench) writeFile(name, text string) {
@@ -144,4 +159,43 @@ func TestAccountRecipe_GivesEachJobItsOwnAccount(t *testing.T) {
 	failing.requireExit(1)
 	require.Contains(t, third.requireExit(0), "logged in as qa-1.")
 	first.requireExit(0)
+}
+
+func TestAccountRecipe_CleansTheAccountOfAKilledJob(t *testing.T) {
+	t.Parallel()
+	b := startRecipeBench(t)
+	recipe := readCodeBlock(t, policiesPage, "./ui-tests")
+	b.writeFile("ui-tests", "#!/bin/sh -e\ntest ! -e $1.dirty; touch $1.dirty; echo \"logged in as $1.\"; cat\n")
+
+	killed := b.startCaller(0, "exec "+recipe).waitForText("logged in as qa-0.")
+	require.NoError(t, killed.Kill())
+
+	// A job that takes both accounts cannot start before the lease of the killed one has ended.
+	const findLeftovers = "forgeyard run --scope acme/test-account:qa --units 2 --wait 30m -- find . -name '*.dirty'"
+	require.NotContains(t, b.startCaller(1, findLeftovers).requireExit(0), "qa-0.dirty")
+	for _, runner := range b.runners {
+		require.NotContains(t, poll.ReadText(runner.Log), skippedHookWarning)
+	}
+}
+
+const skippedHookWarning = "skips its reset hook after a crash"
+
+// The warning needs the policy, which a node learns in another way for each of these.
+func TestResetHook_WarnsUnderAPolicyThatSkipsIt(t *testing.T) {
+	t.Parallel()
+	for name, policy := range map[string]string{"acme/test-account:qa": "free", "acme/environment:prod": "reconcile"} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			b := startWith(t, "sqlite", map[string]any{"version": 1})
+			hook := cluster.Cleaning{Match: name, Command: []string{"true"}, Timeout: waitTimeout}
+			runner := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Cleaning: []cluster.Cleaning{hook}})
+
+			// The second run starts after the hook of the first.
+			for range 2 {
+				code, output := b.RunAsJob(runner, "run", "--scope", name, "--wait", "10m", "--", "true")
+				require.Zero(t, code, output)
+			}
+			require.Regexp(t, skippedHookWarning+".*"+name+".*"+policy, poll.ReadText(runner.Log))
+		})
+	}
 }
