@@ -1,6 +1,7 @@
 package clients_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,4 +39,42 @@ func TestOwnMergesAreCheckedOneAtATime(t *testing.T) {
 	require.Equal(t, "0002-orders\n", files())
 	p.startScript(1, "merge docs "+oneMigration).requireExit(0)
 	require.Equal(t, "0002-orders\ndocs\n", files())
+}
+
+// pushCommit adds a file to a branch of the server, and returns the hash of that commit.
+func (p *project) pushCommit(branch, file string) string {
+	p.t.Helper()
+	p.runShell("touch " + file + "; git add " + file + "; git commit -qm " + file)
+	p.runShell("git push -q ../shop.git HEAD:refs/heads/" + branch)
+	return strings.TrimSpace(p.runShell("git rev-parse HEAD"))
+}
+
+func TestOwnMerge_TakesOnlyTheReviewedCommit(t *testing.T) {
+	p := newProject(t, "git")
+	p.withRepository()
+	p.startStack()
+	files := func() string { return p.runShell("git -C ../shop.git ls-tree --name-only main") }
+	first := p.pushCommit("feature", "first")
+	killed := p.startScript(0, "merge feature "+pause, "COMMIT="+first).waitForText("paused")
+
+	// These fail while the scope is held, so they do not wait for it.
+	for _, commit := range []string{"", "feature", first[:6]} {
+		require.Contains(t, p.startScript(1, "merge feature true", "COMMIT="+commit).requireExit(1), "is not a hash")
+	}
+	p.runShell(`git remote add origin "$ORIGIN"`)
+	require.Contains(t, p.startScript(1, "merge feature true", "COMMIT=0123456789").requireExit(1), "env -u COMMIT")
+
+	// The branch moves during the wait. The merge before is killed in its check, which blocks nothing.
+	waiting := p.startScript(1, "merge feature true", "COMMIT="+first).waitUntilQueued()
+	second := p.pushCommit("feature", "second")
+	require.NoError(t, killed.Kill())
+	require.Contains(t, waiting.requireExit(1), "it is at "+second)
+	require.Empty(t, files())
+
+	// An origin that does not respond leaves the decision to the lease. The branch moves during the check.
+	p.runShell("git remote set-url origin ../missing/shop.git")
+	checking := p.startScript(0, "merge feature "+pause, "COMMIT="+strings.ToUpper(second[:7])).waitForText("paused")
+	p.pushCommit("feature", "third")
+	checking.requireExit(0)
+	require.Equal(t, "first\nsecond\n", files())
 }
