@@ -184,6 +184,35 @@ func TestOwnReleaseStopsWithItsLease(t *testing.T) {
 	require.Empty(t, p.takeWrites())
 }
 
+func TestOwnRelease_PublishesOnlyWhatItHasChecked(t *testing.T) {
+	p := newRelease(t)
+	git := p.fronts["git"]
+	p.runShell("git tag v1.0.0; git tag -a -m second v1.1.0")
+	tagObject := p.runShell("git rev-parse v1.1.0")
+
+	// Another build replaces dist while one job holds the scope, and another waits for it.
+	p.writePackages("v1.0.0")
+	arrived, pass := git.delayNext("/info/refs")
+	holding := p.startScript(0, "release v1.0.0")
+	arrived(holding)
+	p.writePackages("v1.1.0")
+	waiting := p.startScript(1, "release v1.1.0").waitUntilQueued()
+	p.writePackages("v1.1.0")
+	pass()
+	require.Contains(t, holding.requireExit(1), "dist has changed")
+	require.Contains(t, waiting.requireExit(1), "dist has changed")
+	require.Empty(t, p.runShell("git -C ../shop.git tag"))
+
+	// The job that has waited has left its version free for the new files. Now its tag moves.
+	arrived, pass = git.delayNext("/info/refs")
+	retry := p.startScript(1, "release v1.1.0")
+	arrived(retry)
+	p.runShell("git commit -q --allow-empty -m later; git tag -f v1.1.0")
+	pass()
+	retry.requireExit(0)
+	require.Equal(t, tagObject, p.runShell("git -C ../shop.git rev-parse v1.1.0"))
+}
+
 // TestOwnReleaseOfThePackages publishes what `make packages` has built.
 func TestOwnReleaseOfThePackages(t *testing.T) {
 	dist := os.Getenv("FORGEYARD_DIST")
