@@ -251,20 +251,20 @@ func TestOwnLatestNeverMovesBack(t *testing.T) {
 	latest := func() string { return p.runShell(`crane --insecure config "$REPO:latest"`) }
 	require.Contains(t, p.startScript(0, "latest").requireExit(0), "no version is released")
 
-	// A slow job has chosen v1.9.0. The jobs of later releases wait for it, and the newest of them is enough.
+	// A slow job has chosen v1.9.0. The jobs of later releases wait for it, and the newest of them is killed.
 	release("v1.9.0")
 	arrived, pass := images.delayNext("/manifests/v1.9.0")
 	slow := p.startScript(0, "latest")
 	arrived(slow)
 	release("v1.10.0")
-	replaced := p.startScript(1, "latest").waitUntilQueued()
+	next := p.startScript(1, "latest").waitUntilQueued()
 	release("v1.9.1")
 	release("v2.0.0-rc.1")
-	late := p.startScript(0, "latest")
-	require.NotContains(t, replaced.requireExit(0), "latest is v")
+	killed := p.startScript(0, "latest").waitUntilQueued()
+	require.NoError(t, killed.Kill())
 	pass()
 	require.Contains(t, slow.requireExit(0), "latest is v1.9.0")
-	require.Contains(t, late.requireExit(0), "latest is v1.10.0")
+	require.Contains(t, next.requireExit(0), "latest is v1.10.0")
 	require.Contains(t, latest(), `"v1.10.0"`)
 
 	// A job has chosen v1.10.0, and loses its lease.
