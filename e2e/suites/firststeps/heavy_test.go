@@ -1,13 +1,18 @@
 package firststeps_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -43,4 +48,38 @@ func TestSharingAMachineRunsAsPrinted(t *testing.T) {
 	require.Contains(t, screen, "a benchmark inside the gate exits with 117\n")
 	require.Contains(t, screen, "a command with = in its path runs, name is kept, and units is metric\n")
 	require.Contains(t, screen, "deploy/jobs/heavy --alone ")
+}
+
+func TestHeavyDev_StartsAgainAfterAKill(t *testing.T) {
+	t.Parallel()
+	jobs, err := filepath.Abs("../../../deploy/jobs")
+	require.NoError(t, err)
+	n := newNewcomer(t)
+	start := func() terminal {
+		s := n.startInTerminal(jobs + "/heavy-dev " + n.bin)
+		s.waitForText("heavy-dev is ready")
+		return s
+	}
+
+	killed := start()
+	daemons := proctree.ListChildren(killed.PID())
+	require.Len(t, daemons, 2)
+	require.NoError(t, killed.Kill())
+	for _, pid := range daemons {
+		if !poll.Until(waitTimeout, 20*time.Millisecond, func() bool { return hasExited(pid) }) {
+			t.Errorf("the process %d has outlived heavy-dev", pid)
+			require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+		}
+	}
+
+	start()
+	code, printed := n.runCommand("HEAVY_UNITS= " + jobs + "/heavy true")
+	require.Zero(t, code, printed)
+}
+
+// hasExited reports whether all threads of a process have ended. An orphan can stay a zombie.
+func hasExited(pid int) bool {
+	status := poll.ReadText(fmt.Sprintf("/proc/%d/status", pid))
+	isZombie := strings.Contains(status, "State:\tZ") && strings.Contains(status, "Threads:\t1\n")
+	return status == "" || isZombie
 }
