@@ -45,3 +45,26 @@ func TestOwnInfrastructureIsKeptFromPlanToApply(t *testing.T) {
 	require.Empty(t, p.takeWrites())
 	require.Equal(t, "deployed 41\n", cloud())
 }
+
+func TestOwnInfrastructure_AppliesNoPlanAfterAKill(t *testing.T) {
+	const prod = "forgeyard/infra-env:prod"
+	p := newProject(t, "tofu")
+	states := p.serveProvider("states", startStateGuard(p.site))
+	p.startStack()
+	p.runShell(mainTF)
+	p.startScript(0, "infra plan prod 41", "TF_VAR_release=41").requireExit(0)
+
+	// The second plan is killed, and leaves the file of the first.
+	arrived, pass := states.delayNext(prod)
+	killed := p.startScript(0, "infra plan prod 41", "TF_VAR_release=41b")
+	arrived(killed)
+	require.NoError(t, killed.Kill())
+	pass()
+	p.startScript(1, "infra plan prod 42", "TF_VAR_release=42").requireExit(118)
+	p.reopenScope()
+	p.startScript(1, "infra apply prod 41").requireExit(117)
+
+	p.startScript(1, "infra plan prod 42", "TF_VAR_release=42").requireExit(0)
+	p.startScript(0, "infra apply prod 42").requireExit(0)
+	require.Equal(t, "deployed 42\n", p.runShell("cat cloud"))
+}

@@ -29,6 +29,11 @@ func TestOwnDeviceTestsGetTheBoardResetAndAlone(t *testing.T) {
 	second.isRefused("demo: ")
 	require.Contains(t, p.startScript(0, "device-test board-1 mail"+listApps).requireExit(0), "apps: mail.")
 
+	// A job that is killed leaves its app too.
+	killed := p.startScript(0, "device-test board-1 news"+listApps).waitForText("paused")
+	require.NoError(t, killed.Kill())
+	require.Contains(t, p.startScript(1, "device-test board-1 maps"+listApps).requireExit(0), "apps: maps.")
+
 	// A board whose reset fails goes to nobody.
 	p.startScript(0, "device-test board-1 shop demo device brick:").requireExit(0)
 	require.Contains(t, p.startScript(1, "device-test board-1 cart true").requireExit(118), "quarantined")

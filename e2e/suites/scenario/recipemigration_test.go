@@ -103,3 +103,13 @@ func TestMigrationRecipe_WaitsForATransactionWithoutALease(t *testing.T) {
 	require.Contains(t, rival.requireExit(3), "the schema has version 41, not 40")
 	b.requireSchema("41", "id", "note")
 }
+
+func TestMigrationRecipe_KeepsTheVersionAfterAKill(t *testing.T) {
+	t.Parallel()
+	b := startMigrationBench(t)
+	killed := b.startCaller(0, "exec "+b.command).waitForText("uncommitted")
+	require.NoError(t, killed.Kill())
+
+	b.startMigration(1, "rival").requireExit(118)
+	b.requireSchema("40", "id")
+}
