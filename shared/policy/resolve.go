@@ -177,10 +177,12 @@ func (out *Resolution) applyPriorityAndWaitLimits(r Request) error {
 	for _, d := range out.Scopes {
 		out.Wait = min(out.Wait, d.MaxWait)
 		if r.Priority < 0 || r.Priority > d.MaxPriority {
-			return &InvalidError{"priority", fmt.Sprint(r.Priority), fmt.Sprintf("%s allows 0 to %d (%s)", d.Scope, d.MaxPriority, d.Why["max_priority"])}
+			allowed := fmt.Sprintf("%s allows 0 to %d (%s)", d.Scope, d.MaxPriority, d.Why["max_priority"])
+			return &InvalidError{"priority", fmt.Sprint(r.Priority), allowed + "; the key max_priority of its policy sets that limit"}
 		}
 		if r.Wait != nil && (*r.Wait < 0 || *r.Wait > d.MaxWait) {
-			return &InvalidError{"wait", r.Wait.Round(time.Second).String(), fmt.Sprintf("%s allows 0s to %s (%s)", d.Scope, d.MaxWait, d.Why["wait_timeout"])}
+			allowed := fmt.Sprintf("%s allows 0s to %s (%s)", d.Scope, d.MaxWait, d.Why["wait_timeout"])
+			return &InvalidError{"wait", r.Wait.Round(time.Second).String(), allowed + "; the key wait_timeout of its policy sets that limit"}
 		}
 	}
 	if r.Wait != nil {

@@ -146,12 +146,12 @@ func TestWhatNoScopeAdmitsIsRefusedWithItsRule(t *testing.T) {
 	scopeRequest := []policy.Ask{{Scope: named(t, "acme/device:board")}}
 	long, minus := time.Hour, -time.Second
 	for want, r := range map[string]policy.Request{
-		`priority "1": acme/device:board allows 0 to 0 (policy.rules[0])`:                   {Asks: scopeRequest, Priority: 1},
-		`priority "-1": acme/device:board allows 0 to 0 (policy.rules[0])`:                  {Asks: scopeRequest, Priority: -1},
-		`wait "1h0m0s": acme/device:board allows 0s to 1m0s (policy.rules[0])`:              {Asks: scopeRequest, Wait: &long},
-		`wait "-1s": acme/device:board allows 0s to 1m0s (policy.rules[0])`:                 {Asks: scopeRequest, Wait: &minus},
-		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`: {Asks: scopeRequest, Mode: "fifo"},
-		`scopes "": must name at least one`:                                                 {},
+		`priority "1": acme/device:board allows 0 to 0 (policy.rules[0]); the key max_priority of its policy sets that limit`:      {Asks: scopeRequest, Priority: 1},
+		`priority "-1": acme/device:board allows 0 to 0 (policy.rules[0]); the key max_priority of its policy sets that limit`:     {Asks: scopeRequest, Priority: -1},
+		`wait "1h0m0s": acme/device:board allows 0s to 1m0s (policy.rules[0]); the key wait_timeout of its policy sets that limit`: {Asks: scopeRequest, Wait: &long},
+		`wait "-1s": acme/device:board allows 0s to 1m0s (policy.rules[0]); the key wait_timeout of its policy sets that limit`:    {Asks: scopeRequest, Wait: &minus},
+		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`:                                        {Asks: scopeRequest, Mode: "fifo"},
+		`scopes "": must name at least one`: {},
 	} {
 		_, err := policy.Resolve(c.Find, r)
 		var invalid *policy.InvalidError
