@@ -168,9 +168,14 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 		return r.finishRefused(err)
 	}
 	defer func() { at.Close() }()
+	output := &outputWatch{}
+	if f.out.needsOutput(a) {
+		output.start(a.Out)
+	}
+	defer output.stop()
 	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client, signals)
 	if errors.Is(err, errInterrupted) {
-		return r.finishRefused(err)
+		return r.finishNotGranted(output, err)
 	}
 	if err != nil {
 		return acquireFailedError(r, err)
@@ -184,7 +189,11 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	}
 	if steps.hold, err = r.acquireAtSiteOfEarlierSteps(ctx, at, signals, steps.before); err != nil {
 		f.out.writeCauseOutput(a, causeOf(err))
-		return r.finishRefused(err)
+		return r.finishNotGranted(output, err)
+	}
+	if wasClosed := output.stop(); wasClosed { // from here on, a reader may leave as soon as it has the variables
+		releaseUnused(ctx, steps.hold)
+		return acquireFailedError(r, errOutputClosed)
 	}
 	if err := f.leaveToSteps(ctx, r, at.Client, steps); err != nil {
 		r.releaseHold(ctx, steps.hold, signals)
@@ -194,6 +203,14 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 		r.warnIfLeaseOutlastsJob(ctx, at.Client)
 	}
 	return r.finishWithStatus(0, "acquired", "")
+}
+
+// finishNotGranted is finishRefused, except that a closed output has the same exit code as after the grant.
+func (r *scopeRun) finishNotGranted(output *outputWatch, err error) error {
+	if wasClosed := output.stop(); wasClosed {
+		return acquireFailedError(r, errOutputClosed)
+	}
+	return r.finishRefused(err)
 }
 
 // warnIfLeaseOutlastsJob says nothing if the sidecar does not respond, because the scopes are held already.

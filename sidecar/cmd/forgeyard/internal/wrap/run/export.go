@@ -77,6 +77,11 @@ func (f *exportFlags) check(a *cli.App) error {
 	return nil
 }
 
+// needsOutput reports whether writeVariables writes to standard output.
+func (f *exportFlags) needsOutput(a *cli.App) bool {
+	return f.effectiveFormat(a) != githubFormat || f.withKey
+}
+
 // printShellFailure makes `eval "$(forgeyard acquire ...)"` fail with the code of err. The status
 // of the command is lost there, and eval of nothing succeeds (POSIX, "eval").
 func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) error {

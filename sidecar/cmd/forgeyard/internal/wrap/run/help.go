@@ -66,7 +66,8 @@ const acquireHelpEnd = `How long the lease lasts:
 
 The following steps:
   ` + "`forgeyard acquire`" + ` prints the variables of ` + "`forgeyard run`" + `, and FORGEYARD_ACQUIRED. They
-  hold no secret, unless --with-key adds the hold key and the base URLs.
+  hold no secret, unless --with-key adds the hold key and the base URLs. If their output is
+  closed during the wait, as when ssh ends, the request leaves the queue.
 
   With these variables, ` + "`forgeyard run`" + ` and ` + "`forgeyard effect`" + ` work under the same lease and
   epoch, and exit with 115 once it has ended. Runs use the lease one at a time. A command

@@ -4,15 +4,18 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -73,7 +76,7 @@ func (r *scopeRun) loanSuffix() string {
 // run names the devices of the loan, and has the variables that the first command has printed.
 // It fails if that loan still waits or has lost a device, and with client.ErrUnreachable.
 func (f *acquireFlags) continueLoan(ctx context.Context, r *scopeRun) (*scopeRun, error) {
-	loan, err := r.findLoan(ctx)
+	loan, err := r.findSettledLoan(ctx)
 	if len(loan.holds) == 0 {
 		return r, err
 	}
@@ -108,6 +111,39 @@ type foundLoan struct {
 	socket string // of its sidecar
 	job    ownership.Job
 	holds  []*pb.HoldEvent // in the order of its request
+}
+
+// An earlier command gets about five seconds to leave the queue. The attempts are counted, so that a pause of
+// the machine uses up only one.
+const (
+	pendingLoanAttempts = 50
+	pendingLoanInterval = 100 * time.Millisecond
+)
+
+// pendingLoanError says that an earlier command has requested the loan, and has neither got it nor given up.
+type pendingLoanError struct{ holder lease.Holder }
+
+func (e *pendingLoanError) Error() string {
+	return fmt.Sprintf("the same command of %s still waits for its loan. End that process, or repeat this command after the grant", e.holder)
+}
+
+// findSettledLoan is findLoan, but waits a little for a pending loan: the user may just have ended that command.
+func (r *scopeRun) findSettledLoan(ctx context.Context) (foundLoan, error) {
+	for attempt := 1; ; attempt++ {
+		loan, err := r.findLoan(ctx)
+		_, isPending := errors.AsType[*pendingLoanError](err)
+		if !isPending || attempt == pendingLoanAttempts {
+			return loan, err
+		}
+		if attempt == 1 {
+			r.app.Say("the same command of %s has asked before; waiting a moment for it to end", r.request.holder)
+		}
+		select {
+		case <-ctx.Done():
+			return loan, err
+		case <-time.After(pendingLoanInterval):
+		}
+	}
 }
 
 // findLoan also asks the sidecars of other sites, because the first command may have followed there.
@@ -163,10 +199,16 @@ func (r *scopeRun) checkNoPartOfLoan(holds []*pb.HoldEvent) error {
 		return fmt.Errorf("the loan of %s has lost a device, and still has %s. Release it, and borrow again: forgeyard release --lineage %s",
 			r.request.holder, holds[i].GetScope(), show.QuoteForShell(r.request.lineage))
 	}
-	if slices.ContainsFunc(holds, isRequested) {
-		return fmt.Errorf("the same command of %s still waits for its loan. End that process, or repeat this command after the grant", r.request.holder)
+	if slices.ContainsFunc(holds, isRequested) || slices.ContainsFunc(holds, r.isJustGranted) {
+		return &pendingLoanError{holder: r.request.holder}
 	}
 	return nil
+}
+
+// isJustGranted reports whether a command of the borrower has a hold, and has not left it to the sidecar yet.
+func (r *scopeRun) isJustGranted(h *pb.HoldEvent) bool {
+	isAttached := wrap.IsHeld(h) && h.GetDetachedFor() == nil
+	return isAttached && wire.FromHolder(h.GetOwner()) == r.request.holder
 }
 
 func isRequested(h *pb.HoldEvent) bool {
