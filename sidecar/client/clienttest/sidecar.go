@@ -145,6 +145,7 @@ func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 		Authority:     n.link,
 		CheckOwner:    n.link.CheckOwner,
 		Explain:       n.link.Explain,
+		ListDevices:   n.link.ListDevices,
 		Site:          n.link.Site,
 		Uplink:        func() string { return sidecartest.ReplicaAddress },
 		Tenants:       func() []string { return cfg.Tenants },

@@ -9,21 +9,42 @@ import (
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
-// explainTimeout includes the wait for a connection to the authority.
-const explainTimeout = 15 * time.Second
+// queryTimeout includes the wait for a connection to the authority.
+const queryTimeout = 15 * time.Second
+
+// querySlot admits one query of a user at a time, because heartbeats share its stream to the authority.
+type querySlot chan struct{}
+
+// queryAuthority waits for the slot, and sends a query. Its error is a status.
+func queryAuthority[Q, R any](ctx context.Context, slot querySlot, send func(context.Context, Q) (R, error), query Q) (response R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	select {
+	case slot <- struct{}{}:
+		defer func() { <-slot }()
+		response, err = send(ctx, query)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return response, status.Errorf(codes.Unavailable, "its authority did not respond within %s", queryTimeout)
+	}
+	return response, toStatus(err)
+}
 
 // requestService explains the requests of this node. Prioritize stays unimplemented, because it is for
 // operators.
 type requestService struct {
 	pb.UnimplementedRequestServiceServer
 	explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
-	running chan struct{} // one query at a time, because heartbeats share its stream to the authority
+	slot    querySlot
 }
 
 func (v requestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.ExplainResponse, error) {
@@ -33,23 +54,28 @@ func (v requestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.
 	if _, err := ulid.ParseStrict(r.GetId()); err != nil {
 		return nil, toStatus(&inputError{"id", r.GetId(), "must be the ULID of a request or a lease"})
 	}
-	x, err := v.queryAuthority(ctx, r.GetId())
-	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, status.Errorf(codes.Unavailable, "its authority did not respond within %s", explainTimeout)
-	}
-	return x, toStatus(err)
+	return queryAuthority(ctx, v.slot, v.explain, r.GetId())
 }
 
-func (v requestService) queryAuthority(ctx context.Context, id string) (*pb.ExplainResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
-	defer cancel()
-	select {
-	case v.running <- struct{}{}:
-		defer func() { <-v.running }()
-		return v.explain(ctx, id)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// deviceService lists the devices that this node may acquire.
+type deviceService struct {
+	pb.UnsafeDeviceServiceServer
+	list func(context.Context, *pb.ListDevicesRequest) (*pb.ListDevicesResponse, error)
+	slot querySlot
+}
+
+// maxDeviceQuery bounds a query, in bytes. A frame above the limit of the authority would end the stream of the
+// session.
+const maxDeviceQuery = 16 << 10
+
+func (v deviceService) ListDevices(ctx context.Context, r *pb.ListDevicesRequest) (*pb.ListDevicesResponse, error) {
+	if _, err := peerFromContext(ctx); err != nil {
+		return nil, toStatus(err)
 	}
+	if size := proto.Size(r); size > maxDeviceQuery {
+		return nil, status.Errorf(codes.InvalidArgument, "the filters and the page token have %d bytes: must be at most %d", size, maxDeviceQuery)
+	}
+	return queryAuthority(ctx, v.slot, v.list, r)
 }
 
 // ownerTimeout is short, because the caller has other sites to ask.

@@ -120,6 +120,8 @@ type Config struct {
 	CheckOwner func(ctx context.Context, scopes []string) (owner bool, whyNot string, err error)
 	// Explain asks the authority about a request or a lease of this node.
 	Explain func(ctx context.Context, id string) (*Explanation, error)
+	// ListDevices asks the authority for a page of the devices that this node may acquire.
+	ListDevices func(ctx context.Context, r *DeviceQuery) (*DeviceList, error)
 
 	// PreparePorts is called before a caller learns of a grant, and returns a warning for it or "".
 	PreparePorts func(ctx context.Context, t ownership.Term, callerPID int) string
@@ -153,6 +155,12 @@ type Config struct {
 
 // Explanation is what the authority says about a request or a lease.
 type Explanation = pb.ExplainResponse
+
+// DeviceQuery selects a page of devices.
+type DeviceQuery = pb.ListDevicesRequest
+
+// DeviceList is a page of devices.
+type DeviceList = pb.ListDevicesResponse
 
 // Server serves the local API. Use New, then Serve.
 type Server struct {
@@ -240,7 +248,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	pb.RegisterCancelServiceServer(calls, svc)
 	pb.RegisterKeepAliveServiceServer(calls, svc)
 	pb.RegisterOwnerServiceServer(calls, svc)
-	pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, running: make(chan struct{}, 1)})
+	slot := make(querySlot, 1)
+	pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, slot: slot})
+	pb.RegisterDeviceServiceServer(calls, deviceService{list: s.cfg.ListDevices, slot: slot})
 	json, err := s.newJSONHandler(ctx, svc)
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)

@@ -86,3 +86,8 @@ func (l *Link) CheckOwner(ctx context.Context, _ []string) (owner bool, whyNot s
 func (*Link) Explain(context.Context, string) (*localapi.Explanation, error) {
 	return nil, errors.ErrUnsupported
 }
+
+// ListDevices always fails.
+func (*Link) ListDevices(context.Context, *localapi.DeviceQuery) (*localapi.DeviceList, error) {
+	return nil, errors.ErrUnsupported
+}

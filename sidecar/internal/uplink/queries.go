@@ -2,6 +2,7 @@ package uplink
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
@@ -87,6 +89,20 @@ func (u *Uplink) Explain(ctx context.Context, id string) (*pb.ExplainResponse, e
 		err = unexpectedResponseError(down)
 	}
 	return down.GetExplain(), err
+}
+
+// ListDevices asks for a page of the devices that this node may acquire.
+//
+// Peer 0.7: its authority refuses the query, and names it only by the number of its field.
+func (u *Uplink) ListDevices(ctx context.Context, r *pb.ListDevicesRequest) (*pb.ListDevicesResponse, error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Devices{Devices: r}})
+	if refused, ok := errors.AsType[*node.MalformedError](err); ok && refused.Reason == ownership.UpgradeNeeded {
+		return nil, toUpgradeError(&ability.OutdatedError{Side: ability.Authority, Unknown: "how to list devices for a sidecar"})
+	}
+	if err == nil && down.GetDevices() == nil {
+		err = unexpectedResponseError(down)
+	}
+	return down.GetDevices(), err
 }
 
 // Blocked asks which scopes of these kinds wait for a reconciler.

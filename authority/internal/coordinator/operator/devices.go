@@ -34,7 +34,7 @@ type Device struct {
 	ByLabel DeviceQueue
 	ByName  DeviceQueue
 
-	// Only Coordinator.Devices sets the next three fields.
+	// Only the lists of devices set the next three fields.
 	RecentJobs       int // that got it in the last 24 hours
 	RecentFailedJobs int
 	MissingPorts     []string // the paths in its labels that none of its live nodes sees
@@ -62,23 +62,55 @@ func (c *Coordinator) HasDevices(p access.Person) bool {
 }
 
 // Devices lists the devices that the user reads, by name.
-func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuery) (none page.Of[Device], _ error) {
+func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuery) (page.Of[Device], error) {
+	view := ViewOf(p)
+	return c.listDevices(ctx, p, q, func(d *inventory.Device) bool { return view.Reads(d.Scope) })
+}
+
+// maxNodeDevices bounds a page for a node, because its heartbeats share the stream.
+const maxNodeDevices = 500
+
+// ListNodeDevices is Coordinator.Devices for a node. It lists the devices that the node may acquire. Like the
+// evidence of a scope, a row has one holder at most, and names no waiting job.
+func ListNodeDevices(ctx context.Context, c *Coordinator, node string, tenants []string, q DeviceQuery) (page.Of[Device], error) {
+	rules := c.core.DeviceRules()
+	mayAcquire := func(d *inventory.Device) bool {
+		return access.NodeOf(tenants, d.Scope.Tenant()) && rules.CheckNode(node, d) == nil
+	}
+	q.Page = q.Page.Within(maxNodeDevices, maxNodeDevices)
+	found, err := c.listDevices(ctx, nodeAsReader(node, tenants), q, mayAcquire)
+	return page.Map(found, redactDeviceForNode), err
+}
+
+func redactDeviceForNode(d Device) Device {
+	d.Leases = d.Leases[:min(len(d.Leases), 1)]
+	d.ByLabel.First = nil
+	d.ByName.First = nil
+	if d.State == DeviceKept {
+		d.Reason = "an earlier job is served first, and waits for more than this device"
+	}
+	return d
+}
+
+// listDevices returns one page of the visible devices that q selects.
+func (c *Coordinator) listDevices(ctx context.Context, p access.Person, q DeviceQuery, isVisible func(*inventory.Device) bool) (none page.Of[Device], _ error) {
 	of, _, err := parseScopeSelection(p, q.Scope, "")
 	if err != nil {
 		return none, err
 	}
 	inv := c.core.Inventory()
+	visible := slices.DeleteFunc(slices.Clone(inv.All()), func(d *inventory.Device) bool { return !isVisible(d) })
 	var wanted device.Selector
 	if q.Labels != "" {
 		tenant, labels := device.CutTenant(q.Labels)
 		if tenant != "" {
 			of = of.And(tenant + "/*")
 		}
-		if wanted, err = inventory.ParseSelector(labels, inv.All()); err != nil {
+		if wanted, err = inventory.ParseSelector(labels, visible); err != nil {
 			return none, &input.Error{Field: "labels", Value: input.Clip(q.Labels), Problem: err.Error()}
 		}
 	}
-	all := slices.DeleteFunc(slices.Clone(inv.All()), func(d *inventory.Device) bool {
+	all := slices.DeleteFunc(visible, func(d *inventory.Device) bool {
 		return !of.Selects(d.Scope.String()) || !wanted.Matches(d.Labels)
 	})
 	found, err := page.Slice(page.Named("devices", q), q.Page.Within(0, coordinator.MaxRows), all,

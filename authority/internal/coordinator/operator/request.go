@@ -195,7 +195,7 @@ func (v View) redactRequest(r Request) Request {
 // ExplainNodeRequest is ExplainRequest for the node that made the request. It shows other jobs only on
 // scopes that the node may acquire. An unknown id and the id of another node get the same error.
 func (c *Coordinator) ExplainNodeRequest(ctx context.Context, node string, tenants []string, id string) (Request, error) {
-	r, err := c.ExplainRequest(ctx, access.Person{Name: node, Roles: []access.Role{access.Read}, Tenants: tenants}, id)
+	r, err := c.ExplainRequest(ctx, nodeAsReader(node, tenants), id)
 	if errors.Is(err, coordinator.ErrNotFound) || err == nil && r.Job.Node != node {
 		return Request{}, &input.Error{
 			Field: "id",

@@ -152,6 +152,11 @@ func checkForceRoleAndReason(p access.Person, reason *string) error {
 
 func checkReadRole(p access.Person) error { return p.May(access.Read) }
 
+// nodeAsReader returns a user who reads the tenants of a node. A node sees less, so the caller narrows the result.
+func nodeAsReader(node string, tenants []string) access.Person {
+	return access.Person{Name: node, Roles: []access.Role{access.Read}, Tenants: tenants}
+}
+
 // HiddenScope stands for the name of a scope that the caller does not read.
 const HiddenScope = "a scope that you cannot see"
 

@@ -146,6 +146,15 @@ func (s *stream) handleDevicePathsQuery() *pb.DownFrame {
 	return &pb.DownFrame{Body: &pb.DownFrame_DevicePaths{DevicePaths: out}}
 }
 
+// handleDevicesQuery lists the devices that this node may acquire.
+func (s *stream) handleDevicesQuery(ctx context.Context, q *pb.ListDevicesRequest) *pb.DownFrame {
+	found, err := operator.ListNodeDevices(ctx, s.service.Operator, s.peer.Node, s.peer.Tenants, rpc.FromListDevicesRequest(q))
+	if err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Devices{Devices: rpc.ToListDevicesResponse(found, s.service.Coordinator.StoreNow())}}
+}
+
 // handleExplainQuery explains a request or a lease of this node.
 func (s *stream) handleExplainQuery(ctx context.Context, q *pb.ExplainRequest) *pb.DownFrame {
 	x, err := s.service.Operator.ExplainNodeRequest(ctx, s.peer.Node, s.peer.Tenants, q.GetId())

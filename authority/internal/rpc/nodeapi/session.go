@@ -229,6 +229,8 @@ func (s *stream) handleCheckedFrame(ctx context.Context, f *pb.UpFrame) *pb.Down
 		return s.handleOwnerQuery(b.Owner)
 	case *pb.UpFrame_DevicePaths:
 		return s.handleDevicePathsQuery()
+	case *pb.UpFrame_Devices:
+		return s.handleDevicesQuery(ctx, b.Devices)
 	case *pb.UpFrame_Explain:
 		return s.handleExplainQuery(ctx, b.Explain)
 	case *pb.UpFrame_Idempotency:

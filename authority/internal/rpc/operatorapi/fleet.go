@@ -2,7 +2,6 @@ package operatorapi
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -12,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -201,34 +199,9 @@ func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesReques
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	found, err := s.Coordinator.Devices(ctx, p, operator.DeviceQuery{
-		Scope:  r.GetScope(),
-		Labels: r.GetLabels(),
-		Page:   page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
-	})
+	found, err := s.Coordinator.Devices(ctx, p, rpc.FromListDevicesRequest(r))
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	out := &pb.ListDevicesResponse{NextPageToken: found.Next, Total: int32(found.Total)}
-	for _, d := range found.Rows {
-		row := &pb.Device{Scope: d.Scope.String(), Labels: maps.Collect(d.Labels.All()), Nodes: d.Nodes, State: string(d.State), Reason: d.Reason}
-		for _, l := range d.Leases {
-			row.Leases = append(row.Leases, wire.ToLease(l, s.Coordinator.StoreNow()))
-		}
-		row.Waiting, row.Waiters = int32(d.ByLabel.Count), toDeviceWaiters(d.ByLabel)
-		row.WaitingByName, row.WaitersByName = int32(d.ByName.Count), toDeviceWaiters(d.ByName)
-		row.RecentJobs = int32(d.RecentJobs)
-		row.RecentFailedJobs = int32(d.RecentFailedJobs)
-		row.MissingPorts = d.MissingPorts
-		out.Devices = append(out.Devices, row)
-	}
-	return out, nil
-}
-
-func toDeviceWaiters(q operator.DeviceQueue) (out []*pb.DeviceWaiter) {
-	for _, place := range q.First {
-		w := place.Waiter
-		out = append(out, &pb.DeviceWaiter{Id: w.ID, Holder: wire.ToHolder(w.Holder), Labels: w.Selectors()})
-	}
-	return out
+	return rpc.ToListDevicesResponse(found, s.Coordinator.StoreNow()), nil
 }

@@ -469,6 +469,7 @@ type UpFrame struct {
 	//	*UpFrame_Owner
 	//	*UpFrame_Explain
 	//	*UpFrame_DevicePaths
+	//	*UpFrame_Devices
 	//	*UpFrame_Idempotency
 	Body          isUpFrame_Body `protobuf_oneof:"body"`
 	Traceparent   string         `protobuf:"bytes,1000,opt,name=traceparent,proto3" json:"traceparent,omitempty"` // W3C Trace Context of the span that sends the request; empty: it is not traced
@@ -619,6 +620,15 @@ func (x *UpFrame) GetDevicePaths() *DevicePathsQuery {
 	return nil
 }
 
+func (x *UpFrame) GetDevices() *ListDevicesRequest {
+	if x != nil {
+		if x, ok := x.Body.(*UpFrame_Devices); ok {
+			return x.Devices
+		}
+	}
+	return nil
+}
+
 func (x *UpFrame) GetIdempotency() *IdempotencyRequest {
 	if x != nil {
 		if x, ok := x.Body.(*UpFrame_Idempotency); ok {
@@ -683,6 +693,10 @@ type UpFrame_DevicePaths struct {
 	DevicePaths *DevicePathsQuery `protobuf:"bytes,22,opt,name=device_paths,json=devicePaths,proto3,oneof"`
 }
 
+type UpFrame_Devices struct {
+	Devices *ListDevicesRequest `protobuf:"bytes,23,opt,name=devices,proto3,oneof"` // those that this node may acquire
+}
+
 type UpFrame_Idempotency struct {
 	Idempotency *IdempotencyRequest `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -709,6 +723,8 @@ func (*UpFrame_Explain) isUpFrame_Body() {}
 
 func (*UpFrame_DevicePaths) isUpFrame_Body() {}
 
+func (*UpFrame_Devices) isUpFrame_Body() {}
+
 func (*UpFrame_Idempotency) isUpFrame_Body() {}
 
 // DownFrame is one answer; seq is that of the request.
@@ -729,6 +745,7 @@ type DownFrame struct {
 	//	*DownFrame_Owner
 	//	*DownFrame_Explain
 	//	*DownFrame_DevicePaths
+	//	*DownFrame_Devices
 	//	*DownFrame_Idempotency
 	Body          isDownFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -887,6 +904,15 @@ func (x *DownFrame) GetDevicePaths() *DevicePaths {
 	return nil
 }
 
+func (x *DownFrame) GetDevices() *ListDevicesResponse {
+	if x != nil {
+		if x, ok := x.Body.(*DownFrame_Devices); ok {
+			return x.Devices
+		}
+	}
+	return nil
+}
+
 func (x *DownFrame) GetIdempotency() *IdempotencyAnswer {
 	if x != nil {
 		if x, ok := x.Body.(*DownFrame_Idempotency); ok {
@@ -948,6 +974,10 @@ type DownFrame_DevicePaths struct {
 	DevicePaths *DevicePaths `protobuf:"bytes,22,opt,name=device_paths,json=devicePaths,proto3,oneof"`
 }
 
+type DownFrame_Devices struct {
+	Devices *ListDevicesResponse `protobuf:"bytes,23,opt,name=devices,proto3,oneof"`
+}
+
 type DownFrame_Idempotency struct {
 	Idempotency *IdempotencyAnswer `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -975,6 +1005,8 @@ func (*DownFrame_Owner) isDownFrame_Body() {}
 func (*DownFrame_Explain) isDownFrame_Body() {}
 
 func (*DownFrame_DevicePaths) isDownFrame_Body() {}
+
+func (*DownFrame_Devices) isDownFrame_Body() {}
 
 func (*DownFrame_Idempotency) isDownFrame_Body() {}
 
@@ -4435,7 +4467,7 @@ var File_forgeyard_concurrency_v1_session_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a&forgeyard/concurrency/v1/request.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"_\n" +
+	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/device.proto\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a&forgeyard/concurrency/v1/request.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"_\n" +
 	"\x1bReportRejectedWritesRequest\x12@\n" +
 	"\x06leases\x18\x01 \x03(\v2(.forgeyard.concurrency.v1.RejectedWritesR\x06leases\"4\n" +
 	"\x1cReportRejectedWritesResponse\x12\x14\n" +
@@ -4457,7 +4489,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vOpenRequest\x129\n" +
 	"\x06frames\x18\x01 \x03(\v2!.forgeyard.concurrency.v1.UpFrameR\x06frames\"K\n" +
 	"\fOpenResponse\x12;\n" +
-	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\x8b\a\n" +
+	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\xd5\a\n" +
 	"\aUpFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12@\n" +
 	"\bregister\x18\x02 \x01(\v2\".forgeyard.concurrency.v1.RegisterH\x00R\bregister\x12C\n" +
@@ -4470,10 +4502,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\awaiting\x18\t \x01(\v2&.forgeyard.concurrency.v1.WaitingQueryH\x00R\awaiting\x12C\n" +
 	"\x05owner\x18\x14 \x01(\v2+.forgeyard.concurrency.v1.CheckOwnerRequestH\x00R\x05owner\x12D\n" +
 	"\aexplain\x18\x15 \x01(\v2(.forgeyard.concurrency.v1.ExplainRequestH\x00R\aexplain\x12O\n" +
-	"\fdevice_paths\x18\x16 \x01(\v2*.forgeyard.concurrency.v1.DevicePathsQueryH\x00R\vdevicePaths\x12P\n" +
+	"\fdevice_paths\x18\x16 \x01(\v2*.forgeyard.concurrency.v1.DevicePathsQueryH\x00R\vdevicePaths\x12H\n" +
+	"\adevices\x18\x17 \x01(\v2,.forgeyard.concurrency.v1.ListDevicesRequestH\x00R\adevices\x12P\n" +
 	"\vidempotency\x18( \x01(\v2,.forgeyard.concurrency.v1.IdempotencyRequestH\x00R\vidempotency\x12!\n" +
 	"\vtraceparent\x18\xe8\a \x01(\tR\vtraceparentB\x06\n" +
-	"\x04body\"\x8b\a\n" +
+	"\x04body\"\xd6\a\n" +
 	"\tDownFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12F\n" +
 	"\n" +
@@ -4490,7 +4523,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	" \x01(\v2\x1e.forgeyard.concurrency.v1.NewsH\x00R\x04news\x12D\n" +
 	"\x05owner\x18\x14 \x01(\v2,.forgeyard.concurrency.v1.CheckOwnerResponseH\x00R\x05owner\x12E\n" +
 	"\aexplain\x18\x15 \x01(\v2).forgeyard.concurrency.v1.ExplainResponseH\x00R\aexplain\x12J\n" +
-	"\fdevice_paths\x18\x16 \x01(\v2%.forgeyard.concurrency.v1.DevicePathsH\x00R\vdevicePaths\x12O\n" +
+	"\fdevice_paths\x18\x16 \x01(\v2%.forgeyard.concurrency.v1.DevicePathsH\x00R\vdevicePaths\x12I\n" +
+	"\adevices\x18\x17 \x01(\v2-.forgeyard.concurrency.v1.ListDevicesResponseH\x00R\adevices\x12O\n" +
 	"\vidempotency\x18( \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerH\x00R\vidempotencyB\x06\n" +
 	"\x04body\"\xbc\x01\n" +
 	"\x05Fault\x12\x18\n" +
@@ -4860,24 +4894,26 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),          // 51: google.protobuf.Duration
 	(*CheckOwnerRequest)(nil),            // 52: forgeyard.concurrency.v1.CheckOwnerRequest
 	(*ExplainRequest)(nil),               // 53: forgeyard.concurrency.v1.ExplainRequest
-	(*Answer)(nil),                       // 54: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                     // 55: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                      // 56: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),           // 57: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*ExplainResponse)(nil),              // 58: forgeyard.concurrency.v1.ExplainResponse
-	(*IdempotencyAnswer)(nil),            // 59: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                      // 60: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),                   // 61: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                       // 62: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),                 // 63: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),        // 64: google.protobuf.Timestamp
-	(*Lease)(nil),                        // 65: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                      // 66: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                       // 67: forgeyard.concurrency.v1.Holder
-	(*RequestOptions)(nil),               // 68: forgeyard.concurrency.v1.RequestOptions
-	(*Resolution)(nil),                   // 69: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),               // 70: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),                  // 71: forgeyard.concurrency.v1.ClosedState
+	(*ListDevicesRequest)(nil),           // 54: forgeyard.concurrency.v1.ListDevicesRequest
+	(*Answer)(nil),                       // 55: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                     // 56: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                      // 57: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),           // 58: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*ExplainResponse)(nil),              // 59: forgeyard.concurrency.v1.ExplainResponse
+	(*ListDevicesResponse)(nil),          // 60: forgeyard.concurrency.v1.ListDevicesResponse
+	(*IdempotencyAnswer)(nil),            // 61: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                      // 62: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),                   // 63: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                       // 64: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),                 // 65: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),        // 66: google.protobuf.Timestamp
+	(*Lease)(nil),                        // 67: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                      // 68: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                       // 69: forgeyard.concurrency.v1.Holder
+	(*RequestOptions)(nil),               // 70: forgeyard.concurrency.v1.RequestOptions
+	(*Resolution)(nil),                   // 71: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),               // 72: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),                  // 73: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	2,   // 0: forgeyard.concurrency.v1.ReportRejectedWritesRequest.leases:type_name -> forgeyard.concurrency.v1.RejectedWrites
@@ -4897,110 +4933,112 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	52,  // 14: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
 	53,  // 15: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
 	42,  // 16: forgeyard.concurrency.v1.UpFrame.device_paths:type_name -> forgeyard.concurrency.v1.DevicePathsQuery
-	46,  // 17: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	14,  // 18: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	16,  // 19: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	54,  // 20: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	18,  // 21: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
-	11,  // 22: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	55,  // 23: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	50,  // 24: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	56,  // 25: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	23,  // 26: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	57,  // 27: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	58,  // 28: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
-	43,  // 29: forgeyard.concurrency.v1.DownFrame.device_paths:type_name -> forgeyard.concurrency.v1.DevicePaths
-	59,  // 30: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	51,  // 31: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	51,  // 32: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	60,  // 33: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	51,  // 34: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	13,  // 35: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
-	61,  // 36: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	51,  // 37: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	51,  // 38: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	61,  // 39: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	62,  // 40: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	63,  // 41: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	61,  // 42: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	51,  // 43: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	64,  // 44: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	61,  // 45: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	51,  // 46: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	65,  // 47: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	19,  // 48: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	65,  // 49: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	56,  // 50: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	65,  // 51: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	66,  // 52: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	22,  // 53: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	26,  // 54: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	27,  // 55: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	28,  // 56: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	36,  // 57: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	37,  // 58: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	38,  // 59: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	25,  // 60: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	34,  // 61: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	32,  // 62: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	35,  // 63: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	26,  // 64: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	33,  // 65: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
-	30,  // 66: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
-	31,  // 67: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
-	21,  // 68: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
-	65,  // 69: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
-	67,  // 70: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	24,  // 71: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	51,  // 72: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	28,  // 73: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	51,  // 74: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	22,  // 75: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
-	68,  // 76: forgeyard.concurrency.v1.Acquire.options:type_name -> forgeyard.concurrency.v1.RequestOptions
-	51,  // 77: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	61,  // 78: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	54,  // 79: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	26,  // 80: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	51,  // 81: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	26,  // 82: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	62,  // 83: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	51,  // 84: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	26,  // 85: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	67,  // 86: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
-	51,  // 87: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
-	26,  // 88: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
-	29,  // 89: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
-	29,  // 90: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
-	26,  // 91: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	28,  // 92: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	26,  // 93: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	51,  // 94: forgeyard.concurrency.v1.LeaseResult.planned_end_in:type_name -> google.protobuf.Duration
-	26,  // 95: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	62,  // 96: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	26,  // 97: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	69,  // 98: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	26,  // 99: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	62,  // 100: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	44,  // 101: forgeyard.concurrency.v1.DevicePaths.devices:type_name -> forgeyard.concurrency.v1.DeviceWithPaths
-	70,  // 102: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	47,  // 103: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	48,  // 104: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	49,  // 105: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	71,  // 106: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	71,  // 107: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
-	7,   // 108: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	5,   // 109: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	3,   // 110: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	0,   // 111: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
-	8,   // 112: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	6,   // 113: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	4,   // 114: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	1,   // 115: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
-	112, // [112:116] is the sub-list for method output_type
-	108, // [108:112] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	54,  // 17: forgeyard.concurrency.v1.UpFrame.devices:type_name -> forgeyard.concurrency.v1.ListDevicesRequest
+	46,  // 18: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	14,  // 19: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	16,  // 20: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	55,  // 21: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	18,  // 22: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	11,  // 23: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
+	56,  // 24: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	50,  // 25: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	57,  // 26: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	23,  // 27: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	58,  // 28: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	59,  // 29: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
+	43,  // 30: forgeyard.concurrency.v1.DownFrame.device_paths:type_name -> forgeyard.concurrency.v1.DevicePaths
+	60,  // 31: forgeyard.concurrency.v1.DownFrame.devices:type_name -> forgeyard.concurrency.v1.ListDevicesResponse
+	61,  // 32: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	51,  // 33: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	51,  // 34: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	62,  // 35: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	51,  // 36: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	13,  // 37: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
+	63,  // 38: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 39: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	51,  // 40: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	63,  // 41: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	64,  // 42: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	65,  // 43: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	63,  // 44: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 45: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	66,  // 46: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	63,  // 47: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 48: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	67,  // 49: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	19,  // 50: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	67,  // 51: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	57,  // 52: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	67,  // 53: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	68,  // 54: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	22,  // 55: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	26,  // 56: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	27,  // 57: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	28,  // 58: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	36,  // 59: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	37,  // 60: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	38,  // 61: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	25,  // 62: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	34,  // 63: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	32,  // 64: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	35,  // 65: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	26,  // 66: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	33,  // 67: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	30,  // 68: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
+	31,  // 69: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
+	21,  // 70: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
+	67,  // 71: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
+	69,  // 72: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	24,  // 73: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	51,  // 74: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	28,  // 75: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	51,  // 76: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	22,  // 77: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
+	70,  // 78: forgeyard.concurrency.v1.Acquire.options:type_name -> forgeyard.concurrency.v1.RequestOptions
+	51,  // 79: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	63,  // 80: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	55,  // 81: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	26,  // 82: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51,  // 83: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	26,  // 84: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	64,  // 85: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	51,  // 86: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	26,  // 87: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	69,  // 88: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
+	51,  // 89: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
+	26,  // 90: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
+	29,  // 91: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
+	29,  // 92: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
+	26,  // 93: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	28,  // 94: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	26,  // 95: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51,  // 96: forgeyard.concurrency.v1.LeaseResult.planned_end_in:type_name -> google.protobuf.Duration
+	26,  // 97: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	64,  // 98: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	26,  // 99: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	71,  // 100: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	26,  // 101: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	64,  // 102: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	44,  // 103: forgeyard.concurrency.v1.DevicePaths.devices:type_name -> forgeyard.concurrency.v1.DeviceWithPaths
+	72,  // 104: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	47,  // 105: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	48,  // 106: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	49,  // 107: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	73,  // 108: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	73,  // 109: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
+	7,   // 110: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	5,   // 111: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	3,   // 112: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	0,   // 113: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	8,   // 114: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	6,   // 115: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	4,   // 116: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	1,   // 117: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	114, // [114:118] is the sub-list for method output_type
+	110, // [110:114] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -5008,6 +5046,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 	if File_forgeyard_concurrency_v1_session_proto != nil {
 		return
 	}
+	file_forgeyard_concurrency_v1_device_proto_init()
 	file_forgeyard_concurrency_v1_health_proto_init()
 	file_forgeyard_concurrency_v1_idempotency_proto_init()
 	file_forgeyard_concurrency_v1_lease_proto_init()
@@ -5025,6 +5064,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*UpFrame_Owner)(nil),
 		(*UpFrame_Explain)(nil),
 		(*UpFrame_DevicePaths)(nil),
+		(*UpFrame_Devices)(nil),
 		(*UpFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[10].OneofWrappers = []any{
@@ -5040,6 +5080,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*DownFrame_Owner)(nil),
 		(*DownFrame_Explain)(nil),
 		(*DownFrame_DevicePaths)(nil),
+		(*DownFrame_Devices)(nil),
 		(*DownFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[20].OneofWrappers = []any{

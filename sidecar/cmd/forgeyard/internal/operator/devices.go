@@ -25,9 +25,10 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 		Use:   "devices",
 		Short: "List the devices with their labels, state and holder",
 		Args:  cmdline.NoArgs,
-		Long:  "List the devices of the inventory. HOST is the node of the holder, or else the nodes that\ncan reach the device.",
+		Long: "List the devices of the inventory. HOST is the node of the holder, or else the nodes that\ncan reach the device.\n\n" +
+			sidecarHelp + "\nIt then lists the devices that this node may acquire, and names no waiting job.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+			printDevices := func(conn grpc.ClientConnInterface) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewDeviceServiceClient(conn).ListDevices)
 				if err != nil {
 					return err
@@ -36,7 +37,8 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 					a.Say("you can see no device; the inventory is under `devices` in the configuration of the authority")
 				}
 				return a.PrintList(pages, list, func(g *show.Grid) { writeDeviceRows(g, list.GetDevices()) })
-			})
+			}
+			return askAuthorityOrSidecar(a, printDevices, printDevices)
 		},
 	}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", "only this device, or those that match a pattern such as 'acme/device:rack-*'")
