@@ -219,7 +219,12 @@ func TestRemoteLab_ServesTheJobAndTheLaptopOfTheGuide(t *testing.T) {
 	require.Contains(t, sendLine("lab-1/4001", "version"), "Connection refused")
 	require.Contains(t, sendLine("lab-2/5002", "off"), "Connection refused")
 
-	tunnel := desk.prepareShell(strings.Replace(readBlockOf(t, "labs.md", "Forward"), "\nssh", "\nexec ssh", 1))
+	borrow := readBlockOf(t, "labs.md", "Wait for a board") + "\n" // each repeat extends the loan
+	require.Contains(t, desk.runScript(borrow+readBlockOf(t, "labs.md", "See the end")), "run:desk-kim until ")
+	require.Equal(t, "ready", desk.runScript(borrow+readBlockOf(t, "labs.md", "Run a script")))
+	require.Equal(t, 1, strings.Count(l.deviceStates(), "held"))
+
+	tunnel := desk.prepareShell(borrow + strings.Replace(readBlockOf(t, "labs.md", "Forward"), "\nssh", "\nexec ssh", 1))
 	require.NoError(t, tunnel.Start())
 	t.Cleanup(func() { _ = tunnel.Wait() })
 	l.waitUntil("the outlet responds", func() bool { return sendLine("127.0.0.1/15001", "on") == "ok\n" })
