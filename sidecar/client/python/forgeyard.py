@@ -36,6 +36,7 @@ import struct
 import sys
 import threading
 import time
+import unicodedata
 import urllib.parse
 import warnings
 import weakref
@@ -86,9 +87,38 @@ _BUSY_CAUSES = ("busy", "group-busy", "recalling")
 # that word. The sidecar checks the rest.
 _SELECTOR_START = re.compile(r"\s*([^/:]+/)?\s*(!|[a-z0-9_]+(\s*$|\s*,|\s+(in|notin)\b))")
 
+# These show nothing, although Python calls them printable. U+FE0F after a symbol only asks for its coloured form.
+_BLANK = re.compile("[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]")
+_EMOJI_SELECTOR = "\ufe0f"
+
+# Each match ends with the character that makes a command of a CI system. shared/plaintext has the sources.
+_CI_COMMAND = re.compile(r"##[A-Za-z]*\[|^ *:(?=:[A-Za-z])|^ *([-+~^])(?=\1\1( |$))")
+
 _Message = dict[str, Any]
 _T = TypeVar("_T")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
+
+
+def _is_hidden(character: str, previous: str) -> bool:
+    if character == _EMOJI_SELECTOR and unicodedata.category(previous) == "So":
+        return False
+    return not character.isprintable() or bool(_BLANK.match(character))
+
+
+def _escape(text: str) -> str:
+    """Return text as one line that controls neither a terminal nor a CI system. Other users have chosen parts of it."""
+    pairs = zip(text, " " + text)
+    line = "".join(ascii(c)[1:-1] if _is_hidden(c, previous) else c for c, previous in pairs)
+    return _CI_COMMAND.sub(_escape_last_character, line)
+
+
+def _escape_last_character(match: re.Match[str]) -> str:
+    text = match.group()
+    return f"{text[:-1]}\\x{ord(text[-1]):02x}"
+
+
+def _log(level: int, text: str) -> None:
+    logging.getLogger("forgeyard").log(level, "%s", _escape(text), stacklevel=2)
 
 
 class Error(Exception):
@@ -99,8 +129,7 @@ class Error(Exception):
     """
 
     def __init__(self, message: str, reason: str = "", cause: str = "") -> None:
-        # Other users have chosen parts of the text. They must not control a terminal or forge a log line.
-        super().__init__("".join(c if c.isprintable() else ascii(c)[1:-1] for c in message))
+        super().__init__(_escape(message))
         self.reason = reason
         self.cause = cause
         self._raised_in_main_thread = False
@@ -783,14 +812,14 @@ class _Acquisition:
 
     def _listen_in_container(self, event: _Message) -> None:
         """Make the base URLs and addresses work in another network than the sidecar's, or log why they do not."""
-        log = logging.getLogger("forgeyard")
+        scope = event["scope"]
         addresses = {urllib.parse.urlsplit(url).netloc for url in event.get("base_urls", {}).values()}
         for address in event.get("addresses", {}).values():
             if not os.path.isabs(address):
                 addresses.add(address)
             elif not os.path.exists(address):
-                text = "%s: connections to %s fail. Mount its folder into the container, at the same path"
-                log.warning(text, event["scope"], address)
+                text = f"{scope}: connections to {address} fail. Mount its folder into the container, at the same path"
+                _log(logging.WARNING, text)
         namespace = _read_network_namespace()
         if not namespace or int(event.get("network_namespace", namespace)) == namespace:
             return
@@ -799,10 +828,11 @@ class _Acquisition:
                 self._sidecar.listen(event["hold_key"], address, namespace)
             except OSError as error:
                 text = (
-                    "%s: this job has another network than its sidecar, and the sidecar cannot listen there on %s: %s. "
+                    f"{scope}: this job has another network than its sidecar, "
+                    f"and the sidecar cannot listen there on {address}: {error}. "
                     "Connections to that address do not reach the provider. Use the network of the machine"
                 )
-                log.warning(text, event["scope"], address, error)
+                _log(logging.WARNING, text)
 
     def _apply_event(self, event: _Message) -> None:
         with self._changed:
@@ -827,7 +857,7 @@ class _Acquisition:
                 self._end(_build_refusal(self._name, event))
             elif "store_failure" in event and not self._has_logged_store_failure:
                 self._has_logged_store_failure = True
-                logging.getLogger("forgeyard").warning("%s waits: %s", self._name, event["store_failure"])
+                _log(logging.WARNING, f"{self._name} waits: {event['store_failure']}")
         elif not self._releasing:  # else the response to the release has the outcome
             self._stop_if_ended(parts)
         self._changed.notify_all()
@@ -835,7 +865,7 @@ class _Acquisition:
     def _apply_grants(self, parts: list[_Message]) -> None:
         for held, part in zip(self.holds, parts):
             if not self._granted and part.get("warning"):
-                logging.getLogger("forgeyard").warning("%s", part["warning"])
+                _log(logging.WARNING, part["warning"])
             held._apply_grant(part)
         self._granted = True
 
@@ -1015,14 +1045,13 @@ class _Acquisition:
             raise loss
 
     def _report_unknown_effects(self, parts: list[_Message]) -> None:
-        log = logging.getLogger("forgeyard")
         for held, part in zip(self.holds, parts):
             held.unknown_effects = part.get("unknown_effects", 0)
             if part.get("block_notice"):
-                log.warning("%s", part["block_notice"])
+                _log(logging.WARNING, part["block_notice"])
             elif held.unknown_effects:
-                text = "%s: unknown outcomes: %d. Check at the provider whether these writes were applied"
-                log.warning(text, held.scope, held.unknown_effects)
+                advice = "Check at the provider whether these writes were applied"
+                _log(logging.WARNING, f"{held.scope}: unknown outcomes: {held.unknown_effects}. {advice}")
 
     def _send_release(self) -> _Message:
         request = {"hold_key": self._event["hold_key"]}
