@@ -159,6 +159,23 @@ class _UnknownHoldError(RefusedError):
     """The sidecar has no hold with the key."""
 
 
+def _list_missing_features() -> list[str]:
+    """Return what holds need and this platform lacks. pytest imports this module on every platform."""
+    needed = [(os, "register_at_fork"), (socket, "AF_UNIX"), (socket, "SO_PEERCRED"), (time, "CLOCK_BOOTTIME")]
+    return [f"{module.__name__}.{name}" for module, name in needed if not hasattr(module, name)]
+
+
+def _check_platform() -> None:
+    if missing := _list_missing_features():
+        text = f"a hold needs Linux with a sidecar, but this Python on {sys.platform} lacks {', '.join(missing)}"
+        raise Error(text, "unsupported-platform")
+
+
+def _register_at_fork(**handlers: Callable[[], Any]) -> None:
+    if hasattr(os, "register_at_fork"):  # Windows has no fork
+        os.register_at_fork(**handlers)
+
+
 def _read_clock() -> float:
     """Return the clock of the sidecar's deadlines. Unlike time.monotonic, it counts a suspend."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
@@ -394,7 +411,7 @@ class _ProcessSockets:
     def __init__(self) -> None:
         self._lock = threading.RLock()  # a signal handler may fork
         self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
-        os.register_at_fork(
+        _register_at_fork(
             before=self._lock.acquire, after_in_parent=self._lock.release, after_in_child=self._close_in_child
         )
 
@@ -612,7 +629,7 @@ class _KeepAlive:
 
 
 _keep_alives: dict[str, _KeepAlive] = {}  # by the path of the socket
-os.register_at_fork(after_in_child=_keep_alives.clear)  # a fork is another client
+_register_at_fork(after_in_child=_keep_alives.clear)  # a fork is another client
 
 
 def _find_keep_alive(path: str) -> _KeepAlive:
@@ -1307,6 +1324,7 @@ def hold(
     """
 
     def prepare() -> _Acquisition:
+        _check_platform()
         request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
         scopes = [scope] if isinstance(scope, str) else list(scope)
         request.update(_describe_scopes(scopes))
@@ -1471,6 +1489,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
         def pytest_runtest_call(self, item: pytest.Item) -> None:
             """Guard the test. This runs before pytest's own hook, which was registered earlier and calls runtest."""
+            if _list_missing_features():  # no hold can exist, and Windows lacks the signal of the guard
+                return
             names = ["forgeyard_hold", *getattr(item, "fixturenames", ())]  # the first is active only for this test
             if used := [holds for name, holds in active.items() if name in names]:
                 # An exception that is raised inside runtest fails one test. Elsewhere it could end the session.
