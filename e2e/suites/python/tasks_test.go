@@ -15,3 +15,11 @@ func TestHold_WorksWithAsyncioAndAMode(t *testing.T) {
 	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_tasks.py")
 	require.Contains(t, pytest.wait(), "= 10 passed in ")
 }
+
+func TestHold_RejectsADecoratedGenerator(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_generators.py")
+	require.Contains(t, pytest.wait(), "= 9 passed in ")
+}

@@ -1160,8 +1160,27 @@ def _start_in_thread(function: Callable[[], _T], *, daemon: bool) -> asyncio.Fut
     return asyncio.wrap_future(future)
 
 
+def _is_generator_function(function: Callable[..., Any]) -> bool:
+    import inspect
+
+    return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+
+
+def _is_contextmanager_function(function: Callable[..., Any]) -> bool:
+    """Report whether contextmanager or asynccontextmanager has made function. All results of each share their code."""
+    samples = [contextlib.contextmanager(function), contextlib.asynccontextmanager(function)]
+    return getattr(function, "__code__", None) in [sample.__code__ for sample in samples]
+
+
+def _build_generator_error() -> TypeError:
+    return TypeError(
+        "forgeyard.hold cannot decorate a generator: the scope would be released before the body runs. "
+        "Write `with forgeyard.hold(...):` inside the function, or `async with` in an async one"
+    )
+
+
 class _HoldContext(Generic[_T]):
-    """The result of hold: for one `with` or `async with`, or as the decorator of a function."""
+    """The result of hold: for one `with` or `async with`, or as the decorator of a function that is no generator."""
 
     def __init__(self, prepare: Callable[[], _Acquisition], select: Callable[[list[Hold]], _T]) -> None:
         self._prepare = prepare
@@ -1171,8 +1190,22 @@ class _HoldContext(Generic[_T]):
     def __call__(self, function: _Function) -> _Function:
         import inspect
 
+        inner = inspect.unwrap(function, stop=_is_contextmanager_function)
+        if _is_generator_function(function) or _is_contextmanager_function(inner):
+            raise _build_generator_error()
+
+        @functools.wraps(function)
+        def call_while_held(*args: Any, **kwargs: Any) -> Any:
+            with self._hold_blocking():
+                result = function(*args, **kwargs)
+            # Only the result shows whether another decorator has run the generator, or passes it on.
+            is_generator = inspect.isgenerator(result) or inspect.isasyncgen(result)
+            if is_generator and _is_generator_function(inner):
+                raise _build_generator_error()
+            return result
+
         if not inspect.iscoroutinefunction(function):
-            return self._hold_blocking()(function)
+            return cast(_Function, call_while_held)
 
         # The call of such a function returns before its body runs.
         @functools.wraps(function)
