@@ -74,6 +74,8 @@ _RELEASE_TIMEOUT = 5.0  # after the deadline of the hold; without its authority,
 _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
 _PROBE_TIMEOUT = 2.0  # for the status of the sidecar, after a call has failed
 _ASK_TIMEOUT = 1.0  # for the state of a hold, after a pause of this process
+_WAIT_REPORT_DELAY = 1.0  # a shorter wait is not reported
+_POSITION_TIMEOUT = 10.0  # for the queue position, before a wait is reported without it
 _MAX_WAITED = 168 * 3600.0  # the sidecar rejects more
 
 _MAX_CANCELS = 100  # in one release
@@ -271,6 +273,30 @@ def _describe_start_error(path: str) -> str:
 def _describe_holder(summary: _Message) -> str:
     holder = summary.get("holder", {})
     return f"{holder.get('kind')}:{holder.get('id')} on node {summary.get('node')} with epoch {summary.get('epoch')}"
+
+
+def _describe_wait(event: _Message) -> str:
+    """Return why a request waits, or nothing if the event does not say that it has to."""
+    causes = []
+    if holder := event.get("holder"):
+        causes.append(f"{holder.get('scope', 'it')} is held by {_describe_holder(holder)}")
+    if parked := event.get("parked"):
+        causes.append(parked)
+    if not causes and "detail" in event:
+        causes.append(event["detail"])
+    if position := event.get("position"):
+        causes.append(f"position {position} in the queue")
+    return "; ".join(causes)
+
+
+_wait_printers: list[Callable[[str], None]] = []  # one for each pytest run in this process
+
+
+def _report_wait(level: int, text: str) -> None:
+    """Log why a request waits. pytest shows log records only after a test, so it gets the text too."""
+    _log(level, text)
+    for print_line in _wait_printers[-1:]:
+        print_line(f"forgeyard: {_escape(text)}")
 
 
 def _build_refusal(scope: str, event: _Message) -> Error:
@@ -722,6 +748,7 @@ class _Acquisition:
         self._event: _Message = {}  # the latest one
         self._queued_as = ""  # the last id that the request had in the queue
         self._has_logged_store_failure = False
+        self._has_reported_wait = False
         self._granted = self._releasing = self._closed = False
         self._asks_for_grace = bool(request.get("grace"))
         self._grace = 0.0  # the part of the deadline that lies after the hard deadline
@@ -874,7 +901,7 @@ class _Acquisition:
                 self._end(_build_refusal(self._name, event))
             elif "store_failure" in event and not self._has_logged_store_failure:
                 self._has_logged_store_failure = True
-                _log(logging.WARNING, f"{self._name} waits: {event['store_failure']}")
+                _report_wait(logging.WARNING, f"{self._name} waits: {event['store_failure']}")
         elif not self._releasing:  # else the response to the release has the outcome
             self._stop_if_ended(parts)
         self._changed.notify_all()
@@ -960,8 +987,21 @@ class _Acquisition:
         with self._changed:
             while not self._closed:
                 self._expire_if_due()
+                self._report_wait_if_due()
                 left = self._deadline - _read_clock()
                 self._changed.wait(min(left, _CLOCK_INTERVAL) if left > 0 else _CLOCK_INTERVAL)
+
+    def _report_wait_if_due(self) -> None:
+        has_outcome = self._granted or self._ended is not None or "lease" in self._event
+        if has_outcome or self._has_reported_wait:
+            return
+        lacks_position = "request" in self._event and "position" not in self._event
+        delay = _POSITION_TIMEOUT if lacks_position else _WAIT_REPORT_DELAY
+        if _read_clock() - self._arrived_at < delay:
+            return
+        if cause := _describe_wait(self._event):
+            self._has_reported_wait = True
+            _report_wait(logging.INFO, f"{self._name} waits: {cause}")
 
     def _note_running(self) -> float:
         """Return the time. _watch_deadline calls this often, so a long gap is a pause of this process."""
@@ -1339,6 +1379,8 @@ def hold(
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
 
+    After a second of waiting, the logger forgeyard names the holder and the queue position once, at the level INFO.
+
     In a step after `forgeyard acquire`, the hold belongs to the job in FORGEYARD_JOB_ID. A write through the
     sidecar then passes only while the leases of that job are valid too.
 
@@ -1487,6 +1529,28 @@ def _record_failed_test(item: pytest.Item) -> None:
             acquisition.has_failed_test = True
 
 
+def _print_waits(config: pytest.Config) -> None:
+    """Print to a copy of the real standard error, which the workers of pytest-xdist share with their controller.
+
+    Suspending the capture for each line would let the output of other threads through.
+    """
+    capture: Any = config.pluginmanager.getplugin("capturemanager")
+    # The capture is on if a test module has loaded the plugin.
+    with capture.global_and_fixture_disabled() if capture else contextlib.nullcontext():
+        try:
+            stderr = open(os.dup(2), "wb", buffering=0)
+        except OSError:  # the process has none
+            return
+
+    def print_line(line: str) -> None:
+        with contextlib.suppress(OSError, ValueError):  # its reader has gone, or pytest has just ended
+            stderr.write(f"\n{line}\n".encode())  # pytest is in the middle of a line
+
+    _wait_printers.append(print_line)
+    config.add_cleanup(stderr.close)
+    config.add_cleanup(lambda: _wait_printers.remove(print_line))
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Register the fixtures. Only pytest calls this, so other programs do not import pytest."""
     import pytest
@@ -1546,3 +1610,4 @@ def pytest_configure(config: pytest.Config) -> None:
                 acquisition.fixture = request.fixturename
 
     config.pluginmanager.register(Fixtures(), "forgeyard-fixtures")
+    _print_waits(config)
