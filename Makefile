@@ -50,7 +50,7 @@ SIM      = $(if $(filter ./... ./e2e/...,$(PKG)),./e2e/sim/...,$(filter ./e2e/si
 DRIVER  := e2e/suites/dashboard/browser
 # npm writes this file when an installation is complete. The folder alone may be empty.
 NPM_DONE := node_modules/.package-lock.json
-PYTHON_FILES := sidecar/client/python/forgeyard.py deploy/config/lab/outlet.py e2e/suites/python/testdata $(wildcard e2e/suites/confine/testdata/scripts/*.py)
+PYTHON_FILES := $(wildcard sidecar/client/python/*.py) deploy/config/lab/outlet.py e2e/suites/python/testdata $(wildcard e2e/suites/confine/testdata/scripts/*.py)
 
 .PHONY: help
 help: ## List the targets

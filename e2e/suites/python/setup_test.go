@@ -23,6 +23,7 @@ import (
 
 const (
 	debianPython = "/usr/bin/python3"
+	clientDir    = "../../../sidecar/client/python"
 	board        = "acme/device:board-1"
 	// waitTimeout bounds every wait of these tests.
 	waitTimeout  = 2 * time.Minute
@@ -59,7 +60,7 @@ func TestMain(m *testing.M) {
 // installClient returns a Python that has the client. It installs a copy, because pip builds in the folder.
 func installClient() (string, error) {
 	source, env := filepath.Join(scratch, "source"), filepath.Join(scratch, "env")
-	if err := os.CopyFS(source, os.DirFS("../../../sidecar/client/python")); err != nil {
+	if err := os.CopyFS(source, os.DirFS(clientDir)); err != nil {
 		return "", err
 	}
 	installed := filepath.Join(env, "bin", "python")
@@ -72,6 +73,14 @@ func installClient() (string, error) {
 		}
 	}
 	return installed, os.RemoveAll(source)
+}
+
+func skipWithoutTools(t *testing.T) {
+	t.Helper()
+	if !hasTools() {
+		require.False(t, required, "pytest, xdist, pip, setuptools or wheel is missing: run `make deps`")
+		t.Skip("needs pytest, xdist, pip, setuptools and wheel for " + debianPython + ": `make deps` installs them")
+	}
 }
 
 // stack is an authority, and a folder in which Python runs.
@@ -90,10 +99,7 @@ func startStack(t *testing.T, onUncleanEnd string, phones ...string) *stack {
 
 func startStackWithRule(t *testing.T, rule map[string]any, phones ...string) *stack {
 	t.Helper()
-	if !hasTools() {
-		require.False(t, required, "pytest, xdist, pip, setuptools or wheel is missing: run `make deps`")
-		t.Skip("needs pytest, xdist, pip, setuptools and wheel for " + debianPython + ": `make deps` installs them")
-	}
+	skipWithoutTools(t)
 	s := &stack{Stack: fixture.New(t), t: t}
 	s.Env = nil
 	var err error
