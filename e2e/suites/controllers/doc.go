@@ -1,3 +1,3 @@
-// Package controllers runs the controller of the Go guide as printed, with three replicas, 200 shards and the
-// installed times. Package shards has the faults.
+// Package controllers runs the controllers of the Go guide as printed: one with a leader and a standby, and one
+// with three replicas, 200 shards and the installed times. Package shards has the faults of the second.
 package controllers
