@@ -103,7 +103,7 @@ _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 def _is_hidden(character: str, previous: str) -> bool:
     if character == _EMOJI_SELECTOR and unicodedata.category(previous) == "So":
-        return False
+        return _is_hidden(previous, " ")
     return not character.isprintable() or bool(_BLANK.match(character))
 
 
