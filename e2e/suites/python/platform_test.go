@@ -10,7 +10,8 @@ func TestPlugin_DoesNoHarmOnOtherPlatforms(t *testing.T) {
 	t.Parallel()
 	// The standard library is imported first, because its build for Linux uses some of the names.
 	const runWithout = `
-import asyncio, concurrent.futures.thread, os, signal, socket, sys, time, pytest
+import asyncio, concurrent.futures.thread, functools, os, signal, socket, sys, time, pytest
+socket.socketpair = functools.partial(socket.socketpair, socket.AF_UNIX)  # for the event loop
 for name in sys.argv[1].split():
     module, attribute = name.split(".")
     delattr(sys.modules[module], attribute)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Debian's setuptools has no annotations.
-# mypy: ignore-missing-imports, allow-subclassing-any
+# mypy: disable-error-code=import, allow-subclassing-any
 """Build the single file as a package. PEP 561 lets only a package have the marker py.typed."""
 
 from pathlib import Path
