@@ -275,18 +275,23 @@ def _describe_holder(summary: _Message) -> str:
     return f"{holder.get('kind')}:{holder.get('id')} on node {summary.get('node')} with epoch {summary.get('epoch')}"
 
 
-def _describe_wait(event: _Message) -> str:
+def _describe_wait(scope: str, event: _Message) -> str:
     """Return why a request waits, or nothing if the event does not say that it has to."""
     causes = []
     if holder := event.get("holder"):
-        causes.append(f"{holder.get('scope', 'it')} is held by {_describe_holder(holder)}")
+        busy = holder.get("scope", scope)
+        subject = "it" if busy == scope else busy
+        causes.append(f"{subject} is held by {_describe_holder(holder)}")
     if parked := event.get("parked"):
         causes.append(parked)
     if not causes and "detail" in event:
         causes.append(event["detail"])
     if position := event.get("position"):
         causes.append(f"position {position} in the queue")
-    return "; ".join(causes)
+    text = "; ".join(causes)
+    if text and "request" in event:
+        text += f". See `forgeyard explain {event['request']}`"
+    return text
 
 
 _wait_printers: list[Callable[[str], None]] = []  # one for each pytest run in this process
@@ -999,7 +1004,7 @@ class _Acquisition:
         delay = _POSITION_TIMEOUT if lacks_position else _WAIT_REPORT_DELAY
         if _read_clock() - self._arrived_at < delay:
             return
-        if cause := _describe_wait(self._event):
+        if cause := _describe_wait(self._name, self._event):
             self._has_reported_wait = True
             _report_wait(logging.INFO, f"{self._name} waits: {cause}")
 
