@@ -803,8 +803,21 @@ class _Acquisition:
         for target in (self._watch_deadline, self._follow_events):
             threading.Thread(target=target, name="forgeyard", daemon=True).start()
         with self._changed:
-            self._changed.wait_for(lambda: self._granted or self._ended or self._closed)
+            while not self._changed.wait_for(lambda: self._granted or self._ended or self._closed, _CLOCK_INTERVAL):
+                self._report_wait_if_due()
         self.check()  # this process may have been paused since the grant
+
+    def _report_wait_if_due(self) -> None:
+        is_being_granted = "lease" in self._event
+        if is_being_granted or self._has_reported_wait:
+            return
+        lacks_position = "request" in self._event and "position" not in self._event
+        delay = _POSITION_TIMEOUT if lacks_position else _WAIT_REPORT_DELAY
+        if _read_clock() - self._arrived_at < delay:
+            return
+        if cause := _describe_wait(self._name, self._event):
+            self._has_reported_wait = True
+            _report_wait(logging.INFO, f"{self._name} waits: {cause}")
 
     def _follow_events(self) -> None:
         """Read events until the hold ends. Neither the hold nor the wait for it ends with a sidecar."""
@@ -992,21 +1005,8 @@ class _Acquisition:
         with self._changed:
             while not self._closed:
                 self._expire_if_due()
-                self._report_wait_if_due()
                 left = self._deadline - _read_clock()
                 self._changed.wait(min(left, _CLOCK_INTERVAL) if left > 0 else _CLOCK_INTERVAL)
-
-    def _report_wait_if_due(self) -> None:
-        has_outcome = self._granted or self._ended is not None or "lease" in self._event
-        if has_outcome or self._has_reported_wait:
-            return
-        lacks_position = "request" in self._event and "position" not in self._event
-        delay = _POSITION_TIMEOUT if lacks_position else _WAIT_REPORT_DELAY
-        if _read_clock() - self._arrived_at < delay:
-            return
-        if cause := _describe_wait(self._name, self._event):
-            self._has_reported_wait = True
-            _report_wait(logging.INFO, f"{self._name} waits: {cause}")
 
     def _note_running(self) -> float:
         """Return the time. _watch_deadline calls this often, so a long gap is a pause of this process."""
