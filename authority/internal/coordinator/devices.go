@@ -67,8 +67,7 @@ func (c *Core) ExplainWait(w waitqueue.Waiter) waitqueue.Waiter {
 	}
 	waitsForDevices := w.AsksForDevices() && w.State == waitqueue.Waiting
 	if waitsForDevices && w.Parked == "" {
-		keptFor := c.availability.Load().FindJobInWayOf(c.DeviceRules(), w)
-		w.Detail = c.ExplainShortage(w, inventory.DescribeShortage(w, keptFor))
+		w.Detail = c.ExplainShortage(w, inventory.DescribeShortage(w))
 	}
 	return w
 }

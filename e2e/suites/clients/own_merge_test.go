@@ -58,11 +58,9 @@ func TestOwnMerge_TakesOnlyTheReviewedCommit(t *testing.T) {
 	killed := p.startScript(0, "merge feature "+pause, "COMMIT="+first).waitForText("paused")
 
 	// These fail while the scope is held, so they do not wait for it.
-	for _, commit := range []string{"", "feature", first[:6]} {
-		require.Contains(t, p.startScript(1, "merge feature true", "COMMIT="+commit).requireExit(1), "is not a hash")
+	for _, commit := range []string{"", "feature", first[:12]} {
+		require.Contains(t, p.startScript(1, "merge feature true", "COMMIT="+commit).requireExit(1), "is not a full hash")
 	}
-	p.runShell(`git remote add origin "$ORIGIN"`)
-	require.Contains(t, p.startScript(1, "merge feature true", "COMMIT=0123456789").requireExit(1), "env -u COMMIT")
 
 	// The branch moves during the wait. The merge before is killed in its check, which blocks nothing.
 	waiting := p.startScript(1, "merge feature true", "COMMIT="+first).waitUntilQueued()
@@ -71,9 +69,8 @@ func TestOwnMerge_TakesOnlyTheReviewedCommit(t *testing.T) {
 	require.Contains(t, waiting.requireExit(1), "it is at "+second)
 	require.Empty(t, files())
 
-	// An origin that does not respond leaves the decision to the lease. The branch moves during the check.
-	p.runShell("git remote set-url origin ../missing/shop.git")
-	checking := p.startScript(0, "merge feature "+pause, "COMMIT="+strings.ToUpper(second[:7])).waitForText("paused")
+	// The branch moves during the check.
+	checking := p.startScript(0, "merge feature "+pause, "COMMIT="+strings.ToUpper(second)).waitForText("paused")
 	p.pushCommit("feature", "third")
 	checking.requireExit(0)
 	require.Equal(t, "first\nsecond\n", files())

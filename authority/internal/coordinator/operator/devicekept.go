@@ -42,7 +42,7 @@ func (c *Coordinator) showKeptDevices(ctx context.Context, inv *inventory.Invent
 		}
 		row.State = DeviceKept
 		row.Reason = job + " starts next, and waits for another device"
-		row.keptFor = &w
+		row.keptFor = w.ID
 	}
 	return nil
 }

@@ -91,11 +91,7 @@ func listUses(rows []Device) []inventory.Use {
 		if row.isOutOfService {
 			continue
 		}
-		use := inventory.Use{Device: row.Device, IsBusy: row.State != DeviceFree}
-		if row.keptFor != nil {
-			use.KeptFor = row.keptFor.ID
-			use.Holder = row.keptFor.Holder
-		}
+		use := inventory.Use{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
 		if row.State == DeviceHeld && len(row.Leases) == 1 {
 			use.Holder = row.Leases[0].Holder
 			use.EndsAt = row.Leases[0].PlannedEnd()

@@ -22,7 +22,7 @@ type Use struct {
 	Device  *Device
 	IsBusy  bool
 	KeptFor string       // the id of the request for any device for which it is set aside
-	Holder  lease.Holder // of that request, or else of the lease that ends at EndsAt
+	Holder  lease.Holder // of the lease that ends at EndsAt
 	EndsAt  time.Time    // the planned end of its lease; zero: none
 }
 
@@ -46,32 +46,13 @@ func NewAvailability(inv *Inventory, uses []Use) *Availability {
 	return a
 }
 
-// DescribeShortage says that w has found too few free devices. keptFor is the job for which one is set aside
-// that w could use, or zero.
-func DescribeShortage(w waitqueue.Waiter, keptFor lease.Holder) string {
+// DescribeShortage says that w has found too few free devices.
+func DescribeShortage(w waitqueue.Waiter) string {
 	selectors := strings.Join(slices.Compact(w.Selectors()), " or with ")
-	text := "no device with " + selectors + " is free"
 	if w.AsksForSeveralDevices() {
-		text = "too few devices with " + selectors + " are free"
+		return "too few devices with " + selectors + " are free"
 	}
-	if keptFor != (lease.Holder{}) {
-		text += "; one is kept for " + keptFor.String() + ", which starts next and needs several devices"
-	}
-	return text
-}
-
-// FindJobInWayOf returns a job for which a device is set aside that w could use, or zero. A nil Availability
-// knows none.
-func (a *Availability) FindJobInWayOf(rules Rules, w waitqueue.Waiter) lease.Holder {
-	if a == nil {
-		return lease.Holder{}
-	}
-	for _, d := range a.idle[w.Asks[0].Scope] {
-		if !a.isFreeFor(w, d) && rules.CouldServe(d, w) {
-			return a.uses[d].Holder
-		}
-	}
-	return lease.Holder{}
+	return "no device with " + selectors + " is free"
 }
 
 // ExplainShortage appends to detail, for each device that w lacks, when the loan ahead of it ends and which other

@@ -37,7 +37,7 @@ func TestExplainShortage_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
 		for i := range uses {
 			uses[i].Device = devices[i]
 		}
-		return inventory.NewAvailability(inv, uses).ExplainShortage(rules, w, inventory.DescribeShortage(w, lease.Holder{}))
+		return inventory.NewAvailability(inv, uses).ExplainShortage(rules, w, inventory.DescribeShortage(w))
 	}
 	loanUntil := func(hour int) inventory.Use {
 		return inventory.Use{IsBusy: true, Holder: lease.Holder{Kind: lease.HolderRun, ID: "desk"}, EndsAt: time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC)}
