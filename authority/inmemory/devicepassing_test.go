@@ -159,16 +159,75 @@ func TestPassing_EndsEachStallOfAProgramThatKeepsATakenBoard(t *testing.T) {
 	l.passRechecks()
 	require.Equal(t, lease.Acquired, p.ask("a").Code)
 
-	for _, stall := range []time.Duration{time.Minute, 2 * time.Minute} {
+	for _, stall := range []time.Duration{time.Minute, 8 * time.Minute} {
 		l.connect(p.s).release(&p.listLeases()[0])
 		next := p.ask("a")
 		require.Equal(t, lease.Queued, next.Code)
-		require.Contains(t, next.Detail, "kept for run:large")
+		require.Contains(t, next.Detail, "run:large goes first")
 		l.wait(stall - 10*time.Second)
 		require.Len(t, p.listLeases(), 1)
 		l.wait(20 * time.Second)
 		require.Len(t, p.listLeases(), 2)
 	}
+}
+
+// The program uses the instrument for each test, and has taken the board for its whole session.
+func TestPassing_StallsASessionOnATakenBoardOnlyOnce(t *testing.T) {
+	t.Parallel()
+	l := newThreadLab(t, 0, "a1", "o1")
+	p := &program{name: "session", s: l.hosts[0]}
+	first := p.ask("o").Lease
+	l.connect(l.hosts[1]).acquireDevices("large", time.Hour, "a", "o")
+	l.passRechecks()
+	require.Equal(t, lease.Acquired, p.ask("a").Code)
+	l.connect(p.s).release(first)
+	require.Equal(t, lease.Queued, p.ask("o").Code)
+	l.wait(70 * time.Second)
+
+	for range 5 {
+		l.connect(p.s).release(&p.listLeases()[1])
+		require.Equal(t, lease.Acquired, p.ask("o").Code)
+	}
+}
+
+func TestPassing_EndsAStallWhileAnotherSessionPasses(t *testing.T) {
+	t.Parallel()
+	l := newThreadLab(t, 0, "a1", "o1", "p1")
+	session := &program{name: "session", s: l.hosts[0]}
+	session.ask("p")
+	l.connect(l.hosts[1]).acquireDevices("large", time.Hour, "a", "o", "p")
+	l.passRechecks()
+	stalled := &program{name: "stalled", s: l.hosts[0]}
+	require.Equal(t, lease.Acquired, stalled.s.acquireWhileHolding("stalled-0", []string{"p1"}, "o").Code)
+	require.Equal(t, lease.Queued, stalled.ask("a").Code)
+
+	for tests := 0; len(stalled.listLeases()) == 1; tests++ {
+		require.Less(t, tests, 4, "the stall does not end")
+		if test := session.ask("a"); test.Code == lease.Acquired {
+			l.wait(30 * time.Second)
+			l.connect(session.s).release(test.Lease)
+		}
+		l.passRechecks()
+	}
+}
+
+// The large job waits for the first program. That waits behind a request by name, which waits for the second.
+func TestPassing_EndsACycleThroughARequestByName(t *testing.T) {
+	t.Parallel()
+	l := newThreadLab(t, 0, "a1", "b1", "o1", "p1")
+	first := &program{name: "first", s: l.hosts[0]}
+	second := &program{name: "second", s: l.hosts[0]}
+	first.ask("o")
+	second.ask("p")
+	l.connect(l.hosts[1]).acquireDevices("large", time.Hour, "b", "o")
+	l.connect(l.hosts[1]).acquireDevices("named", time.Hour, "a1", "p1")
+	l.passRechecks()
+	first.ask("a")
+	second.ask("b")
+
+	l.wait(80 * time.Second)
+
+	require.Len(t, second.listLeases(), 2)
 }
 
 func TestPassing_NeedsADeviceThatTheWaiterWaitsFor(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 type PassRecord struct {
 	// Taken has the devices that were set aside for the waiter when they were last granted.
 	Taken []scope.Scope `json:"taken,omitempty"`
-	// StalledAt is since when a request may not pass, although the waiter waits for a device of its process. It is
-	// zero if none has been held back since the last pass.
+	// StalledAt is since when a request may not pass, although the waiter may wait for its process. It is zero
+	// if none has been held back since the last stall has ended.
 	StalledAt time.Time `json:"stalled_at,omitzero"`
 	// Stalls counts the passes that have ended such a stall.
 	Stalls int `json:"stalls,omitempty"`

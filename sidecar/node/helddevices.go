@@ -26,14 +26,14 @@ func (r *request) identifyOwner() Binding {
 	return Binding{Client: r.Binding.Client}
 }
 
-// isOtherJobOfRunner reports whether r is owned only by the process that ends it, and names another lineage than
-// asking does. Such a process is usually a runner, which has many jobs.
+// isOtherJobOfRunner reports whether r is owned only by the process that ends it, and has another lineage and
+// job than asking. Such a process is usually a runner, which has many jobs.
 func (r *request) isOtherJobOfRunner(asking *request) bool {
 	isOfRunner := r.process().PID == 0 && r.Binding.WatchedPID != 0
 	own := runlineage.TrimInvented(r.Lineage)
 	other := runlineage.TrimInvented(asking.Lineage)
-	areBothNamed := own != "" && other != ""
-	return isOfRunner && areBothNamed && own != other
+	hasOtherName := own != "" && other != "" && own != other
+	return isOfRunner && hasOtherName && !areOneJob(r.Job, asking.Job)
 }
 
 func isDevice(s scope.Scope) bool { return s.Kind() == scope.Device && !device.IsQueue(s) }

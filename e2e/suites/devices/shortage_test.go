@@ -83,6 +83,7 @@ func TestAcquire_GetsTheDeviceThatIsKeptForAJobBehindItsProcess(t *testing.T) {
 		{name: "no lineage"},
 		{name: "a lineage and none", first: []string{"--lineage", "job-1"}},
 		{name: "the lineages of two jobs", first: []string{"--lineage", "job-1"}, second: []string{"--lineage", "job-2"}, want: busy},
+		{name: "a wait names the job too", first: []string{"--lineage", "job-1"}, second: []string{"--lineage", "job-2", "--wait", "3s"}, want: busy},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -95,7 +96,12 @@ func TestAcquire_GetsTheDeviceThatIsKeptForAJobBehindItsProcess(t *testing.T) {
 
 			said := l.runForgeyard(node, tt.want, slices.Concat(acquire, tt.second)...)
 
-			require.Equal(t, tt.want == busy, strings.Contains(said, "kept for run:pair"), said)
+			require.Equal(t, tt.want == busy, strings.Contains(lastLine(said), "run:pair goes first"), said)
 		})
 	}
+}
+
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -116,7 +117,21 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: why})
 		}
 	}
+	c.nameJobForSeveralDevices(&p)
 	return p, c.addHolderInfo(ctx, &p)
+}
+
+// nameJobForSeveralDevices tells a request for any device why it may wait beside a free one.
+func (c *Coordinator) nameJobForSeveralDevices(p *coordinator.Place) {
+	if !p.Waiter.AsksForDevices() || p.Waiter.Parked != "" {
+		return
+	}
+	for _, ahead := range p.Ahead {
+		if c.core.DeviceRules().MaySetAside(c.core.Inventory(), ahead.Waiter, p.Waiter) {
+			p.Waiter.Detail = inventory.NameJobAhead(p.Waiter.Detail, ahead.Waiter)
+			return
+		}
+	}
 }
 
 // addHolderInfo sets in p the holder of the first scope that is held, and how long that usually takes.

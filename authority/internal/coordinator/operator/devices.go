@@ -40,7 +40,7 @@ type Device struct {
 	MissingPorts     []string // the paths in its labels that none of its live nodes sees
 
 	isOutOfService bool
-	keptFor        *waitqueue.Waiter // the request for any device for which it is set aside, or nil
+	keptFor        string // the id of the request for any device for which it is set aside
 	hasFault       bool
 }
 

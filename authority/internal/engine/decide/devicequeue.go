@@ -221,8 +221,11 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 // locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
 func (s *txState) keepWaitingForDevices(f lease.Facts, line *inventory.Line, w waitqueue.Waiter) waitqueue.Waiter {
 	queue := w.Asks[0].Scope
-	ahead, _ := line.FindWaiterInWayOf(w)
-	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: inventory.DescribeShortage(w, ahead.Holder)}}
+	detail := inventory.DescribeShortage(w)
+	if first, isFound := line.FindWaiterInWayOf(w); isFound {
+		detail = inventory.NameJobAhead(detail, first)
+	}
+	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: detail}}
 	if !s.areCandidatesLocked(w) {
 		return s.unparkAfterOutage(f, w)
 	}

@@ -55,6 +55,19 @@ func DescribeShortage(w waitqueue.Waiter) string {
 	return "no device with " + selectors + " is free"
 }
 
+// NameJobAhead appends to detail that first is served before the request, and can have free devices set aside.
+func NameJobAhead(detail string, first waitqueue.Waiter) string {
+	return detail + "; " + first.Holder.String() + " goes first, and needs several devices"
+}
+
+// MaySetAside reports whether first can have a device set aside that w could use.
+func (r Rules) MaySetAside(inv *Inventory, first, w waitqueue.Waiter) bool {
+	if !first.AsksForSeveralDevices() || first.Parked != "" || w.Nested {
+		return false
+	}
+	return slices.ContainsFunc(inv.Pool(w.Asks[0].Scope), func(d *Device) bool { return r.CouldServe(d, w) && r.CouldServe(d, first) })
+}
+
 // ExplainShortage appends to detail, for each device that w lacks, when the loan ahead of it ends and which other
 // hosts have a free one. It names only devices of the tenant of w. The text has no counts and no durations,
 // because a job logs each change of it. A nil Availability appends nothing.

@@ -104,10 +104,11 @@ func (l *Line) Add(w waitqueue.Waiter, free Choice) {
 }
 
 func (l *Line) setAsideDevices(w waitqueue.Waiter, free Choice, lacking []device.Selector) {
-	k := &keeper{Waiter: w, awaited: map[bool][]claim{}}
+	k := &keeper{Waiter: w}
 	for _, wanted := range lacking {
 		k.lacking = append(k.lacking, newClaim(w, wanted))
 	}
+	k.waitsForWaiter = l.lacksDeviceOfWaiter(k)
 	for _, d := range free {
 		if d != nil && l.setAside[d] == nil {
 			l.setAside[d] = k
@@ -115,7 +116,7 @@ func (l *Line) setAsideDevices(w waitqueue.Waiter, free Choice, lacking []device
 		}
 	}
 	for _, earlier := range l.keepers { // they may wait for w now
-		clear(earlier.awaited)
+		earlier.awaited = nil
 	}
 	l.keepers = append(l.keepers, k)
 }
@@ -150,8 +151,9 @@ func (l *Line) isClaimed(d *Device) bool {
 	return l.claimed[d]
 }
 
+// isCovered is false for nil, which stands for a device that the inventory no longer has.
 func (l *Line) isCovered(d *Device, claims []claim) bool {
-	return slices.ContainsFunc(claims, func(c claim) bool { return c.key.wanted.Matches(d.Labels) && l.rules.MayUse(c.waiter, d) })
+	return d != nil && slices.ContainsFunc(claims, func(c claim) bool { return c.key.wanted.Matches(d.Labels) && l.rules.MayUse(c.waiter, d) })
 }
 
 // listLacking returns the selectors for which one more device would enlarge a maximum matching. These are

@@ -11,14 +11,16 @@ import (
 // This file decides whether a process that holds a device may take one that is set aside (DESIGN 3, Devices).
 //
 // It must be able to, if the waiter waits for what it holds: the two would wait for each other. But a device that it
-// has taken in this way gives it no further right, or its threads could pass for ever. That leaves one deadlock: a
-// program that keeps only such a device while it asks for the next. Only time tells it from threads, which release
-// their devices by themselves. So a stall ends with one more pass, and each stall lasts twice as long as the last.
+// has taken in this way gives it no further right, or its threads could pass for ever. That leaves some deadlocks,
+// such as that of a program which holds only a taken device while it asks for the next. Only time tells it from
+// threads, which release their devices by themselves. So a stall ends with one more pass. Each stall is much longer
+// than the last, so that few passes can follow each other.
 
 const (
-	firstStall = time.Minute
-	// maxStallDoublings keeps the longest stall above any wait, and far from an overflow.
-	maxStallDoublings = 16
+	firstStall  = time.Minute
+	stallGrowth = 8
+	// maxStalls keeps the longest stall above any wait, and far from an overflow.
+	maxStalls = 6
 )
 
 // FindEndOfStall returns when one more request may pass w. It is zero without a stall.
@@ -26,7 +28,11 @@ func FindEndOfStall(w waitqueue.Waiter) time.Time {
 	if w.Passes.StalledAt.IsZero() {
 		return time.Time{}
 	}
-	return w.Passes.StalledAt.Add(firstStall << min(w.Passes.Stalls, maxStallDoublings))
+	stall := firstStall
+	for range min(w.Passes.Stalls, maxStalls) {
+		stall *= stallGrowth
+	}
+	return w.Passes.StalledAt.Add(stall)
 }
 
 // keeper is a waiter for which devices are set aside.
@@ -34,38 +40,54 @@ type keeper struct {
 	waitqueue.Waiter
 	lacking []claim
 	kept    []*Device
-	// awaited caches listAwaited, without and with the devices that were taken from the waiter.
-	awaited map[bool][]claim
+	// awaited caches listAwaited. It is nil until that is called.
+	awaited []claim
+	// waitsForWaiter says that it lacks a device of a process that waits too. Only then can it be in a cycle.
+	waitsForWaiter bool
 }
-
-func (k *keeper) wasTaken(held scope.Scope) bool { return slices.Contains(k.Passes.Taken, held) }
 
 // mayPass reports whether the process of w may take a device that is set aside for k.
 func (l *Line) mayPass(w waitqueue.Waiter, k *keeper) bool {
+	if !mayBeInCycle(w, k) {
+		return false
+	}
 	end := FindEndOfStall(k.Waiter)
 	isStallOver := !end.IsZero() && !l.now.Before(end)
-	return l.waitsFor(k, w, isStallOver)
+	return isStallOver || l.isAwaited(w, k)
 }
 
-// waitsFor reports whether k waits for a device of the process of w, directly or through other waiters.
-func (l *Line) waitsFor(k *keeper, w waitqueue.Waiter, countsTaken bool) bool {
-	return len(w.HeldDevices) > 0 && l.holdsAny(w, l.listAwaited(k, countsTaken), k, countsTaken)
+// mayBeInCycle is true for each deadlock of w and k, also if the cycle leads through a request by name.
+func mayBeInCycle(w waitqueue.Waiter, k *keeper) bool {
+	return len(w.HeldDevices) > 0 && k.waitsForWaiter
 }
 
-// holdsAny reports whether the process of w holds a device that one of the claims covers.
-func (l *Line) holdsAny(w waitqueue.Waiter, claims []claim, k *keeper, countsTaken bool) bool {
+// lacksDeviceOfWaiter reports whether the process of another waiter holds a device that k lacks.
+func (l *Line) lacksDeviceOfWaiter(k *keeper) bool {
+	isLacking := func(held scope.Scope) bool { return l.isCovered(l.inventory.Find(held), k.lacking) }
+	return slices.ContainsFunc(l.waiting, func(other waitqueue.Waiter) bool {
+		return other.ID != k.ID && slices.ContainsFunc(other.HeldDevices, isLacking)
+	})
+}
+
+// isAwaited reports whether k waits for a device of the process of w, directly or through other waiters.
+func (l *Line) isAwaited(w waitqueue.Waiter, k *keeper) bool {
+	return l.holdsAny(w, l.listAwaited(k), k)
+}
+
+// holdsAny reports whether the process of w holds a device that one of the claims covers, and that was not taken from k.
+func (l *Line) holdsAny(w waitqueue.Waiter, claims []claim, k *keeper) bool {
 	return slices.ContainsFunc(w.HeldDevices, func(held scope.Scope) bool {
 		d := l.inventory.Find(held)
-		isStillHeld := d != nil && l.setAside[d] == nil // another thread may have released it since the request
-		counts := countsTaken || !k.wasTaken(held)
-		return isStillHeld && counts && l.isCovered(d, claims)
+		isStillHeld := l.setAside[d] == nil // another thread may have released it since the request
+		wasTaken := slices.Contains(k.Passes.Taken, held)
+		return isStillHeld && !wasTaken && l.isCovered(d, claims)
 	})
 }
 
 // listAwaited returns what k lacks, and what the waiters lack that hold or keep one of those devices.
-func (l *Line) listAwaited(k *keeper, countsTaken bool) []claim {
-	if known, isKnown := k.awaited[countsTaken]; isKnown {
-		return known
+func (l *Line) listAwaited(k *keeper) []claim {
+	if k.awaited != nil {
+		return k.awaited
 	}
 	claims := slices.Clone(k.lacking)
 	isFollowed := map[string]bool{k.ID: true}
@@ -80,13 +102,13 @@ func (l *Line) listAwaited(k *keeper, countsTaken bool) []claim {
 			}
 		}
 		for _, other := range l.waiting {
-			if !isFollowed[other.ID] && l.holdsAny(other, latest, k, countsTaken) {
+			if !isFollowed[other.ID] && l.holdsAny(other, latest, k) {
 				isFollowed[other.ID] = true
 				claims = appendNewClaims(claims, listClaims(other))
 			}
 		}
 	}
-	k.awaited[countsTaken] = claims
+	k.awaited = claims
 	return claims
 }
 
@@ -108,15 +130,15 @@ func appendNewClaims(claims, more []claim) []claim {
 	return claims
 }
 
-// ListStalled returns the ids of the waiters whose devices w could use and may not take, although they wait for its
-// process.
+// ListStalled returns the ids of the waiters whose devices w could use and may not take, although they may wait for
+// its process.
 func (l *Line) ListStalled(w waitqueue.Waiter) []string {
 	if len(w.HeldDevices) == 0 {
 		return nil
 	}
 	var ids []string
 	for _, k := range l.listKeepersInWayOf(w) {
-		if l.waitsFor(k, w, true) {
+		if mayBeInCycle(w, k) {
 			ids = append(ids, k.ID)
 		}
 	}
@@ -148,18 +170,20 @@ func (l *Line) RecordGrant(waiter, w waitqueue.Waiter, d *Device) (waitqueue.Pas
 	p := waiter.Passes
 	k := l.setAside[d]
 	isTaken := k != nil && k.ID == waiter.ID
-	endsStall := isTaken && !p.StalledAt.IsZero()
+	needsStall := isTaken && !w.Nested && !l.isAwaited(w, k)
+	endsStall := needsStall && !p.StalledAt.IsZero()
 	if isTaken == slices.Contains(p.Taken, d.Scope) && !endsStall {
 		return p, false
 	}
-	p.Taken = slices.DeleteFunc(slices.Clone(p.Taken), func(s scope.Scope) bool { return s == d.Scope })
+	p.Taken = slices.DeleteFunc(slices.Clone(p.Taken), func(s scope.Scope) bool {
+		hasOutlastedStall := endsStall && slices.Contains(w.HeldDevices, s) // it counts as that of a session from now on
+		return s == d.Scope || hasOutlastedStall
+	})
 	if isTaken {
 		p.Taken = append(p.Taken, d.Scope)
 	}
 	if endsStall {
 		p.StalledAt = time.Time{}
-	}
-	if endsStall && !w.Nested && !l.waitsFor(k, w, false) {
 		p.Stalls++
 	}
 	return p, true
