@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	borrowAsAnn = "--any model=pixel8 --for 1h" + asAnn
-	exitRefused = 117
+	borrowAsAnn     = "--any model=pixel8 --for 1h" + asAnn
+	exitRefused     = 117
+	exitInterrupted = 130
 )
 
 // startBusyBorrower returns a borrower for whom no device is free, until the lineage "other" is released.
@@ -67,11 +68,26 @@ func TestAcquire_LeavesTheQueueWhenItsOutputIsClosed(t *testing.T) {
 
 			require.NoError(t, reader.Close())
 			require.Error(t, cmd.Wait())
-			require.Equal(t, exitRefused, cmd.ProcessState.ExitCode(), said.String())
+			require.Equal(t, exitInterrupted, cmd.ProcessState.ExitCode(), said.String())
 			require.Contains(t, said.String(), "standard output was closed")
 			b.waitUntil("the queue is empty", func() bool { return !b.isAnnWaiting() })
 		})
 	}
+}
+
+func TestAcquire_DoesNotWaitIfItsOutputIsClosedAlready(t *testing.T) {
+	t.Parallel()
+	b := startBusyBorrower(t)
+	reader, writer := openPipe(t)
+	require.NoError(t, reader.Close())
+	var said strings.Builder
+	cmd := b.newAcquire(borrowAsAnn)
+	cmd.Stdout = writer
+	cmd.Stderr = &said
+
+	require.Error(t, cmd.Run())
+	require.Equal(t, exitRefused, cmd.ProcessState.ExitCode(), said.String())
+	require.Contains(t, said.String(), "standard output was closed")
 }
 
 func TestAcquire_KeepsWaitingIfItsVariablesGoElsewhere(t *testing.T) {

@@ -170,12 +170,15 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	defer func() { at.Close() }()
 	output := &outputWatch{}
 	if f.out.needsOutput(a) {
-		output.start(a.Out)
+		if isClosed(a.Out) {
+			return acquireFailedError(r, errOutputClosed)
+		}
+		output.start(a)
 	}
 	defer output.stop()
 	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client, signals)
 	if errors.Is(err, errInterrupted) {
-		return r.finishNotGranted(output, err)
+		return r.finishRefused(err)
 	}
 	if err != nil {
 		return acquireFailedError(r, err)
@@ -189,7 +192,7 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	}
 	if steps.hold, err = r.acquireAtSiteOfEarlierSteps(ctx, at, signals, steps.before); err != nil {
 		f.out.writeCauseOutput(a, causeOf(err))
-		return r.finishNotGranted(output, err)
+		return r.finishRefused(err)
 	}
 	if wasClosed := output.stop(); wasClosed { // from here on, a reader may leave as soon as it has the variables
 		releaseUnused(ctx, steps.hold)
@@ -203,14 +206,6 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 		r.warnIfLeaseOutlastsJob(ctx, at.Client)
 	}
 	return r.finishWithStatus(0, "acquired", "")
-}
-
-// finishNotGranted is finishRefused, except that a closed output has the same exit code as after the grant.
-func (r *scopeRun) finishNotGranted(output *outputWatch, err error) error {
-	if wasClosed := output.stop(); wasClosed {
-		return acquireFailedError(r, errOutputClosed)
-	}
-	return r.finishRefused(err)
 }
 
 // warnIfLeaseOutlastsJob says nothing if the sidecar does not respond, because the scopes are held already.

@@ -9,32 +9,35 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
 var errOutputClosed = errors.New("standard output was closed, so nobody would get the variables. Repeat the command, and read its output")
 
 // outputWatch ends the wait of a command whose reader has gone, such as one that sshd has started without a terminal.
-// It sends this process SIGTERM, so that each phase of the wait ends as it does for a cancel.
+// It sends this process SIGTERM, so that the wait ends as it does for a cancel, which often closes the output too.
 type outputWatch struct {
 	mu           sync.Mutex
 	isStopped    bool
 	hasSignalled bool
 }
 
-func (w *outputWatch) start(out io.Writer) {
+func (w *outputWatch) start(a *cli.App) {
 	go func() {
-		if awaitClose(out) {
-			w.terminateUnlessStopped()
+		if pollClose(a.Out, noTimeout) {
+			w.terminateUnlessStopped(a)
 		}
 	}()
 }
 
-func (w *outputWatch) terminateUnlessStopped() {
+func (w *outputWatch) terminateUnlessStopped(a *cli.App) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.isStopped {
 		w.hasSignalled = true
 		_ = unix.Kill(os.Getpid(), unix.SIGTERM) // this process exists
+		a.Say("%v", errOutputClosed)
 	}
 }
 
@@ -46,16 +49,20 @@ func (w *outputWatch) stop() (wasClosed bool) {
 	return w.hasSignalled
 }
 
-// awaitClose blocks until a pipe has lost its readers, a socket its peer, or a terminal has hung up. It writes
-// nothing, and never returns for a regular file or /dev/null. It returns false if out cannot be watched.
-func awaitClose(out io.Writer) bool {
+func isClosed(out io.Writer) bool { return pollClose(out, 0) }
+
+const noTimeout = -1
+
+// pollClose waits until a pipe has lost its readers, a socket its peer, or a terminal has hung up. It writes nothing.
+// A regular file and /dev/null never close. It returns false if out cannot be watched.
+func pollClose(out io.Writer, timeoutMillis int) bool {
 	file, isFile := out.(*os.File)
 	if !isFile {
 		return false
 	}
 	polled := []unix.PollFd{{Fd: int32(file.Fd())}} // poll reports an error and a hangup without being asked
 	for {
-		_, err := unix.Poll(polled, -1)
+		_, err := unix.Poll(polled, timeoutMillis)
 		if !errors.Is(err, unix.EINTR) {
 			return err == nil && polled[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 		}
