@@ -90,15 +90,7 @@ func (a *generator) coverInterruptions() {
 	holder.Raw = !a.OneIn(4)
 	holder.Command = a.OneIn(2)
 	holder.Unkillable = a.OneIn(3)
-	holder.Calls = 4
-	holder.Each = a.UpTo(5 * time.Second)
-	holder.Rest = a.UpTo(5 * time.Second)
-	a.addJob(holder)
-	next := a.extraJob(start+time.Second, s.Name)
-	next.Job += "c"
-	next.Patient = a.OneIn(2)
-	a.addJob(next)
-	a.interruptJob(holder, start+2*time.Second+a.UpTo(5*time.Second))
+	a.addInterruptedJobAndWaiter(holder, start, s.Name, "c")
 	for i, at := range a.listLikelyDataLosses() {
 		a.deployBeforeDataLoss(fmt.Sprint("environment:interrupted", i), at)
 	}
@@ -120,12 +112,17 @@ func (a *generator) tieLeasesToJobs() {
 	holder.Acquire = 2 * time.Minute
 	holder.EndsWithJob = !a.OneIn(4)
 	holder.Raw = !a.OneIn(4)
+	a.addInterruptedJobAndWaiter(holder, start, s.Name, "e")
+}
+
+// addInterruptedJobAndWaiter adds holder, which begins at start, and is interrupted while another job waits.
+func (a *generator) addInterruptedJobAndWaiter(holder job, start time.Duration, scopeName, waiterSuffix string) {
 	holder.Calls = 4
 	holder.Each = a.UpTo(5 * time.Second)
 	holder.Rest = a.UpTo(5 * time.Second)
 	a.addJob(holder)
-	next := a.extraJob(start+time.Second, s.Name)
-	next.Job += "e"
+	next := a.extraJob(start+time.Second, scopeName)
+	next.Job += waiterSuffix
 	next.Patient = a.OneIn(2)
 	a.addJob(next)
 	a.interruptJob(holder, start+2*time.Second+a.UpTo(5*time.Second))
