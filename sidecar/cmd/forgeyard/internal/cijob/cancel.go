@@ -82,7 +82,7 @@ func terminateOnKill(a *cli.App, shells []stepShell, before func()) {
 		case <-signalled:
 		case <-time.After(signalDelay):
 			before()
-			terminateSelf()
+			TerminateSelf()
 			a.Say(shellKilled)
 		}
 	})
@@ -103,15 +103,15 @@ func TerminateOnExit(a *cli.App, pid int) error {
 	}
 	go func() {
 		if watched.AwaitExit(context.Background()) == nil {
-			terminateSelf()
+			TerminateSelf()
 			a.Say("process %d has ended", pid)
 		}
 	}()
 	return nil
 }
 
-// terminateSelf comes before the message, because the log of a cancelled step may block.
-func terminateSelf() { _ = syscall.Kill(os.Getpid(), syscall.SIGTERM) } // this process exists
+// TerminateSelf sends this process SIGTERM. Call it before the message, because the log of a cancelled step may block.
+func TerminateSelf() { _ = syscall.Kill(os.Getpid(), syscall.SIGTERM) } // this process exists
 
 // stepShell is a shell above this process, and its child that leads here.
 type stepShell struct{ shell, command observe.Process }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
@@ -36,7 +37,7 @@ func (w *outputWatch) terminateUnlessStopped(a *cli.App) {
 	defer w.mu.Unlock()
 	if !w.isStopped {
 		w.hasSignalled = true
-		_ = unix.Kill(os.Getpid(), unix.SIGTERM) // this process exists
+		cijob.TerminateSelf()
 		a.Say("%v", errOutputClosed)
 	}
 }

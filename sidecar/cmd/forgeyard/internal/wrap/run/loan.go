@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -138,10 +139,8 @@ func (r *scopeRun) findSettledLoan(ctx context.Context) (foundLoan, error) {
 		if attempt == 1 {
 			r.app.Say("the same command of %s has asked before; waiting a moment for it to end", r.request.holder)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Wait(ctx, clock.System(), pendingLoanInterval) != nil {
 			return loan, err
-		case <-time.After(pendingLoanInterval):
 		}
 	}
 }
