@@ -80,7 +80,8 @@ func (d *Dashboard) showNodesPage(r *request) (view, error) {
 	}
 	data.groupByLocation(r.Board.Nodes)
 	listed := filterRows(r.Board.Nodes, func(n *overview.Node) bool { return data.matchesFilter(n) && q.matchesAny(n.Name, n.Health.Place) })
-	data.Rows, data.Pager = paginateRows(r, buildNodeRows(listed, data.State.selectsAll() && q == ""))
+	isUnfiltered := data.State.selectsAll() && q == "" // a folded row links to a filtered list
+	data.Rows, data.Pager = paginateRows(r, buildNodeRows(listed, isUnfiltered))
 	return view{Template: "nodes", Nav: "nodes", Shape: fixedShape, Data: data}, nil
 }
 
@@ -111,12 +112,14 @@ func (d *nodesData) groupByLocation(nodes []*overview.Node) {
 	d.SilentPlace = overview.Place(filterRows(running, func(n *overview.Node) bool { return n.State == overview.Silent }))
 }
 
-func buildNodeRows(nodes []*overview.Node, together bool) []nodeRow {
+// buildNodeRows gives each node a row, unless it may fold and the nodes do not fit on one page.
+func buildNodeRows(nodes []*overview.Node, mayFold bool) []nodeRow {
+	folds := mayFold && len(nodes) > pageRows
 	var rows []nodeRow
 	events := map[string][]int{} // rows of silent nodes, by location
 	for _, n := range nodes {
 		at := len(rows)
-		if together && n.State == overview.Silent {
+		if folds && n.State == overview.Silent {
 			known := events[n.Health.Place]
 			if i := slices.IndexFunc(known, func(i int) bool { return (rows[i].Health.RenewedAgo - n.Health.RenewedAgo).Abs() < maxSilentGroupGap }); i >= 0 {
 				at = known[i]
@@ -162,8 +165,42 @@ type nodeData struct {
 	*overview.Node
 	Namesakes  []*overview.Node // of other tenants
 	Window     picture.Window
-	Neighbours locationGroup // in its location, without it
-	Lack       *missingRole  // to revoke it
+	Neighbours neighbours
+	Lack       *missingRole // to revoke it
+}
+
+// neighbours counts the other nodes of a location that have a session.
+type neighbours struct {
+	Nodes int
+	// Affected are late now, or were uncertain at the same time as the node.
+	Affected int
+}
+
+func countNeighbours(n *overview.Node, all []*overview.Node) neighbours {
+	var count neighbours
+	for _, other := range all {
+		isNeighbour := other != n && other.Health.Place == n.Health.Place
+		if !isNeighbour || other.Health.Condition == nodehealth.Stopped {
+			continue
+		}
+		count.Nodes++
+		isLate := other.Health.RenewedAgo >= other.Health.UncertainAfter
+		if isLate || wereUncertainTogether(n, other) {
+			count.Affected++
+		}
+	}
+	return count
+}
+
+func wereUncertainTogether(a, b *overview.Node) bool {
+	for _, p := range a.OwnUncertain() {
+		for _, q := range b.Health.Uncertain {
+			if p.Start.Before(q.End()) && q.Start.Before(p.End()) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 type revokeData struct {
@@ -189,11 +226,7 @@ func (d *Dashboard) loadNodeData(r *request) (nodeData, error) {
 		since = n.Health.Uncertain[0].Start
 	}
 	data.Window = picture.Before(r.Board.Now, since)
-	for _, o := range r.Board.Nodes {
-		if o != n && o.Health.Place == n.Health.Place && o.Health.Condition != nodehealth.Stopped {
-			data.Neighbours.countNode(o)
-		}
-	}
+	data.Neighbours = countNeighbours(n, r.Board.Nodes)
 	for _, tenant := range n.Tenants {
 		data.Lack = cmp.Or(data.Lack, r.Lacks(access.Admin, access.WholeTenant(tenant)))
 	}
@@ -218,9 +251,10 @@ func (n nodeData) Shown() []*overview.Held {
 	return firstN(slices.SortedFunc(slices.Values(n.Held), (*overview.Held).Compare), pageRows)
 }
 
-// Lost reports whether the node was once uncertain for so long that it lost its leases.
-func (n nodeData) Lost() bool {
-	return slices.ContainsFunc(n.Health.Uncertain, func(p nodehealth.Period) bool { return p.Lost })
+// HasRestarted reports whether the fault of the node is an unclean restart.
+func (n nodeData) HasRestarted() bool {
+	restarts := []nodehealth.Condition{nodehealth.Crashed, nodehealth.Stalled, nodehealth.Rebooted}
+	return slices.Contains(restarts, n.Health.Condition)
 }
 
 // cause counts the periods that had one cause.
