@@ -106,14 +106,13 @@ func (*request) Checked(s *overview.Scope) verbatim {
 type blockedData struct {
 	Events   []caseView
 	Together int // the most that one decision can open
-	Unlisted int
 
 	Preview   *operator.Forecast // of the ticked scopes
 	PreviewOf int                // index of their event
 }
 
 func (d *Dashboard) showBlockedPage(r *request) (view, error) {
-	data := blockedData{Events: buildCaseViews(r.Board.Events()), Unlisted: r.Board.Blocked - len(r.Board.Closed)}
+	data := blockedData{Events: buildCaseViews(r.Board.Events())}
 	shape := fnv.New64a()
 	for _, e := range data.Events {
 		data.Together = max(data.Together, min(len(e.Together), operator.MaxReopened))

@@ -46,6 +46,7 @@ type Dashboard struct {
 	assets    assets
 	metrics   metrics
 	streams   atomic.Int64
+	decisions decisionCache
 }
 
 // CallbackPath is where an identity provider sends the browser back to.

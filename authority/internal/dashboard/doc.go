@@ -17,6 +17,7 @@
 //     TestEveryDecisionHasAPreviewCase).
 //   - Every value that a template prints is escaped as HTML, and its invisible characters are
 //     shown (TestTextsOfUsersStayText).
+//   - Open tabs of the first page share their reads of the store (TestDecisionCache_LoadsOnceForEachBoardAndRights).
 //   - No page has inline script or style, and the Content-Security-Policy allows none.
 //
 // Not guaranteed: that a list is newer than a few seconds.

@@ -4,79 +4,67 @@ import (
 	"cmp"
 	"html/template"
 	"slices"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
-	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Rows of the two small tables of the first page.
+// homeRows limits each list of the first page: timed blocks, decisions and reservations.
 const homeRows = 6
 
 // maxCaseNames is how many scopes, devices or hosts one case names.
 const maxCaseNames = 10
 
+// maxJobsInRow is how many holders, and how many waiting jobs, the row of a busy scope names.
+const maxJobsInRow = 2
+
 type homeData struct {
 	Cases        []caseView
-	Waiting      int       // because of the cases
-	Oldest       time.Time // since when the longest waiter waits
+	Waiting      int // because of the cases
+	TimedBlocks  []*overview.Scope
+	Busy         []busyRow
 	Decided      []auditRow
-	Day          dayPicture
 	Reservations []reservation.Reservation
 }
 
-// dayPicture marks the decisions of users in the last 24 hours.
-type dayPicture struct{ Axis, Lane template.HTML }
+// busyRow is a scope with its first holders and its first waiting jobs.
+type busyRow struct {
+	overview.BusyScope
+	FirstHeld []*overview.Held
+	FirstJobs []*waitqueue.Waiter
+}
 
 func (d *Dashboard) showHomePage(r *request) (view, error) {
-	b := r.Board
-	data := homeData{Cases: buildCaseViews(b.Cases), Reservations: firstN(b.Reservations, homeRows), Oldest: b.Now}
+	data := buildHomeData(r.Board)
+	decided, err := d.decisions.getOrLoad(r.Board.Now, r.Person, func() ([]auditRow, error) { return d.loadHomeDecisions(r) })
+	data.Decided = decided
+	return view{Template: "home", Nav: "home", Shape: fixedShape, Data: data}, err
+}
+
+func buildHomeData(b *overview.Board) homeData {
+	data := homeData{
+		Cases:        buildCaseViews(b.Cases),
+		TimedBlocks:  firstN(b.Reopening, homeRows),
+		Reservations: firstN(b.Reservations, homeRows),
+	}
 	var waitedFor []*overview.Scope
 	for _, c := range b.Cases {
 		waitedFor = append(waitedFor, c.Scopes...)
 	}
 	data.Waiting = overview.WaitingFor(waitedFor)
-	for _, s := range b.Queues {
-		if s.Oldest.Before(data.Oldest) {
-			data.Oldest = s.Oldest
-		}
+	for _, s := range b.Activity.Busy {
+		worstFirst := slices.SortedFunc(slices.Values(s.Held), (*overview.Held).Compare)
+		data.Busy = append(data.Busy, busyRow{
+			BusyScope: s,
+			FirstHeld: firstN(worstFirst, maxJobsInRow),
+			FirstJobs: firstN(s.Jobs, maxJobsInRow),
+		})
 	}
-	day := picture.Last(b.Now, 24*time.Hour)
-	decided, err := d.listDecisionsSince(r, day.From)
-	if err != nil {
-		return view{}, err
-	}
-	lane := day.Lane(26).Box("ok", 0, 100, -2, 4)
-	for _, row := range decided {
-		lane.Box("held", day.X(row.At), day.X(row.At), -7, 14)
-	}
-	data.Decided = selectHomeDecisions(decided)
-	data.Day = dayPicture{Axis: day.Axis(), Lane: lane.HTML()}
-	err = d.addAffectedJobs(r, data.Decided)
-	return view{Template: "home", Nav: "home", Shape: fixedShape, Data: data}, err
-}
-
-// selectHomeDecisions returns the latest decisions. A check or a controller can reopen scopes all day, so
-// reopenings on nodes leave half of the rows to the other decisions.
-func selectHomeDecisions(decided []auditRow) []auditRow {
-	onNodes := len(filterRows(decided, auditRow.isReopeningOnNode))
-	others := len(decided) - onNodes
-	room := max(homeRows/2, homeRows-others)
-	var rows []auditRow
-	for _, row := range decided {
-		if row.isReopeningOnNode() {
-			if room == 0 {
-				continue
-			}
-			room--
-		}
-		rows = append(rows, row)
-	}
-	return firstN(rows, homeRows)
+	return data
 }
 
 // Failing returns the checks of the doctor that need somebody now.

@@ -33,17 +33,19 @@ type Board struct {
 	Queues []*Scope
 	// Closed has the scopes with a Closure, unless a reset hook takes them or they are in Reopening.
 	Closed []*Scope
-	// Blocked counts all such scopes, because Closed has at most MaxClosures.
-	Blocked int
-	// Reopening has the blocked scopes that reopen by themselves.
+	// Reopening has the scopes with a timed block.
 	Reopening []*Scope
-	Nodes     []*Node
+	// Unlisted counts the closed scopes beyond the first MaxClosures, which are in neither list.
+	Unlisted int
+	Nodes    []*Node
 	// Reservations has those that are alive, in the order of their start.
 	Reservations []reservation.Reservation
 	// Calls and Keys have the effects and the idempotency keys whose outcome nobody knows.
 	Calls []lease.Evidence
 	Keys  []idempotency.Record
 	Cases []Case
+
+	Activity Activity
 	// Version changes when anything but the time does.
 	Version uint64
 
@@ -67,6 +69,9 @@ type Scope struct {
 	Closure *operator.Closure        // nil: it is open, or not among the first MaxClosures
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
 	Usual   coordinator.Usual
+
+	// ReopensAt is when its timed block ends. It is zero without one.
+	ReopensAt time.Time
 }
 
 // Waiting counts the requests that wait for the scope, as WaitingFor does.
@@ -103,9 +108,13 @@ func newBoard(r *records, p access.Person) *Board {
 	b.faults = slices.DeleteFunc(slices.Clone(r.faults), func(f operator.DeviceFault) bool { return !reads(f.Scope) })
 	b.sortWorstFirst()
 	b.Cases = b.buildCases(slices.DeleteFunc(slices.Clone(r.pending), func(f lease.PendingForce) bool { return !reads(f.Scope) }))
+	b.Activity = b.buildActivity()
 	b.Version = b.computeVersion()
 	return b
 }
+
+// Blocked counts the closed scopes, also those with a timed block. It leaves out those that a reset hook takes.
+func (b *Board) Blocked() int { return len(b.Closed) + len(b.Reopening) + b.Unlisted }
 
 // Scope returns what the Board knows of s. A scope that it does not know is free.
 func (b *Board) Scope(s scope.Scope) *Scope {
@@ -229,7 +238,7 @@ func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 			continue
 		}
 		if i >= len(r.closures) {
-			b.Blocked++
+			b.Unlisted++
 			continue
 		}
 		s := b.getOrAddScope(rec.Scope)
@@ -239,10 +248,10 @@ func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 			continue
 		}
 		if s.State == Reopening {
+			s.ReopensAt = b.Now.Add(s.Closure.ReopensIn)
 			b.Reopening = append(b.Reopening, s)
 			continue
 		}
-		b.Blocked++
 		b.Closed = append(b.Closed, s)
 	}
 }
@@ -383,6 +392,6 @@ func (b *Board) computeVersion() uint64 {
 	for _, r := range b.Reservations {
 		fmt.Fprint(sum, r.ID, r.State, r.ExpiresAt.Unix())
 	}
-	fmt.Fprint(sum, b.Blocked, len(b.Calls), len(b.Keys), len(b.Cases), b.faults)
+	fmt.Fprint(sum, b.Unlisted, len(b.Calls), len(b.Keys), len(b.Cases), b.faults)
 	return sum.Sum64()
 }

@@ -171,7 +171,7 @@ func (b *Board) deviceCases(listed []Case) []Case {
 func (b *Board) slowHolderCases() []Case {
 	var slow []*Scope
 	for _, s := range b.Queues {
-		since := s.findOldestWaitWithoutStandbys()
+		since := newBusyScope(s).oldestWait
 		isOpenAndHeld := len(s.Held) > 0 && s.Closure == nil && s.Shut == nil
 		if !isOpenAndHeld || since.IsZero() {
 			continue
@@ -184,26 +184,11 @@ func (b *Board) slowHolderCases() []Case {
 	for _, group := range splitUnlessMany(slow) {
 		c := Case{Kind: SlowHolders, State: Overdue, Scopes: group, Since: b.Now, Waiting: WaitingFor(group)}
 		for _, s := range group {
-			c.Since = timeorder.PickEarlier(c.Since, s.findOldestWaitWithoutStandbys())
+			c.Since = timeorder.PickEarlier(c.Since, newBusyScope(s).oldestWait)
 		}
 		out = append(out, c)
 	}
 	return out
-}
-
-// findOldestWaitWithoutStandbys returns the zero time if only standbys of a controller wait.
-func (s *Scope) findOldestWaitWithoutStandbys() (since time.Time) {
-	held := make([]lease.Lease, len(s.Held))
-	for i, h := range s.Held {
-		held[i] = *h.Lease
-	}
-	for _, w := range s.Queue {
-		isOldest := since.IsZero() || w.EnqueuedAt.Before(since)
-		if isOldest && !operator.IsStandby(w, held) {
-			since = w.EnqueuedAt
-		}
-	}
-	return since
 }
 
 func (b *Board) unhealthyNodeCases() []Case {

@@ -1,7 +1,7 @@
 // Package overview keeps the present state of the whole authority in memory, for the pages of the
 // dashboard. A Watcher reads everything that is alive, and derives a Board for each user: leases,
-// queues, closed scopes and nodes with their states, the worst first, and the cases that need
-// somebody. No decision is made on a Board.
+// queues, closed scopes and nodes with their states, the worst first, the cases that need
+// somebody, and a short summary of who holds and who waits. No decision is made on a Board.
 //
 // # Guarantees
 //
