@@ -102,3 +102,9 @@ func (b *browser) checkErrorPage(name, text, status string) {
 	b.runStep("see", text)
 	assert.Regexp(b.t, `^(\S+ Failed to load resource: the server responded with a status of `+status+` \(\)\n?)+$`, b.runStep("check", filepath.Join(screenshots, name)), name)
 }
+
+// readPart returns the text of a part of the page that follows changes.
+func (b *browser) readPart(name string) string {
+	b.t.Helper()
+	return b.runStep("run", `document.querySelector("[data-live=`+name+`]").innerText`)
+}

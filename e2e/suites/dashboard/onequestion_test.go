@@ -49,7 +49,7 @@ func (s *stack) cancelWithEightConnections(on *cluster.Sidecar, scope string) {
 			exec {fd}<>/dev/tcp/${address/://}; echo deploy >&$fd; read -r <&$fd
 		done
 		echo ready; read -r <&$fd`
-	args := slices.Concat([]string{"run", "--scope", scope, "--holder", "deployment:web-6"}, originFlags("48213", "ada"))
+	args := slices.Concat([]string{"run", "--scope", scope, "--holder", "deployment:web-6"}, originFlags("48190", "storefront"))
 	cmd := s.JobCommand(on, append(args, "--", "bash", "-c", script)...)
 	out, err := cmd.StdoutPipe()
 	require.NoError(s.t, err)

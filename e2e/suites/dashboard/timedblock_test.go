@@ -33,7 +33,12 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	b.runStep("see", "It reopens in about")
 	require.NotContains(t, b.runStep("run", "document.body.innerText"), "operator")
 	b.visitPage("/", "overview-timed", "Needs you")
-	needsYou := b.runStep("run", `document.querySelector("[data-live=cases]").innerText`)
+	needsYou := b.readPart("cases")
 	require.Contains(t, needsYou, "billing")
 	require.NotContains(t, needsYou, "prod")
+	timed := b.readPart("timed")
+	require.Regexp(t, `(?s)prod reopens at (\w+ )?\d\d:\d\d, 1 job waits\..*web-6.*runner-3.*run hotfix`, timed)
+	menu := b.readPart("nav")
+	require.Regexp(t, `Needs you\s+1\s`, menu)
+	require.Regexp(t, `Blocked\s+2\s`, menu)
 }

@@ -49,13 +49,13 @@ func TestBlockedScope_SaysWhoseJobItWasAndTheReasonOnce(t *testing.T) {
 	v := s.signInAs("oncall-1")
 	s.cancelWithEightConnections(s.startNodeWithHosts(), prod)
 	for _, path := range []string{"/", "/blocked", "/calls", scopePage(prod)} {
-		v.requireJobOf(path, "48213", "ada")
+		v.requireJobOf(path, "48190", "storefront")
 	}
 
 	p := v.open(scopePage(prod))
 	require.Contains(t, p.HTML, `<p class="lead">is blocked until an operator has checked it.</p>`)
 	require.Equal(t, 1, strings.Count(p.Text(), "was cancelled during"), p.Text())
-	require.Contains(t, p.HTML, `>https://ci.example.com/runs/48213</a>`)
+	require.Contains(t, p.HTML, `>https://ci.example.com/runs/48190</a>`)
 	require.NotRegexp(t, `[0-9A-Z]{26}`, p.Text())
 }
 

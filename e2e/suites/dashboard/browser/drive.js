@@ -57,6 +57,13 @@ const steps = {
     await page.setViewportSize({ width: 1280, height: 800 });
     return steps.problems();
   },
+  // photograph takes one screenshot in the light theme.
+  async photograph(file, width) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme: "light" });
+    await page.screenshot({ path: `${file}-${width}.png`, fullPage: true });
+    await page.setViewportSize({ width: 1280, height: 800 });
+  },
   async problems() { return problems.splice(0).join("\n"); },
 };
 
