@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
 // signalDelay is how long a signal that has killed the shell may take to arrive here too. A second
@@ -32,16 +33,23 @@ type CancelWatch struct {
 	// StartedAfterCancel is true if a GitLab job was cancelled before the watch began. No signal is sent for that,
 	// unless the component was about to stop the script.
 	StartedAfterCancel bool
+
+	received chan os.Signal
 }
 
-// WatchCancel sends this process SIGTERM when a shell of its step is killed, unless a signal has asked it to end.
-// received must be notified of the signals already, and the caller must not read it any more. Call it before this
-// process starts any child. The watch lasts until this process ends.
-func WatchCancel(a *cli.App, received <-chan os.Signal) CancelWatch {
+// StopSignals ends the delivery to Signals.
+func (w CancelWatch) StopSignals() { signal.Stop(w.received) }
+
+// WatchCancel catches the signals that a wrapper passes on to its command. It also sends this process SIGTERM when
+// a shell of its step is killed, unless a signal has asked it to end. Call it before this process starts any child.
+// The shells are watched until this process ends.
+func WatchCancel(a *cli.App) CancelWatch {
+	received := make(chan os.Signal, 8)
+	signal.Notify(received, supervise.Signals()...)
 	shells := findStepShells(a.Process)
 	if !isGitLab(a.Process) {
 		terminateOnKill(a, shells, func() {})
-		return CancelWatch{Signals: received}
+		return CancelWatch{Signals: received, received: received}
 	}
 	script, isInScript := findGitLabScript()
 	if outer, isAlive := script.findOuterShell(); isInScript && isAlive {
@@ -61,7 +69,7 @@ func WatchCancel(a *cli.App, received <-chan os.Signal) CancelWatch {
 		signals <- syscall.SIGTERM
 		a.Say(shellKilled)
 	}
-	return CancelWatch{Signals: signals, StartedAfterCancel: isCancelled}
+	return CancelWatch{Signals: signals, StartedAfterCancel: isCancelled, received: received}
 }
 
 // DescribeCancel returns the message of a command that does nothing because of StartedAfterCancel.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +25,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -161,16 +159,15 @@ func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	if e.State != effect.Started {
 		return u.reportEarlierOutcome(e)
 	}
-	received := make(chan os.Signal, 8) // from here on they are the command's
-	signal.Notify(received, supervise.Signals()...)
-	defer signal.Stop(received)
-	signals := cijob.WatchCancel(u.app, received).Signals // an effect is under the job's lease, so it may clean up after a cancel
-	w, stop := u.newHoldWatcher(ctx, c, e, signals)
+	// From here on, the signals are the command's. An effect is under the job's lease, so it may clean up after a cancel.
+	watch := cijob.WatchCancel(u.app)
+	defer watch.StopSignals()
+	w, stop := u.newHoldWatcher(ctx, c, e, watch.Signals)
 	defer stop()
 	select {
 	case first := <-w.Hold.Events: // its deadline is known
 		w.UpdateHold(first)
-	case <-signals:
+	case <-watch.Signals:
 		u.recordOutcome(c, w, e, effect.Failed, "it was not started: interrupted")
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: "interrupted; the command was not started"}
 	}

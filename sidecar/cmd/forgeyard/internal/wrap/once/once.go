@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
 	"time"
 
@@ -106,10 +105,8 @@ func newOnceRun(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
 
 // runOnce begins the request, and runs the command if this process is to execute it.
 func (o *onceRun) runOnce(ctx context.Context) error {
-	received := make(chan os.Signal, 8)
-	signal.Notify(received, supervise.Signals()...)
-	defer signal.Stop(received)
-	watch := cijob.WatchCancel(o.app, received)
+	watch := cijob.WatchCancel(o.app)
+	defer watch.StopSignals()
 	isUnderLease := o.app.Env(cli.OwnPrefix+"LEASE", "") != ""
 	if watch.StartedAfterCancel && !isUnderLease {
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: cijob.DescribeCancel("the command was not started")}

@@ -5,7 +5,6 @@ package run
 import (
 	"context"
 	"os"
-	"os/signal"
 	"slices"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -13,18 +12,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // notifySignals returns the signals of this process, among them a SIGTERM for a cancel of its CI job. It also
 // notes a cancel that has come before.
 func (r *scopeRun) notifySignals() (signals <-chan os.Signal, stop func()) {
-	received := make(chan os.Signal, 8)
-	signal.Notify(received, supervise.Signals()...)
-	watch := cijob.WatchCancel(r.app, received)
+	watch := cijob.WatchCancel(r.app)
 	r.startedAfterCancel = watch.StartedAfterCancel
-	return watch.Signals, func() { signal.Stop(received) }
+	return watch.Signals, watch.StopSignals
 }
 
 // jobCancelledError refuses a lease to a job that was cancelled before the request. It counts as errInterrupted.
