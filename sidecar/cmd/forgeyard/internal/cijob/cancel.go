@@ -103,11 +103,20 @@ func terminateOnKill(a *cli.App, shells []stepShell, before func()) {
 	}
 }
 
-// TerminateOnExit sends this process SIGTERM when another one ends. It fails if that one does not run.
+// FindProcess returns the process that --pid names. It fails if that does not run.
+func FindProcess(pid int) (observe.Process, error) {
+	p, _ := observe.Identify(pid) // one that /proc hides runs while its pid is in use
+	if pid <= 0 || p.State() == observe.Gone {
+		return observe.Process{}, fmt.Errorf("--pid %d: must be a process that runs in this container or on this machine", pid)
+	}
+	return p, nil
+}
+
+// TerminateOnExit sends this process SIGTERM when the one that --pid names ends. It fails if that does not run.
 func TerminateOnExit(a *cli.App, pid int) error {
-	watched, _ := observe.Identify(pid) // one that /proc hides runs while its pid is in use
-	if pid <= 0 || watched.State() == observe.Gone {
-		return fmt.Errorf("watch process: %w", syscall.ESRCH)
+	watched, err := FindProcess(pid)
+	if err != nil {
+		return err
 	}
 	go func() {
 		if watched.AwaitExit(context.Background()) == nil {

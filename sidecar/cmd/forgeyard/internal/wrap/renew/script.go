@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
@@ -39,9 +40,9 @@ func findScript(p cli.Process, pid int) (script, error) {
 	if pid == 0 {
 		pid = findNearestShell()
 	}
-	shell, _ := observe.Identify(pid) // one that /proc hides runs while its pid is in use
-	if pid <= 0 || shell.State() == observe.Gone {
-		return script{}, fmt.Errorf("--pid %d: must be a process that runs in this container or on this machine", pid)
+	shell, err := cijob.FindProcess(pid)
+	if err != nil {
+		return script{}, err
 	}
 	self, _ := observe.ReadStat(os.Getpid()) // without /proc, only the shell counts
 	return script{

@@ -160,7 +160,7 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed output must release the scopes
 	if f.pid != 0 {
 		if err := cijob.TerminateOnExit(a, int(f.pid)); err != nil {
-			return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("--pid %d: must be a process that runs: %v", f.pid, err)}
+			return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 		}
 	}
 	at, err := r.newSidecarConn()
