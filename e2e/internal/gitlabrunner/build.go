@@ -101,26 +101,26 @@ func (b *build) runStage(ctx context.Context, commands []string) error {
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(b.variables)) {
 		variables = append(variables, name+"="+b.variables[name])
-		lines = append(lines, "export "+name+"="+quote(b.variables[name]))
+		lines = append(lines, "export "+name+"="+quoteWord(b.variables[name]))
 	}
 	for _, command := range commands {
 		// The runner prints each command, so a script whose log has no reader dies here. Without the text of the
 		// command, a test cannot mistake it for the output.
 		lines = append(lines, `echo '$ ...'`, command)
 	}
-	return b.executor.runStage(ctx, b.wrap(strings.Join(lines, "\n")), variables)
+	return b.executor.runStage(ctx, b.wrapCommands(strings.Join(lines, "\n")), variables)
 }
 
-// wrap returns the script of the outer shell, which runs the commands in a subshell.
-func (b *build) wrap(commands string) string {
+// wrapCommands returns the script of the outer shell, which runs the commands in a subshell.
+func (b *build) wrapCommands(commands string) string {
 	const trap = "trap 'exit 1' TERM"
-	subshell := fmt.Sprintf("(%s; eval %s) </dev/null", trap, quote(commands))
+	subshell := fmt.Sprintf("(%s; eval %s) </dev/null", trap, quoteWord(commands))
 	if b.legacyEval {
-		subshell = ": | eval " + quote(commands)
+		subshell = ": | eval " + quoteWord(commands)
 	}
 	return strings.Join([]string{trap, "set -e -o pipefail", subshell, "exit 0", ""}, "\n")
 }
 
-func quote(text string) string {
+func quoteWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -41,8 +41,8 @@ type holdRenewals struct {
 	former observe.Process
 }
 
-// add reports false if the hold is known already.
-func (r *renewals) add(held node.Held) bool {
+// addHold reports false if the hold is known already.
+func (r *renewals) addHold(held node.Held) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byHold[held.Term.Key] != nil {
@@ -56,7 +56,7 @@ func (r *renewals) add(held node.Held) bool {
 	return true
 }
 
-func (r *renewals) remove(key ownership.Key) {
+func (r *renewals) removeHold(key ownership.Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.byHold, key)
@@ -131,7 +131,7 @@ func (s *Server) startJobWatch(held node.Held) bool {
 	if !held.NeedsRenewals {
 		return false
 	}
-	if s.renewals.add(held) {
+	if s.renewals.addHold(held) {
 		go s.abandonAfterJob(held.Term.Key)
 	}
 	return true
@@ -139,7 +139,7 @@ func (s *Server) startJobWatch(held node.Held) bool {
 
 // abandonAfterJob blocks until the hold has ended, or the sidecar stops.
 func (s *Server) abandonAfterJob(key ownership.Key) {
-	defer s.renewals.remove(key)
+	defer s.renewals.removeHold(key)
 	var silence time.Duration
 	for clock.Wait(s.root, s.cfg.Clock, lifeCheckInterval) == nil {
 		held, err := s.cfg.Keeper.Held(s.root, key)

@@ -217,7 +217,7 @@ func (u *Uplink) reportConnectFailure(err error) {
 	} else if waits, ok := errors.AsType[*node.SiteWaitsError](err); ok {
 		u.cfg.Registrar.Waiting(lease.Answer{Code: lease.Busy, Reason: lease.SiteWaits, Detail: waits.Why})
 	} else if proxy, ok := errors.AsType[*tlsProxyError](err); ok {
-		u.cfg.Registrar.ConnectFailed(proxy.explain())
+		u.cfg.Registrar.ConnectFailed(proxy.describeProxy())
 	} else {
 		u.cfg.Registrar.ConnectFailed(plainReason(err))
 	}

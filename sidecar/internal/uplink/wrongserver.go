@@ -125,13 +125,13 @@ func newTLSProxyError(addr string, facts *serverFacts, cause error) error {
 	return &tlsProxyError{addr: addr, issuer: facts.certificate.Issuer.String(), cause: cause}
 }
 
-// explain leaves out the cause, which would lead users to ca_file or to the network.
-func (e *tlsProxyError) explain() string {
+// describeProxy leaves out the cause, which would lead users to ca_file or to the network.
+func (e *tlsProxyError) describeProxy() string {
 	return fmt.Sprintf("%s is a proxy that ends TLS, or another server: it does not speak the protocol of sidecars (its certificate is from %.100q). "+
 		"A node can connect only if TLS ends at the authority. "+
 		"Let the proxy pass TCP through to listen.nodes of the authority, 7400 by default, or change authority.addresses to that port", e.addr, e.issuer)
 }
 
-func (e *tlsProxyError) Error() string { return e.explain() + ". The error was: " + e.cause.Error() }
+func (e *tlsProxyError) Error() string { return e.describeProxy() + ". The error was: " + e.cause.Error() }
 
 func (e *tlsProxyError) Unwrap() error { return e.cause }
