@@ -16,7 +16,6 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 //go:embed migrations/*.sql
@@ -28,8 +27,9 @@ const deadlockRetries = 8
 func migrationFiles() (fs.FS, error) { return fs.Sub(migrations, "migrations") }
 
 // Migrate brings the schema up to date, forward only. It must not run concurrently with itself, so
-// run it as a step of its own. Replicas keep granting meanwhile: a migration waits at most 1 s for a table
-// lock, and is retried every 5 s until ctx ends. A concurrent index build blocks no grant, and has no timeout.
+// run it as a step of its own. Replicas keep granting meanwhile: a migration waits at most 1 s for a table lock
+// that holds up grants, and is retried every 5 s until ctx ends. Before that, it waits until Postgres has cancelled
+// any autovacuum of its tables. A concurrent index build blocks no grant, and has no timeout.
 func Migrate(ctx context.Context, url string) error {
 	return MigrateWithProgress(ctx, url, io.Discard)
 }
@@ -46,7 +46,7 @@ func MigrateWithProgress(ctx context.Context, url string, progress io.Writer) er
 	application := migrateApplicationPrefix + rand.Text()
 	pc.ConnConfig.RuntimeParams["application_name"] = application
 	connector := stdlib.GetConnector(*pc.ConnConfig, stdlib.OptionAfterConnect(detectPooler))
-	db := sql.OpenDB(lockTimeoutConnector{connector})
+	db := sql.OpenDB(migrationConnector{connector})
 	defer db.Close()
 	files, err := migrationFiles()
 	if err != nil {
@@ -59,11 +59,14 @@ func MigrateWithProgress(ctx context.Context, url string, progress io.Writer) er
 	if _, err := db.ExecContext(ctx, advanceMigrationSequence); err != nil && sqlState(err) != undefinedTable {
 		return fmt.Errorf("migrate: %w", err)
 	}
-	waiter := lockWaiter{db: db, application: application, clock: clock.System(), progress: progress}
+	waiter, err := newLockWaiter(ctx, db, application, progress)
+	if err != nil {
+		return fmt.Errorf("migrate: %w", err)
+	}
 	if err := waiter.awaitEarlierBuild(ctx); err != nil {
 		return fmt.Errorf("migrate: wait for an earlier index build: %w", err)
 	}
-	if err := waiter.retryLockTimeouts(ctx, func() error { return applyMigrations(ctx, p) }); err != nil {
+	if err := waiter.retryLockTimeouts(ctx, func() error { return applyMigrations(ctx, p, files) }); err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
 	id, err := ulid.New(ulid.Now(), rand.Reader)
@@ -78,9 +81,9 @@ func MigrateWithProgress(ctx context.Context, url string, progress io.Writer) er
 
 // applyMigrations retries a migration that Postgres has rolled back to end a deadlock. Replicas keep
 // serving during an upgrade, and they lock tables in another order than some migrations do.
-func applyMigrations(ctx context.Context, p *goose.Provider) error {
+func applyMigrations(ctx context.Context, p *goose.Provider, files fs.FS) error {
 	apply := func() error {
-		_, err := p.Up(ctx)
+		err := applyEachMigration(ctx, p, files)
 		if err != nil && sqlState(err) != deadlockDetected {
 			return backoff.Permanent(err)
 		}
@@ -88,6 +91,21 @@ func applyMigrations(ctx context.Context, p *goose.Provider) error {
 	}
 	pauses := backoff.NewExponentialBackOff(backoff.WithInitialInterval(50 * time.Millisecond))
 	return backoff.Retry(apply, backoff.WithContext(backoff.WithMaxRetries(pauses, deadlockRetries), ctx))
+}
+
+// applyEachMigration goes one version at a time, so that each transaction locks only the tables of its migration.
+func applyEachMigration(ctx context.Context, p *goose.Provider, files fs.FS) error {
+	for _, source := range p.ListSources() {
+		text, err := fs.ReadFile(files, source.Path)
+		if err != nil {
+			return err
+		}
+		tables := findLockedTables(string(text))
+		if _, err := p.UpTo(withLockedTables(ctx, tables), source.Version); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 const schemaQuery = `SELECT coalesce(max(version_id), 0) FROM goose_db_version WHERE is_applied`

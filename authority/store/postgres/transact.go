@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -358,11 +357,10 @@ func readStoredResults(r pgx.BatchResults, cmds []store.Command) (map[int]store.
 	return replayed, translateError(rows.Err())
 }
 
-// queueScopeTableLock adds the lock that keeps every granting transaction out. Postgres cancels
-// autovacuum only for a process that has waited for deadlock_timeout, so this lock waits a second
-// longer than that, and at most 15 s.
+// queueScopeTableLock adds the lock that keeps every granting transaction out. It waits until Postgres has
+// cancelled an autovacuum, and at most 15 s.
 func queueScopeTableLock(p *pgx.Batch) {
-	p.Queue(`SELECT set_config('lock_timeout', least(extract(epoch FROM current_setting('deadlock_timeout')::interval) * 1000 + 1000, 15000)::integer::text, true)`)
+	p.Queue(`SELECT set_config('lock_timeout', least(` + vacuumLockTimeout + `, 15000)::text, true)`)
 	// This weaker lock waits for a vacuum or an index build, and no grant queues behind it.
 	p.Queue(`LOCK TABLE scope IN SHARE UPDATE EXCLUSIVE MODE`)
 	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
@@ -371,11 +369,13 @@ func queueScopeTableLock(p *pgx.Batch) {
 
 // scopeLockHolders describes the processes that hold a lock which conflicts with that one. A role
 // sees the statements only of its own sessions, unless it has pg_read_all_stats.
-const scopeLockHolders = `SELECT DISTINCT format('%s (%s)', coalesce('process ' || l.pid, 'a prepared transaction'), concat_ws(', ', l.mode,
-		'user ' || a.usename, nullif(a.application_name, ''), nullif(left(a.query, 80), '<insufficient privilege>')))
+const scopeLockHolders = `SELECT coalesce(string_agg(description, ' and '), ''), coalesce(bool_or(is_autovacuum), false) FROM (
+	SELECT DISTINCT format('%s (%s)', coalesce('process ' || l.pid, 'a prepared transaction'), concat_ws(', ', l.mode,
+		'user ' || a.usename, nullif(a.application_name, ''), nullif(left(a.query, 80), '<insufficient privilege>'))) AS description,
+		a.pid IS NOT NULL AND a.usesysid IS NULL AS is_autovacuum
 	FROM pg_locks l LEFT JOIN pg_stat_activity a USING (pid)
 	WHERE l.locktype = 'relation' AND l.granted AND l.mode <> 'AccessShareLock' AND l.relation = 'scope'::regclass
-	  AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY 1 LIMIT 5`
+	  AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY 1 LIMIT 5) holders`
 
 // tableLockPause lets the grants of other replicas pass, which queue behind a waiting table lock.
 const tableLockPause = `SELECT pg_sleep(0.5)`
@@ -393,9 +393,10 @@ func (s *Store) retryTableLock(ctx context.Context, transact func() error) error
 	if sqlState(err) != lockNotAvailable {
 		return err
 	}
-	holders, _ := queryRows(ctx, s.pool, sqlread.ScanValue[string], scopeLockHolders) // they only add to the message
-	if len(holders) == 0 {
+	var holders blockers
+	_ = s.pool.QueryRow(ctx, scopeLockHolders).Scan(&holders.description, &holders.hasAutovacuum) // they only add to the message
+	if holders.description == "" {
 		return err
 	}
-	return fmt.Errorf("%w: the table scope is locked by %s; wait for that, or end it with pg_terminate_backend", err, strings.Join(holders, " and "))
+	return fmt.Errorf("%w: the table scope is locked by %s; %s", err, holders.description, holders.adviseNextStep())
 }

@@ -20,10 +20,13 @@ BEGIN
 END $$;
 -- +goose StatementEnd
 
--- These statements lock the table, and only a migration in a transaction gets its lock timeout from Migrate.
+-- These statements lock the table, and only a migration in a transaction gets its first lock and its timeouts
+-- from Migrate. See lockOutVacuums.
 -- +goose StatementBegin
 DO $$
 BEGIN
+    PERFORM set_config('lock_timeout', (setting::bigint + 1000)::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';
+    LOCK TABLE incarnation IN SHARE UPDATE EXCLUSIVE MODE;
     SET LOCAL lock_timeout = '1s';
     DROP TRIGGER IF EXISTS older_program_in_recovery ON incarnation;
     CREATE TRIGGER older_program_in_recovery AFTER INSERT ON incarnation FOR EACH ROW
