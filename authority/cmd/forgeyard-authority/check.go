@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/authority"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
@@ -114,9 +115,13 @@ func checkFilesAndStore(cmd *cobra.Command, cfg authority.Config) error {
 	if err := cfg.CheckFiles(time.Now()); err != nil {
 		return err
 	}
-	if err := authority.CheckStore(cmd.Context(), cfg); errors.Is(err, store.ErrUnavailable) {
+	switch err := authority.CheckStore(cmd.Context(), cfg); {
+	case errors.Is(err, fullstore.ErrReadOnly):
+		fmt.Fprintf(cmd.ErrOrStderr(), "The database is read-only, %s. No job can start. Check its free space, "+
+			"the setting default_transaction_read_only, and that store.url leads to the primary.\n", fullstore.ReadOnlyHint)
+	case errors.Is(err, store.ErrUnavailable):
 		fmt.Fprintln(cmd.ErrOrStderr(), "The database was not checked:", err) // the configuration may be right
-	} else if err != nil {
+	case err != nil:
 		return fmt.Errorf("store.url: %w", err)
 	}
 	fmt.Fprintln(cmd.OutOrStdout(), "OK")

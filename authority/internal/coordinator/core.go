@@ -262,6 +262,7 @@ func PublicErrorText(err error) string {
 	}{
 		{store.ErrOutcomeUnknown, "send the request again with the same id to learn it"},
 		{store.ErrFull, "an operator of the authority must free space"},
+		{fullstore.ErrReadOnly, "an operator of the authority must check its free space, because a managed server turns read-only when it is nearly full"},
 		{store.ErrUnavailable, "the authority cannot use its database; try again"},
 		{store.ErrConflict, "try again"},
 		{store.ErrBehind, "try again"},

@@ -131,10 +131,15 @@ func DeleteJoinToken(ctx context.Context, s store.Fleet, hash [32]byte) (existed
 	return err == nil, err
 }
 
+// ReadOnlyHint follows each message that names ErrReadOnly.
+const ReadOnlyHint = "as a managed server is when its disk is nearly full"
+
 // A store adds these to an error of package store, so that its health is judged by the right errors.
 var (
 	// ErrLocked is a store.ErrConflict after a wait for a lock has timed out.
 	ErrLocked = errors.New("locked")
 	// ErrBadValue says that the database works, and has rejected a value of the request.
 	ErrBadValue = errors.New("bad value")
+	// ErrReadOnly is a store.ErrUnavailable of a database that responds, and rejects each write.
+	ErrReadOnly = errors.New("the database is read-only")
 )

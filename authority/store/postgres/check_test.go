@@ -2,12 +2,16 @@ package postgres_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -39,4 +43,31 @@ func TestAServerThatHidesItsHistoryIsRefused(t *testing.T) {
 	require.ErrorIs(t, postgres.Check(t.Context(), standby.URL("postgres")), store.ErrUnavailable)
 	standby.Stop()
 	require.ErrorIs(t, postgres.Check(t.Context(), standby.URL("postgres")), store.ErrUnavailable)
+}
+
+func TestCheck_NamesAReadOnlyDatabase(t *testing.T) {
+	t.Parallel()
+	url := pgtest.Database(t) + "&default_transaction_read_only=on"
+	host := fmt.Sprint("127.0.0.1:", connectClient(t, url).Config().Port)
+	for name, c := range map[string]struct {
+		hosts      string
+		isReadOnly bool
+	}{
+		"one host":                {host, true},
+		"several hosts":           {host + ",localhost" + strings.TrimPrefix(host, "127.0.0.1"), true},
+		"the primary may be down": {host + "," + closedAddress(t), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			err := postgres.Check(t.Context(), strings.Replace(url, host, c.hosts, 1))
+			require.ErrorIs(t, err, store.ErrUnavailable)
+			require.Equal(t, c.isReadOnly, errors.Is(err, fullstore.ErrReadOnly), err)
+		})
+	}
+}
+
+func closedAddress(t *testing.T) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	return listener.Addr().String()
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -243,8 +244,8 @@ func resetOnReadOnlyError(c *pgconn.Config, reset func()) {
 const minServerVersion = 130000
 
 // Check asks a server whether the authority can work with it, and changes nothing. It returns
-// store.ErrUnavailable when there is no response or the server is a standby, and any other error
-// when the server lacks something.
+// store.ErrUnavailable when there is no response or the server is a standby or read-only, and any
+// other error when the server lacks something.
 func Check(ctx context.Context, url string) error {
 	pc, err := newPoolConfig(Config{URL: url})
 	if err != nil {
@@ -252,17 +253,20 @@ func Check(ctx context.Context, url string) error {
 	}
 	conn, err := pgx.ConnectConfig(ctx, pc.ConnConfig)
 	if err != nil {
-		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+		return translateError(err)
 	}
 	defer conn.Close(ctx)
 	var version int
-	var standby bool
-	err = conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, pg_is_in_recovery()`).Scan(&version, &standby)
+	var standby, isReadOnly bool
+	err = conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, pg_is_in_recovery(),
+		current_setting('transaction_read_only')::boolean`).Scan(&version, &standby, &isReadOnly)
 	switch {
 	case err != nil:
 		return wrapCheckError("version", err)
 	case standby:
 		return fmt.Errorf("%w: the server is a standby", store.ErrUnavailable)
+	case isReadOnly:
+		return fmt.Errorf("%w: %w, %s", store.ErrUnavailable, fullstore.ErrReadOnly, fullstore.ReadOnlyHint)
 	case version < minServerVersion:
 		return fmt.Errorf("the server has version %d: must be Postgres %d or later", version/10000, minServerVersion/10000)
 	}
@@ -317,6 +321,9 @@ func translateError(err error) error {
 	if strings.HasPrefix(state, dataExceptionClass) {
 		return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, fullstore.ErrBadValue, err)
 	}
+	if state == readOnly || hasOnlyReadOnlyHosts(err) {
+		return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, fullstore.ErrReadOnly, err)
+	}
 	switch state {
 	case lockNotAvailable:
 		return fmt.Errorf("%w: %w: %w", store.ErrConflict, fullstore.ErrLocked, err)
@@ -327,6 +334,12 @@ func translateError(err error) error {
 	default:
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
+}
+
+// hasOnlyReadOnlyHosts is for a URL with several hosts. If one of them is down, that may be the primary.
+func hasOnlyReadOnlyHosts(err error) bool {
+	_, isOneDown := errors.AsType[net.Error](err)
+	return errors.Is(err, pgconn.ErrReadOnlyConnection) && !isOneDown
 }
 
 // translateCommitError translates an error of the pipeline that ends in COMMIT. If the server

@@ -39,7 +39,7 @@
 //   - each finding clears within two minutes of the repair. That of an unclean restart has five minutes more.
 //     Records of past events may stay, and so may the warnings that count disk errors and expiry pauses
 //
-// The short form has four rows, and waits neither for a page nor for those five minutes. LONG=1 runs all rows in full.
+// The short form has only some rows, and waits neither for a page nor for those five minutes. LONG=1 runs all rows in full.
 //
 // # Only with LONG=1
 //

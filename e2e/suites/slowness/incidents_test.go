@@ -98,6 +98,14 @@ var incidents = []incident{
 		isInShortForm: true,
 	},
 	{
+		name:          "read-only-database",
+		begin:         (*scene).makeDatabaseReadOnly,
+		length:        pageLength,
+		broken:        []part{storePart},
+		harm:          stopsGrants,
+		isInShortForm: true,
+	},
+	{
 		name:          "table-lock",
 		begin:         (*scene).lockScopeTable,
 		length:        pageLength,
@@ -222,6 +230,24 @@ func (s *scene) lockScopeTable() (repair func()) {
 	_, err = locker.Exec(ctx, "BEGIN; LOCK TABLE scope")
 	require.NoError(s.t, err)
 	return func() { require.NoError(s.t, locker.Close(ctx)) }
+}
+
+// makeDatabaseReadOnly does what a managed server does when its disk is nearly full.
+func (s *scene) makeDatabaseReadOnly() (repair func()) {
+	ctx := s.t.Context()
+	admin, err := pgx.Connect(ctx, s.postgres.URL("postgres"))
+	require.NoError(s.t, err)
+	setReadOnly := func(value string) {
+		_, err := admin.Exec(ctx, "ALTER SYSTEM SET default_transaction_read_only = "+value)
+		require.NoError(s.t, err)
+		_, err = admin.Exec(ctx, "SELECT pg_reload_conf()")
+		require.NoError(s.t, err)
+	}
+	setReadOnly("on")
+	return func() {
+		setReadOnly("off")
+		require.NoError(s.t, admin.Close(ctx))
+	}
 }
 
 func (s *scene) refuseFirstReplica() (repair func()) {

@@ -42,20 +42,6 @@ func classifyError(err error) Cause {
 	return Unavailable
 }
 
-// DescribeForJob names nothing of the database. A job gets the text within seconds, when a slow disk and a lock
-// still look alike, so these share one text.
-func (c Cause) DescribeForJob() string {
-	problem := "is unavailable"
-	switch c {
-	case Full:
-		problem = "has a full disk"
-	case Locked, Slow:
-		problem = "is too slow, or waits for a lock"
-	case NoCause, Unavailable:
-	}
-	return "the store of the authority " + problem + "; an operator finds the details with `forgeyard doctor`"
-}
-
 // Status is the judgement at one moment. The zero value is a store that works.
 type Status struct {
 	Cause Cause
@@ -81,6 +67,23 @@ func (s Status) CanRenew(timeout time.Duration) bool {
 
 // IsFailing reports whether requests fail, or take too long for a job to start.
 func (s Status) IsFailing() bool { return s.Cause != NoCause }
+
+// DescribeForJob names nothing of the database. A job gets the text within seconds, when a slow disk and a lock
+// still look alike, so these share one text.
+func (s Status) DescribeForJob() string {
+	problem := "is unavailable"
+	switch s.Cause {
+	case Full:
+		problem = "has a full disk"
+	case Locked, Slow:
+		problem = "is too slow, or waits for a lock"
+	case NoCause, Unavailable:
+		if errors.Is(s.Err, fullstore.ErrReadOnly) {
+			problem = "is read-only, " + fullstore.ReadOnlyHint
+		}
+	}
+	return "the store of the authority " + problem + "; an operator finds the details with `forgeyard doctor`"
+}
 
 // confirmDelay lets a replica that was paused read the responses that have arrived meanwhile.
 const confirmDelay = 500 * time.Millisecond

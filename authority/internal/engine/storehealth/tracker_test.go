@@ -123,3 +123,8 @@ func TestCanRenew_DependsOnlyOnOwnRenewals(t *testing.T) {
 	b.EndOwnRenewal(b.now, b.now, store.ErrUnavailable)
 	require.False(t, canRenewAfter(0))
 }
+
+func TestDescribeForJob_NamesAReadOnlyDatabase(t *testing.T) {
+	s := Status{Cause: Unavailable, Err: fullstore.ErrReadOnly}
+	require.Contains(t, s.DescribeForJob(), "is read-only, as a managed server is when its disk is nearly full")
+}

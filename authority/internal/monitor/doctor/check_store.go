@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -28,6 +29,9 @@ func checkStore(f *facts) verdict {
 	switch h := f.history; {
 	case errors.Is(h.Failure, store.ErrFull):
 		v.addFullStore()
+	case f.isStoreReadOnly():
+		v.addFinding(Critical, "The database is read-only, so jobs cannot start, and nobody can renew a lease.").
+			setAdvice(readOnlyAdvice, psqlCommand("SELECT pg_is_in_recovery(), current_setting('default_transaction_read_only')"))
 	case f.storeErr != nil:
 		v.addFinding(Critical, "The store does not respond.").withCause(f.storeErr).
 			setAdvice("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config")
@@ -50,6 +54,19 @@ func checkStore(f *facts) verdict {
 }
 
 const slowStoreAdvice = "Check the disk and the load of the database, and look for a lock or a synchronous standby that is down."
+
+const readOnlyAdvice = "Check its free space: a managed server turns read-only when its disk is nearly full. " +
+	"Otherwise it is a standby, or default_transaction_read_only is on."
+
+// isStoreReadOnly uses the probe of the keys too, because that is the one write of a run.
+func (f *facts) isStoreReadOnly() bool {
+	return errors.Is(errors.Join(f.storeErr, f.probeErr, f.history.Failure), fullstore.ErrReadOnly)
+}
+
+// rejectsWrites reports whether the check store names a cause for which every write fails.
+func (f *facts) rejectsWrites() bool {
+	return f.isStoreReadOnly() || errors.Is(f.history.Failure, store.ErrFull)
+}
 
 func (v *verdict) addFullStore() *finding {
 	found := v.addFinding(Critical, "The store rejects writes, because its disk is full.")
@@ -121,7 +138,7 @@ func checkAuditChain(f *facts) verdict {
 		v.addFinding(Critical, "The audit log differs from its chain in %s.", formatCount(int(last.Problems), "place")).
 			setAdvice("Keep a copy of the store, and list the lines that differ.", cliPrefix+"audit verify")
 	}
-	if f.audit.Lag > time.Minute {
+	if f.audit.Lag > time.Minute && !f.rejectsWrites() {
 		v.addFinding(Warning, "A line of the audit log is %s old and not chained, so a change of it would go unnoticed.", formatDuration(f.audit.Lag)).
 			setAdvice("Look for errors of the audit chain. After an upgrade, wait until the old lines are chained.", authorityLog)
 	}

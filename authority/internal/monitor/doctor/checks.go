@@ -32,13 +32,13 @@ func allChecks() []check {
 		{"unknown-calls", "Every write has a known outcome", requireRecords(checkUnknownCalls)},
 		{"unknown-keys", "Every idempotency key has a known outcome", requireRecords(checkUnknownKeys)},
 		{"audit-chain", "The audit log is unbroken", checkAuditChain},
-		{"orphaned-reservations", "No reservation is orphaned", requireRecords(checkOrphanedReservations)},
-		{"orphaned-waiters", "No waiting request is orphaned", requireRecords(checkOrphanedWaiters)},
-		{"long-wait", "No request has waited too long", requireRecords(checkLongWaits)},
-		{"growing-queue", "No queue keeps growing", requireRecords(checkQueueGrowth)},
+		{"orphaned-reservations", "No reservation is orphaned", requireWrites(requireRecords(checkOrphanedReservations))},
+		{"orphaned-waiters", "No waiting request is orphaned", requireWrites(requireRecords(checkOrphanedWaiters))},
+		{"long-wait", "No request has waited too long", requireWrites(requireRecords(checkLongWaits))},
+		{"growing-queue", "No queue keeps growing", requireWrites(requireRecords(checkQueueGrowth))},
 		{"renewals", "Nodes renew in time", requireRecords(checkNodeRenewals)},
 		{"clocks", "The clocks agree", checkClocks},
-		{"idempotency-store", "The idempotency store responds in time", checkKeyStore},
+		{"idempotency-store", "The idempotency store responds in time", requireWrites(checkKeyStore)},
 		{"durability", "A commit survives a power loss", requireDatabase(checkDurability)},
 		{"standby", "A commit survives a failover", requireDatabase(checkPostgresStandby)},
 		{"failover", "Jobs with a grace outlast a failover", requireDatabase(checkFailover)},
@@ -47,14 +47,14 @@ func allChecks() []check {
 		{"notifications", "Replicas receive notifications", checkNotifications},
 		{versionsCheck, "The versions are compatible", checkVersions},
 		{"certificates", "No certificate expires soon", checkCertificates},
-		{"webhooks", "Webhooks are delivered", checkWebhooks},
+		{"webhooks", "Webhooks are delivered", requireWrites(checkWebhooks)},
 		{"domains", "The domains of this site are open", requireSites(checkDomains)},
 		{"handovers", "No handover is stuck", requireSites(checkHandovers)},
 		{"sites", "The sites that share domains are reachable", requireSites(checkPartnersHeard)},
 		{"generations", "The generations of the domains are consistent", requireSites(checkGenerations)},
 		{"site-memory", "The domains survive a restore", requireSites(checkDomainRestoreMarker)},
 		{ReplicasCheck, "Every replica responds", checkReplicas},
-		{"resets", "No reset of a device is overdue", requireRecords(checkDeviceResets)},
+		{"resets", "No reset of a device is overdue", requireWrites(requireRecords(checkDeviceResets))},
 	}
 }
 
@@ -73,6 +73,18 @@ func requireRecords(run func(*facts) verdict) func(*facts) verdict {
 			return verdict{err: f.recordsErr}
 		}
 		return run(f)
+	}
+}
+
+// requireWrites is for a check that finds work which does not advance. While the store rejects writes, such a
+// finding would blame a healthy part.
+func requireWrites(run func(*facts) verdict) func(*facts) verdict {
+	return func(f *facts) verdict {
+		v := run(f)
+		if len(v.findings) > 0 && f.rejectsWrites() {
+			return verdict{err: errStoreFails}
+		}
+		return v
 	}
 }
 

@@ -263,7 +263,7 @@ func (d *Doctor) readKeys(ctx context.Context, f *facts) {
 		f.keysErr = errStoreFails
 		return
 	}
-	if f.probeErr != nil {
+	if f.probeErr != nil && !f.rejectsWrites() {
 		f.keysErr = plainError("the idempotency store does not respond")
 		return
 	}

@@ -119,6 +119,22 @@ func TestFailedGrant_IsFoundByEveryReplicaAndBlamesNoNode(t *testing.T) {
 	two.requireNoFindings()
 }
 
+func TestReadOnlyDatabase_GivesOneFinding(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, replicatest.Migrated(t, pgtest.Database(t)))
+	b.sql(`CREATE FUNCTION reject() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE read_only_sql_transaction; END$$`,
+		`CREATE TRIGGER reject BEFORE DELETE ON idempotency EXECUTE FUNCTION reject()`)
+
+	report := b.runChecks()
+
+	require.Equal(t, map[string]Severity{"store": Critical, "idempotency-store": Unknown}, failingChecks(report))
+	require.Len(t, resultOf(report, "store").Findings, 1)
+	require.Contains(t, resultOf(report, "store").Findings[0].Advice, "disk is nearly full")
+
+	b.sql(`DROP TRIGGER reject ON idempotency`)
+	b.requireNoFindings()
+}
+
 func TestCheckReplicas_FindsSilenceButNoCleanStop(t *testing.T) {
 	t.Parallel()
 	one, two := startTwoReplicas(t)

@@ -111,7 +111,7 @@ func (s *Sessions) AnnounceStoreFailures(ctx context.Context, judgeStore func() 
 		if !health.IsFailing() {
 			continue
 		}
-		news := &pb.News{StoreFailure: health.Cause.DescribeForJob()}
+		news := &pb.News{StoreFailure: health.DescribeForJob()}
 		for st := range s.newsStreams.Range {
 			st.(*stream).pushNews(news)
 		}
