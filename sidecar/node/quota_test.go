@@ -39,3 +39,19 @@ func TestALimitedRequestEndsAtOnceIfItsWaitIsShorterThanTheTimeToRetry(t *testin
 	require.Equal(t, "rate-limited: too many; retry in 2h0m0s", b.notices[key].Detail)
 	require.Equal(t, b.now.Boot.Add(2*time.Hour), b.notices[key].RetryAt)
 }
+
+func TestALimitedRequestKeepsItsTextUntilTheCauseChanges(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key := b.startRequest()
+	reject := func(reason lease.Reason, detail string) string {
+		limited := lease.Answer{Code: lease.Busy, Reason: reason, Detail: detail, RetryAfter: time.Second}
+		b.applyEvent(node.Reply{To: b.takeMessage(isAcquire), Answer: limited})
+		shown := b.currentTerm(key).Detail
+		b.advanceClock(3 * time.Second)
+		return shown
+	}
+	first := reject(lease.QuotaExceeded, "has 12 waiting requests")
+	require.Equal(t, first, reject(lease.QuotaExceeded, "has 11 waiting requests"))
+	require.Equal(t, "rate-limited: too many", reject(lease.RateLimited, "too many"))
+}

@@ -93,6 +93,9 @@ func (n *requests) handleRateLimited(r *request, a *lease.Answer) {
 	for _, h := range r.holds {
 		h.term.RetryAt = n.fromNow(a.RetryAfter)
 	}
+	if r.waitCause != a.Reason || r.limitDetail == "" {
+		r.limitDetail = detail
+	}
 	r.waitCause = a.Reason
 	if a.RetryAfter >= left {
 		n.failWithCause(r, a.Reason, ownership.WaitTimeout, detail+"; retry in "+a.RetryAfter.String(), nil)
@@ -101,7 +104,7 @@ func (n *requests) handleRateLimited(r *request, a *lease.Answer) {
 	spread := min(max(n.now.Boot.Sub(r.startedAt)/2, minRetryDelay), maxRetryJitter)
 	spread = min(spread, (left-a.RetryAfter)/2) // the retry must come before the wait times out
 	n.retryAfter(r, a.RetryAfter+n.randomJitter(spread))
-	n.notifyWaiting(r, nil, detail, nil)
+	n.notifyWaiting(r, nil, r.limitDetail, nil)
 }
 
 // onWaitTimeout fails a request with the most specific reason that is known.

@@ -38,6 +38,8 @@ type request struct {
 	pausedFor boottime.Instant
 	// waitCause is the last reason that the authority gave for not granting the request.
 	waitCause lease.Reason
+	// limitDetail is the first text of the quota or rate that delays the request. Later ones differ in their counts.
+	limitDetail string
 	// client is the entry of clients that lists the request. It is nil if the caller sends no keep-alives.
 	client *client
 

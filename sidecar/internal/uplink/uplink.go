@@ -144,6 +144,7 @@ func (u *Uplink) Run(ctx context.Context) error {
 	defer u.tunnels.Wait()
 	pause := clock.NewBackoff(firstPause, u.cfg.MaxPause, 0.5)
 	var fast fastRetries
+	failures := failureTexts{}
 	for n, down := 0, 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]
 		wait := pause.NextBackOff()
@@ -163,6 +164,7 @@ func (u *Uplink) Run(ctx context.Context) error {
 			addr = left.addr
 			pause.Reset()
 			fast = 0
+			clear(failures)
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
 		}
 		down++
@@ -181,7 +183,7 @@ func (u *Uplink) Run(ctx context.Context) error {
 		}
 		isConnected := u.dropClosedConn()
 		if !registered && !isConnected && ctx.Err() == nil {
-			u.reportConnectFailure(err)
+			u.reportConnectFailure(err, failures)
 		}
 		wait = overloadBackoff(err, fast.shortenIfSiteWaits(err, wait, u.cfg.MaxPause))
 		if !registered && isTimeout(err) {
@@ -211,15 +213,13 @@ func (u *Uplink) logRetry(isConnected bool, addr string, wait time.Duration, err
 func (u *Uplink) IsRevoked() bool { return u.isRevoked.Load() }
 
 // reportConnectFailure gives the keeper the reason why there is no session.
-func (u *Uplink) reportConnectFailure(err error) {
+func (u *Uplink) reportConnectFailure(err error, failures failureTexts) {
 	if refused, ok := errors.AsType[*registrationRefusedError](err); ok {
 		u.cfg.Registrar.Waiting(refused.answer)
 	} else if waits, ok := errors.AsType[*node.SiteWaitsError](err); ok {
 		u.cfg.Registrar.Waiting(lease.Answer{Code: lease.Busy, Reason: lease.SiteWaits, Detail: waits.Why})
-	} else if proxy, ok := errors.AsType[*tlsProxyError](err); ok {
-		u.cfg.Registrar.ConnectFailed(proxy.describeProxy())
 	} else {
-		u.cfg.Registrar.ConnectFailed(plainReason(err))
+		u.cfg.Registrar.ConnectFailed(failures.describeFailure(err))
 	}
 }
 

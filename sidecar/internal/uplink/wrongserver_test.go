@@ -76,3 +76,24 @@ func TestConnect_NamesTheWrongServer(t *testing.T) {
 		})
 	}
 }
+
+func TestConnect_ReportsOneTextForAnExpiredCertificateOfEachReplica(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	serveExpired := func(age time.Duration) string {
+		expired, err := pki.CA.IssueServer(nil, []net.IP{net.IPv4(127, 0, 0, 1)}, time.Now().Add(-age), time.Hour)
+		require.NoError(t, err)
+		return serveHandshakes(t, &tls.Config{
+			Certificates: []tls.Certificate{expired},
+			NextProtos:   []string{"forgeyard-direct/1"},
+			ClientAuth:   tls.RequireAnyClientCert,
+		})
+	}
+	f := run(t, pki, newRegistrar(), serveExpired(2*time.Hour), serveExpired(3*time.Hour))
+
+	first := receive(t, f.registrar.failures)
+	f.clock.Advance(receive(t, f.clock.asked))
+
+	require.Contains(t, first, "certificate has expired")
+	require.Equal(t, first, receive(t, f.registrar.failures))
+}

@@ -40,7 +40,7 @@ type checker struct {
 	place        ownership.Place // of the job's request, in its last event
 	askAgain     bool            // the job has met another block since the pending request was sent
 	passedLate   bool            // a check has passed after the end of the wait
-	waitsFor     string          // the obstacle of the check that was printed last
+	obstacles    printedCauses   // of the check
 	retriesAfter string          // the temporary failure of the last request; empty: it had none
 
 	// Of the pending request; nil if there is none.
@@ -209,8 +209,7 @@ func (c *checker) printFailure(err error, isTemporary bool) {
 // printObstacle says why the check does not run yet.
 func (c *checker) printObstacle(e client.Event) {
 	obstacle := cmp.Or(e.StoreFailure, e.Detail)
-	if e.State == ownership.Waiting && obstacle != "" && obstacle != c.waitsFor {
-		c.waitsFor = obstacle
+	if e.State == ownership.Waiting && obstacle != "" && c.obstacles.recordCause(e, obstacle) {
 		c.job.app.Say("--check of %s waits: %s", e.Scope, detailAsPhrase(obstacle))
 	}
 }

@@ -45,11 +45,12 @@ type waitProgress struct {
 	timer      clock.Timer
 	began      boottime.Instant
 	event      client.Event     // the latest one with a reason for the wait
-	lastReason string           // the last reason that was printed
+	lastReason string           // the present reason, which has been printed
 	position   int              // in the queue, as the last line has it
 	repeatAt   boottime.Instant // the next line is due, whatever it says
 	drawn      int              // number of status lines on the terminal
 
+	printedCauses       printedCauses
 	printedStoreFailure string
 }
 
@@ -124,11 +125,11 @@ func (p *waitProgress) printStoreFailureOnce(e client.Event) {
 
 func (p *waitProgress) printReasonIfChanged() {
 	text := describeWaitReason(p.event, p.request)
-	if text == p.lastReason {
-		return
-	}
 	first := p.lastReason == ""
 	p.lastReason = text
+	if !p.printedCauses.recordCause(p.event, text) {
+		return
+	}
 	what := "still trying" // without --wait, a run waits only for a response
 	switch {
 	case p.event.Cause == nextprocess.Cause: // --wait does not limit that

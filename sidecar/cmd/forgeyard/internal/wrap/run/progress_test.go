@@ -94,3 +94,30 @@ func TestAWaitingRunSaysWhoHoldsTheScopeAndForHowLong(t *testing.T) {
 			"started by dev-1, https://ci.example.com/7; "+want+"; next in the queue\n", out.String())
 	}
 }
+
+func TestWaitProgress_PrintsAnUnchangedCauseOnce(t *testing.T) {
+	t.Parallel()
+	refused := client.Event{Detail: "connection refused"}
+	expired := client.Event{Detail: "certificate has expired"}
+	busy := client.Event{Detail: "busy", Place: ownership.Place{Request: "R"}}
+	frozen := client.Event{Detail: "frozen", Place: ownership.Place{Request: "R"}}
+	for name, c := range map[string]struct {
+		events []client.Event
+		lines  int
+	}{
+		"two replicas fail in turns":      {[]client.Event{refused, expired, refused, expired}, 2},
+		"a second outage":                 {[]client.Event{refused, busy, refused}, 3},
+		"the queue after an outage":       {[]client.Event{busy, refused, busy}, 3},
+		"an earlier cause in the queue":   {[]client.Event{busy, frozen, busy}, 3},
+		"the same cause within the queue": {[]client.Event{busy, busy}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var out bytes.Buffer
+			p := &waitProgress{out: &out, clock: clock.System(), request: scopeRequest{scopes: []scope.Scope{parse(t, prod)}}}
+			for _, p.event = range c.events {
+				p.printReasonIfChanged()
+			}
+			require.Equal(t, c.lines, bytes.Count(out.Bytes(), []byte("\n")), out.String())
+		})
+	}
+}
