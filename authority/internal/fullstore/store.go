@@ -131,7 +131,7 @@ func DeleteJoinToken(ctx context.Context, s store.Fleet, hash [32]byte) (existed
 	return err == nil, err
 }
 
-// ReadOnlyHint follows each message that names ErrReadOnly.
+// ReadOnlyHint names the usual cause of ErrReadOnly. In a message, it follows "is read-only, ".
 const ReadOnlyHint = "as a managed server is when its disk is nearly full"
 
 // A store adds these to an error of package store, so that its health is judged by the right errors.

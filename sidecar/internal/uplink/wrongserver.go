@@ -132,6 +132,8 @@ func (e *tlsProxyError) describeProxy() string {
 		"Let the proxy pass TCP through to listen.nodes of the authority, 7400 by default, or change authority.addresses to that port", e.addr, e.issuer)
 }
 
-func (e *tlsProxyError) Error() string { return e.describeProxy() + ". The error was: " + e.cause.Error() }
+func (e *tlsProxyError) Error() string {
+	return e.describeProxy() + ". The error was: " + e.cause.Error()
+}
 
 func (e *tlsProxyError) Unwrap() error { return e.cause }

@@ -18,7 +18,8 @@ func (p *printedCauses) recordCause(e client.Event, text string) (isNew bool) {
 		return false
 	}
 	isInQueue := e.Place.Request != "" || e.Successor != nil
-	if isInQueue || p.wasInQueue || p.texts == nil { // whatever was printed before has ended
+	haveEarlierCausesEnded := isInQueue || p.wasInQueue
+	if haveEarlierCausesEnded || p.texts == nil {
 		p.texts = map[string]bool{}
 	}
 	p.wasInQueue = isInQueue
