@@ -82,7 +82,7 @@ func (e Effect) describeCause() string {
 	case e.HasUnansweredWrite():
 		return "an HTTP write on " + write + " got no response, so it may have been applied"
 	case e.WasCutByStop():
-		return write + " was cut by a stop of the sidecar, so its work may still be running"
+		return write + " was cut when the sidecar stopped or crashed, so its work may still be running"
 	case e.hasCause(CauseContainer):
 		return write + " did not finish under its lease, so it was killed or may still be running"
 	case e.hasCause(CauseNoResponse):

@@ -64,7 +64,7 @@ func describeInterruption(l Lease, unknown []effect.Effect) string {
 	wasEndedByAuthority := l.EndReason != Released && l.EndReason != CallerGone && l.EndReason != HandedOff
 	switch {
 	case slices.ContainsFunc(unknown, effect.Effect.WasCutByStop):
-		return "was cut by a stop of its sidecar on node " + l.Node
+		return "lost its sidecar on node " + l.Node
 	case wasEndedByAuthority || reported == JobLostLease:
 		return "lost its lease"
 	case reported == JobCancelled && l.SupersededBy != "":

@@ -237,12 +237,12 @@ func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
 		want     string
 	}{
 		{lease.Released, lease.JobCancelled, []effect.Effect{ssh, killed}, job + "was cancelled during ssh to web1"},
-		{lease.Released, lease.JobCancelled, []effect.Effect{stopped}, job + "was cut by a stop of its sidecar on node a" + during},
+		{lease.Released, lease.JobCancelled, []effect.Effect{stopped}, job + "lost its sidecar on node a" + during},
 		{lease.CallerGone, lease.JobLostLease, []effect.Effect{ssh}, job + "lost its lease" + during},
 		{lease.CallerGone, "", []effect.Effect{ssh}, job + "ended without a release" + during},
 		{lease.CallerGone, "", []effect.Effect{killed}, job + "crashed: the command `sh` was killed"},
 		{lease.Released, lease.JobCancelled, []effect.Effect{write}, job + "was cancelled: an HTTP write on the connection to api:80 got no response"},
-		{lease.Released, "", []effect.Effect{cut}, job + "was cut by a stop of its sidecar on node a" + during},
+		{lease.Released, "", []effect.Effect{cut}, job + "lost its sidecar on node a" + during},
 		{lease.Released, lease.JobCancelled, []effect.Effect{cutWrite}, job + "was cancelled: an HTTP write on the connection to api:80 got no response"},
 		{lease.Released, "of a later release", []effect.Effect{ssh}, "ssh to web1 did not end cleanly"},
 	} {

@@ -34,6 +34,6 @@ func TestCrashedSidecar_StaysVisibleAfterItsRestart(t *testing.T) {
 
 	_, err := node.Local().Release(t.Context(), held.GetHoldKey())
 	require.NoError(t, err)
-	s.waitForOutput("was cut by a stop of its sidecar on node node-a", "explain", prod)
+	s.waitForOutput("lost its sidecar on node node-a", "explain", prod)
 	v.waitForText("/node?n=node-a", "blocked, after an unclean end,")
 }

@@ -163,7 +163,7 @@ func TestBlockedScope_NamesTheStopThatHasCutAnHTTPWrite(t *testing.T) {
 	}()
 	b.runScriptAsJob(node, 0, runAsAda+scope+` sh -c 'curl -s -X POST $FORGEYARD_URL_PLANS/rollouts' || true`)
 	require.NoError(t, <-restarted)
-	b.waitUntilExplained(scope, adasJob+" was cut by a stop of its sidecar on node node-a during POST /rollouts at plans")
+	b.waitUntilExplained(scope, adasJob+" lost its sidecar on node node-a during POST /rollouts at plans")
 }
 
 func TestBlockedScope_AJobThatAnOutageHasEndedWasNotCancelled(t *testing.T) {
