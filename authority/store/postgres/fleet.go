@@ -173,13 +173,15 @@ type healthRow struct {
 }
 
 // putHealth fails when a row is locked. If it waited, it could deadlock with the handling of a data loss,
-// which updates every node.
+// which updates every node. It skips a row whose health has changed since it was read.
 const putHealth = `WITH locked AS (
-		SELECT t.* FROM unnest($1::text[], $2::text[]) AS t(name, health) JOIN node n USING (name) FOR NO KEY UPDATE OF n NOWAIT)
+		SELECT t.* FROM unnest($1::text[], $2::text[], $3::text[]) AS t(name, health, read) JOIN node n USING (name)
+		WHERE n.health = t.read FOR NO KEY UPDATE OF n NOWAIT)
 	UPDATE node n SET health = locked.health FROM locked WHERE n.name = locked.name`
 
 // ReportHealth implements store.Fleet. It holds no lock between its read and its write, so that a
-// registration never waits for it. A node reports to one replica at a time.
+// registration never waits for it. It fails with store.ErrConflict if another replica has written in between.
+// A retry of all reports does no harm.
 func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) error {
 	var keys []string
 	of := make(map[string]store.HealthReport, len(reports))
@@ -195,13 +197,18 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 	if err != nil {
 		return err
 	}
-	var names, texts []string
+	var names, merged, read []string
 	for _, row := range found {
 		if r, ok := of[store.NodeKey(store.NodeNamed(row.key), row.tenants)]; ok {
-			names, texts = append(names, row.key), append(texts, store.EncodeHealth(store.DecodeHealth(row.health).Merge(r.Report, r.At)))
+			names = append(names, row.key)
+			merged = append(merged, store.EncodeHealth(store.DecodeHealth(row.health).Merge(r.Report, r.At)))
+			read = append(read, row.health)
 		}
 	}
-	_, err = s.pool.Exec(ctx, putHealth, names, texts)
+	written, err := s.pool.Exec(ctx, putHealth, names, merged, read)
+	if err == nil && written.RowsAffected() < int64(len(names)) {
+		return fmt.Errorf("%w: another replica has written the health of a node", store.ErrConflict)
+	}
 	return translateError(err)
 }
 
