@@ -46,16 +46,17 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
 	operatorCoordinator := operator.New(core)
 	sessions := &nodeapi.Sessions{
-		Coordinator: nodes.New(core),
-		Connections: connected,
-		AuthorityID: authorityID,
-		LockDelay:   a.cfg.Timing.LockDelay,
-		Clock:       a.clock,
-		Log:         a.log.Named("sessions"),
-		Site:        a.cfg.Site.Name,
-		Health:      health.Note,
-		Operator:    operatorCoordinator,
-		Tracer:      a.traces.Tracer(),
+		Coordinator:    nodes.NewWithHealth(core, health.Note),
+		Connections:    connected,
+		AuthorityID:    authorityID,
+		LockDelay:      a.cfg.Timing.LockDelay,
+		Clock:          a.clock,
+		Log:            a.log.Named("sessions"),
+		Site:           a.cfg.Site.Name,
+		Health:         health.Note,
+		MaxClockBehind: coordinator.MaxCommandAge(a.cfg.Retention.Commands),
+		Operator:       operatorCoordinator,
+		Tracer:         a.traces.Tracer(),
 	}
 	pages, err := a.newDashboard(core, operatorCoordinator, checks, site)
 	if err != nil {

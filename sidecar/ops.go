@@ -65,6 +65,9 @@ func (s *Sidecar) formatWarnings() string {
 	if text := s.watchdogCheck.warningText(); text != "" {
 		all = append(all, text)
 	}
+	if text := s.health.JobError(); text != "" {
+		all = append(all, "the last confined job could not start: "+text)
+	}
 	if s.entrance.IsStopping() {
 		all = append(all, "the sidecar stops as soon as nothing is in flight, and new jobs wait for its next process")
 	}

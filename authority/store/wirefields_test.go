@@ -70,7 +70,7 @@ func TestWire_CarriesEveryField(t *testing.T) {
 	checkWire(t, "health report",
 		func(r nodehealth.Report) *pb.HealthReport { return wire.ToHealthReport(&r) },
 		func(m *pb.HealthReport) (nodehealth.Report, error) { return wire.FromHealthReport(m), nil },
-		nil, fieldtest.Reasons{"Address": "the authority takes it from the connection"})
+		nil, fieldtest.WithReason("the authority adds it", "Address", "MaxClockBehind", "Conflict"))
 
 	answerNotSent := fieldtest.WithReason("only clients of the operator API read it, from the message", "Reservation", "Taken")
 	answerNotSent["Session"] = "the response to a registration is a message of its own"

@@ -407,21 +407,23 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A node keeps renewing slowly, was uncertain or has crashed several times, or cannot write."
+          summary: "A node keeps renewing slowly, was uncertain or has crashed several times, or cannot run jobs."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
       - alert: ForgeyardNodeCannotRunJobs
-        expr: max by (job, node, tenants, condition) (forgeyard_unwell_node_leases{condition=~"disk-full|disk-failing"})
+        expr: max by (job, node, tenants, condition) (forgeyard_unwell_node_leases{condition=~"disk-full|disk-failing|wrong-clock|cannot-run-jobs"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} cannot run jobs: {{ $labels.condition }}."
-          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-sidecar-cannot-write
+          summary: "Node {{ $labels.node }} cannot run jobs. Its health is {{ $labels.condition }}."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-cannot-run-jobs
       - alert: ForgeyardNodeFlaps
-        # A sidecar cannot tell a failing store from its own network.
+        # A sidecar cannot tell a failing store, or an outage of all nodes, from its own network.
+        # The doctor tells a harmless step of the clock from a machine that sleeps.
         expr: |-
-          sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2
+          sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!~"failover|clock-event"}[30m])) > 2
           unless on () max_over_time(forgeyard_doctor_severity{check="store"}[32m]) == 3
-          or sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!~"failover|authority-unreachable"}[30m])) > 2
+          unless on () max_over_time(forgeyard_shared_outage_end_timestamp_seconds[32m]) > time() - 32 * 60
+          or sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!~"failover|clock-event|authority-unreachable"}[30m])) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} repeatedly fails to renew its leases in time."

@@ -262,6 +262,30 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardNodeCannotRunJobs"}', value: 1}]
 
+  - name: a node that cannot confine its jobs is named
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_unwell_node_leases{job="forgeyard-authority",instance="authority-1",node="node-a",tenants="acme",condition="cannot-run-jobs"}', values: 0x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardNodeCannotRunJobs"}', value: 1}]
+
+  - name: outages that most nodes have shared blame no node, until they are old
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x55}
+      - {series: 'forgeyard_shared_outage_end_timestamp_seconds{job="forgeyard-authority",instance="authority-1"}', values: 60x55}
+      - {series: 'forgeyard_sidecar_uncertain_periods_total{job="forgeyard-sidecar",instance="node-a",cause="authority-unreachable"}', values: 0+1x55}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: [{labels: '{alertname="ForgeyardNodeFlaps"}', value: 1}]
+
   - name: a store that fails blames no node
     interval: 1m
     input_series:

@@ -9,6 +9,7 @@
 //   - A repeated report adds nothing, and the periods of a former process stay
 //     (TestARepeatedReportAddsNothing, TestThePeriodsOfAFormerProcessStay).
 //   - A [Fault] ends by itself, and a [Restart] stays listed for a day (TestAssess_ARestartFadesByItself).
+//   - A second sidecar with the identity of a node is a fault, and a quick reboot is none (TestAssess_Conflict).
 //   - What is stored is bounded and printable, whatever a node sends (TestWhatANodeSendsIsBounded).
 //
 // # Not guaranteed

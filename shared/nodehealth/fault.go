@@ -2,11 +2,20 @@ package nodehealth
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
 // MaxClockAhead is how far a caller's clock may run ahead of the store's. Beyond it, the authority rejects its commands.
 const MaxClockAhead = 10 * time.Minute
+
+// faultTime is how long an event counts as a fault: a single restart, a job that could not start, or a conflict.
+const faultTime = 5 * time.Minute
+
+// maxJobErrorLength bounds the error of a job, in bytes.
+const maxJobErrorLength = 1000
 
 // Fault is what makes the jobs of a node fail although it renews its session. Every view prints its texts.
 type Fault struct {
@@ -14,6 +23,7 @@ type Fault struct {
 	Since     time.Time // zero: unknown
 	Advice    string    // the consequence and the next step, in whole sentences
 	Command   string    // to run on the node
+	JobError  string    // with CannotRunJobs: what its last job got. Advice quotes it
 
 	summary string // a format for the name of the node
 }
@@ -21,7 +31,11 @@ type Fault struct {
 // Describe says what is wrong with the node, as a sentence without its full stop.
 func (f Fault) Describe(node string) string { return fmt.Sprintf(f.summary, node) }
 
-const statusCommand = "forgeyard sidecar status"
+const (
+	statusCommand    = "forgeyard sidecar status"
+	timeCommand      = "timedatectl timesync-status"
+	wrongClockAdvice = "The authority rejects the requests of its jobs. Check its time service."
+)
 
 // findFault returns the worst fault. One that still lasts comes before a restart.
 func (h Health) findFault(now time.Time) Fault {
@@ -44,19 +58,55 @@ func (h Health) findFault(now time.Time) Fault {
 		return Fault{
 			Condition: WrongClock,
 			summary:   "The clock of node %s is far ahead",
-			Advice:    "The authority rejects the requests of its jobs. Check its time service.",
-			Command:   "timedatectl timesync-status",
+			Advice:    wrongClockAdvice,
+			Command:   timeCommand,
 		}
+	case h.isClockTooFarBehind():
+		return Fault{
+			Condition: WrongClock,
+			summary:   "The clock of node %s is far behind",
+			Advice:    wrongClockAdvice,
+			Command:   timeCommand,
+		}
+	case h.Conflict.BothRun && h.Conflict.isRecent(now):
+		const advice = "Two sidecars have its identity, as after the copy of an image. " +
+			"Stop one, and let it join with a name and a data directory of its own."
+		return newJobFault(h.Conflict.JobError, advice)
+	case h.JobError != "" && now.Sub(h.JobErrorAt) <= faultTime:
+		return newJobFault(h.JobError, "Repair that, or take the runner out of its pool.")
 	}
 	recent := listRestartsWithin(h.Restarts, Window, now)
 	if len(recent) == 0 {
 		return Fault{}
 	}
 	last := recent[len(recent)-1]
-	if len(recent) == 1 && now.Sub(last.At) > restartFaultTime {
+	if len(recent) == 1 && now.Sub(last.At) > faultTime {
 		return Fault{}
 	}
 	return last.Fault()
+}
+
+func (h Health) isClockTooFarBehind() bool {
+	return h.ClockAhead != nil && h.MaxClockBehind > 0 && *h.ClockAhead < -h.MaxClockBehind
+}
+
+func newJobFault(jobError, advice string) Fault {
+	return Fault{
+		Condition: CannotRunJobs,
+		summary:   "Node %s cannot run jobs",
+		Advice:    "Its last job got: " + strings.TrimSuffix(jobError, ".") + ". " + advice,
+		Command:   statusCommand,
+		JobError:  jobError,
+	}
+}
+
+// cleanJobError returns a short line that is safe to print.
+func cleanJobError(text string) string {
+	text = plaintext.Visible(text)
+	if len(text) <= maxJobErrorLength {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxJobErrorLength], "") + "..."
 }
 
 // Fault describes the restart.

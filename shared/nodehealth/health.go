@@ -20,7 +20,11 @@ type Health struct {
 	DiskFull       bool           `json:"disk_full,omitempty"`
 	MissingPorts   []string       `json:"missing_ports,omitempty"`
 	DiskFailing    bool           `json:"disk_failing,omitempty"`
-	Restarts       []Restart      `json:"restarts,omitempty"` // oldest first
+	Restarts       []Restart      `json:"restarts,omitempty"`         // oldest first
+	MaxClockBehind time.Duration  `json:"max_clock_behind,omitempty"` // as in Report
+	JobError       string         `json:"job_error,omitempty"`        // as in Report
+	JobErrorAt     time.Time      `json:"job_error_at,omitzero"`
+	Conflict       Conflict       `json:"conflict,omitzero"`
 }
 
 // Period is a time in which a sidecar could not rely on its session, and let no new call leave.
@@ -28,11 +32,15 @@ type Period struct {
 	Start  time.Time     `json:"start"` // by the store's clock
 	Lasted time.Duration `json:"lasted"`
 	Cause  Cause         `json:"cause"`
-	Lost   bool          `json:"lost,omitempty"` // it lasted past the hard deadline, so the node lost the leases that it had
+	Lost   bool          `json:"lost,omitempty"` // it lasted past the hard deadline, which ends the leases that have no grace
 }
 
 // End returns when the node was certain again.
 func (p Period) End() time.Time { return p.Start.Add(p.Lasted) }
+
+// isClockStep reports whether only the wall clock was set, and the next heartbeat has confirmed the session at once.
+// Two such steps are usual: one breaks a clock, and one repairs it.
+func (p Period) isClockStep() bool { return p.Cause == ClockEvent && p.Lasted < time.Second }
 
 // maxReportReordering is how much older than the stored report another one can be that two replicas wrote
 // in the wrong order. A larger difference means that the store's clock was set back.
@@ -40,6 +48,10 @@ const maxReportReordering = time.Minute
 
 // Merge returns h after a report that arrived at the given time. It drops what is invalid.
 func (h Health) Merge(r Report, at time.Time) Health {
+	if r.IsConflict() {
+		h.Conflict = mergeConflict(h.Conflict, r.Conflict, at)
+		return h
+	}
 	if late := h.ReportedAt.Sub(at); late > 0 && late < maxReportReordering {
 		return h
 	}
@@ -47,6 +59,8 @@ func (h Health) Merge(r Report, at time.Time) Health {
 		ReportedAt:     at,
 		UncertainAfter: max(r.UncertainAfter, 0),
 		ClockAhead:     r.ClockAhead,
+		MaxClockBehind: r.MaxClockBehind,
+		Conflict:       h.Conflict,
 		Address:        r.Address,
 		DiskFull:       r.DiskFull,
 		DiskFailing:    r.DiskFailing,
@@ -57,6 +71,10 @@ func (h Health) Merge(r Report, at time.Time) Health {
 	}
 	if len(r.Host) <= 64 && hostPattern.MatchString(r.Host) {
 		next.Host = r.Host
+	}
+	if r.JobError != "" {
+		next.JobError = cleanJobError(r.JobError)
+		next.JobErrorAt = at.Add(-max(r.JobErrorAgo, 0))
 	}
 	for _, path := range r.MissingPorts {
 		isStorable := len(path) <= maxPortLength && !strings.ContainsRune(path, 0)

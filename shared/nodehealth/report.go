@@ -21,8 +21,11 @@ const (
 // StoreFailure replaces Unreachable if the authority knows that its store has failed at that time.
 const StoreFailure Cause = "store-fails"
 
+// SharedOutage replaces Unreachable if most nodes were cut off at that time.
+const SharedOutage Cause = "shared-outage"
+
 // IsOfAuthority reports whether a period with this cause says nothing about the node.
-func (c Cause) IsOfAuthority() bool { return c == Failover || c == StoreFailure }
+func (c Cause) IsOfAuthority() bool { return c == Failover || c == StoreFailure || c == SharedOutage }
 
 // Bounds of what is kept of a node.
 const (
@@ -48,7 +51,15 @@ type Report struct {
 	DiskFailing    bool           // writes to its data directory fail for another reason than space, or hang
 	RestartCause   RestartCause   // empty: the previous process has stopped cleanly
 	Process        int64          // with a RestartCause: the same in all reports of one process
+	JobError       string         // why its last confined job could not start; empty: it has started
+	JobErrorAgo    time.Duration  // from that failure to the report
+	MaxClockBehind time.Duration  // beyond which the commands of the node are rejected; the authority adds it
+	// Conflict is set by the authority, in a report that has nothing else. That one replaces no other.
+	Conflict Conflict
 }
+
+// IsConflict reports whether r is about a refused process, and not from the node.
+func (r Report) IsConflict() bool { return r.Conflict.Session != "" }
 
 // Renewal is how long the recent renewals took, from when a heartbeat was due to its
 // confirmation.

@@ -16,12 +16,8 @@ const (
 	AfterUnknown RestartCause = "unknown" // the next process could not tell
 )
 
-const (
-	// restartRetention is long enough to explain the failed jobs of the last night.
-	restartRetention = 24 * time.Hour
-	// restartFaultTime is how long a single restart counts as a fault. The node works again meanwhile.
-	restartFaultTime = 5 * time.Minute
-)
+// restartRetention is long enough to explain the failed jobs of the last night.
+const restartRetention = 24 * time.Hour
 
 // Restart is a start of a sidecar whose previous process has not stopped cleanly.
 type Restart struct {

@@ -28,6 +28,10 @@ func ToHealthReport(r *nodehealth.Report) *pb.HealthReport {
 		RestartCause:   string(r.RestartCause),
 		Process:        r.Process,
 	}
+	if r.JobError != "" {
+		out.JobError = sanitizeText(r.JobError)
+		out.JobErrorAgo = durationpb.New(r.JobErrorAgo)
+	}
 	for _, p := range r.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.ReportedUncertainty{
 			Ago:    durationpb.New(p.Ago),
@@ -52,6 +56,8 @@ func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 	out.DiskFailing = m.GetDiskFailing()
 	out.RestartCause = nodehealth.RestartCause(m.GetRestartCause())
 	out.Process = m.GetProcess()
+	out.JobError = m.GetJobError()
+	out.JobErrorAgo = m.GetJobErrorAgo().AsDuration()
 	out.MissingPorts = m.GetMissingPorts()
 	if m.GetClockAhead() != nil {
 		out.ClockAhead = new(m.GetClockAhead().AsDuration())
@@ -75,6 +81,10 @@ func ToNodeHealth(s nodehealth.Status) *pb.NodeHealth {
 	}
 	if !s.ReportedAt.IsZero() {
 		out.RenewalUsual, out.RenewalSlowest = durationpb.New(s.Renewal.Usual), durationpb.New(s.Renewal.Slowest)
+	}
+	out.JobError = s.Fault.JobError
+	for _, o := range s.Outages {
+		out.Outages = append(out.Outages, &pb.SharedOutage{StartedAt: ToTime(o.Start), Lasted: durationpb.New(o.End.Sub(o.Start))})
 	}
 	for _, r := range s.Restarts {
 		out.Restarts = append(out.Restarts, &pb.UncleanRestart{StartedAt: ToTime(r.At), Cause: string(r.Cause)})

@@ -42,13 +42,16 @@ func checkCommandID(id string, now time.Time, keep time.Duration) error {
 	if made.After(now.Add(nodehealth.MaxClockAhead)) {
 		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", moment.Format(made.UTC()))}
 	}
-	// Half of the retention is left as a margin, so that a result is never
-	// deleted while its id still passes.
-	if now.Sub(made) > keep/2 {
-		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; use a new one", errTooOld, id, moment.Format(made.UTC()), keep)
+	if now.Sub(made) > MaxCommandAge(keep) {
+		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; check the clock of the caller, or use a new one",
+			errTooOld, id, moment.Format(made.UTC()), keep)
 	}
 	return nil
 }
+
+// MaxCommandAge returns how old the id of a command may be if results are kept for the given time. Half of that is
+// left as a margin, so that a result is never deleted while its id still passes.
+func MaxCommandAge(keep time.Duration) time.Duration { return keep / 2 }
 
 // Do runs a command of a caller.
 func (c *Core) Do(ctx context.Context, cmd decide.Command) (lease.Answer, bool, error) {

@@ -2,12 +2,17 @@ package postgres_test
 
 import (
 	"runtime"
+	"strconv"
+	"sync"
 	"testing"
+	"time"
 	"unsafe"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
 // The test is not parallel, because it counts the allocations of the whole process.
@@ -28,4 +33,30 @@ func TestASurveyAllocatesLittleMoreThanItReturns(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, survey.Leases, leases)
 	require.Less(t, (after.TotalAlloc-before.TotalAlloc)/leases, 3*uint64(unsafe.Sizeof(lease.Lease{})))
+}
+
+// A node reports to one replica, while its clone is refused by another.
+func TestReportHealth_NeverLosesAConcurrentReport(t *testing.T) {
+	t.Parallel()
+	s := newCacheFixture(t).s
+	tenants := []string{"acme"}
+	_, err := s.SeeNode(t.Context(), store.Visit{Node: "cloned", Tenants: tenants})
+	require.NoError(t, err)
+	write := func(r nodehealth.Report) error {
+		return s.ReportHealth(t.Context(), []store.HealthReport{{Node: "cloned", Tenants: tenants, Report: r, At: time.Now()}})
+	}
+
+	for round := range 100 {
+		mark := strconv.Itoa(round)
+		var ownErr, conflictErr error
+		var writers sync.WaitGroup
+		writers.Go(func() { ownErr = write(nodehealth.Report{Place: mark}) })
+		writers.Go(func() { conflictErr = write(nodehealth.Report{Conflict: nodehealth.Conflict{Session: mark}}) })
+		writers.Wait()
+
+		named, err := s.Named(t.Context(), "cloned")
+		require.NoError(t, err)
+		require.Equal(t, ownErr == nil, named[0].Health.Place == mark, "round %d: %v", round, ownErr)
+		require.Equal(t, conflictErr == nil, named[0].Health.Conflict.Session == mark, "round %d: %v", round, conflictErr)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -160,6 +161,7 @@ func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 		Addresses:    func(ownership.Key) map[string]string { return nil },
 		Hosts:        func(ownership.Key) []string { return nil },
 		ListenForJob: func(ownership.Key, joblisten.Offer) error { return errors.ErrUnsupported },
+		SetJobError:  func(string, boottime.Instant) {},
 		ServeJob:     func(*jobnet.Stream, uint32, jobnet.ConnectRequest) {},
 		PreparePorts: func(context.Context, ownership.Term, int) string { return "" },
 		TokenWarning: func([]ownership.Key) string { return "" },

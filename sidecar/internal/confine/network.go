@@ -33,6 +33,8 @@ type Config struct {
 	HasRemovedProxy bool
 	Clock           clock.Clock
 	Say             func(format string, args ...any) // writes to the job's log
+	// ReportSetup gets nil when the namespace is ready, or an error of its set-up that is no RefusedError.
+	ReportSetup func(error)
 }
 
 func (c Config) sayGap(text string) { c.Say("--confine: %s", text) }
@@ -163,6 +165,7 @@ func (n *Network) Serve() {
 	unix.Close(n.plan.FD)
 	n.running.Go(func() {
 		err := n.awaitReady()
+		setupErr := err
 		if err == nil && n.setup.Send(control.Accepted, nil) == nil {
 			n.sockets.watchSockets()
 			n.ports.watchPorts()
@@ -173,6 +176,9 @@ func (n *Network) Serve() {
 		n.setup.Close()
 		if err != nil && refusal == nil && !errors.Is(err, errSetupEnded) {
 			n.cfg.Say("--confine: %v; the command was not started", err)
+		}
+		if refusal == nil && !errors.Is(setupErr, errSetupEnded) {
+			n.cfg.ReportSetup(setupErr)
 		}
 	})
 }

@@ -14,6 +14,7 @@
 // to that. Package forward is the sidecar's side.
 //
 // Each run sends "POST /release-file" once, and gets the descriptor of a file of package keptrelease.
+// A run with --confine also sends "POST /confinement", with a ConfinementReport.
 //
 // # Guarantees
 //

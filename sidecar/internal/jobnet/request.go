@@ -33,6 +33,17 @@ type ReleaseFileRequest struct {
 	HoldKey string `json:"hold_key"`
 }
 
+// The words of the exchange in which a run says whether it could confine its command.
+const (
+	ConfinementPath     = "/confinement"
+	ConfinementProtocol = "forgeyard-confinement"
+)
+
+// ConfinementReport is for the health of the node. It gets no response.
+type ConfinementReport struct {
+	Error string `json:"error,omitempty"` // empty: the command is confined
+}
+
 type extraDialKey struct{}
 
 // IsExtraDial reports whether a connection to the sidecar is for one Request, beside that for all calls.

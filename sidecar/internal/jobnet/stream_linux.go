@@ -52,6 +52,15 @@ func RequestReleaseFile(ctx context.Context, socket, holdKey string) (*os.File, 
 	return s.ReceiveWithSocket(&struct{}{})
 }
 
+// ReportConfinement returns when the report is sent.
+func ReportConfinement(ctx context.Context, socket string, report ConfinementReport) error {
+	s, err := openStream(ctx, socket, ConfinementPath, ConfinementProtocol, report)
+	if err != nil {
+		return err
+	}
+	return s.Close()
+}
+
 func openStream(ctx context.Context, socket, path, protocol string, r any) (*Stream, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {

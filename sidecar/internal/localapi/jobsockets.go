@@ -55,6 +55,14 @@ func (v *service) serveUpgrade(w http.ResponseWriter, r *http.Request, protocol 
 	serve(r.Context(), local)
 }
 
+func (v *service) serveConfinementReport(_ context.Context, conn epipeIgnoringConn) {
+	run := &jobnet.Stream{UnixConn: conn.UnixConn}
+	var report jobnet.ConfinementReport
+	if err := run.Receive(&report); err == nil {
+		v.s.cfg.SetJobError(report.Error, v.s.cfg.Clock.Boot())
+	}
+}
+
 func (v *service) serveConnect(ctx context.Context, conn epipeIgnoringConn) {
 	peer, err := peerFromContext(ctx)
 	if err != nil {

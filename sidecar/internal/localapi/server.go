@@ -131,6 +131,8 @@ type Config struct {
 	ListenForJob func(ownership.Key, joblisten.Offer) error
 	// ServeJob serves a request of the run of a confined job. uid is its user.
 	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
+	// SetJobError takes the error of a confined job that could not start, or "" for one that has started.
+	SetJobError func(text string, now boottime.Instant)
 
 	KeptReleases *KeptReleases
 	// IsStopping reports whether new jobs have to wait for the next process.
@@ -440,6 +442,10 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 		}
 		if r.URL.Path == jobnet.ReleaseFilePath {
 			svc.serveUpgrade(w, r, jobnet.ReleaseFileProtocol, callers, svc.serveReleaseFile)
+			return
+		}
+		if r.URL.Path == jobnet.ConfinementPath {
+			svc.serveUpgrade(w, r, jobnet.ConfinementProtocol, callers, svc.serveConfinementReport)
 			return
 		}
 		if r.URL.Path != line.Path {

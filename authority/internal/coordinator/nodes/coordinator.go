@@ -21,11 +21,18 @@ type Coordinator struct {
 	cfg            coordinator.Config
 	metrics        metrics
 	usualDurations usualDurationCache
+	noteHealth     func(store.HealthReport)
 }
 
 // New returns the Coordinator of the replica of core. It starts nothing.
 func New(core *coordinator.Core) *Coordinator {
-	return &Coordinator{core: core, cfg: core.Config(), metrics: newMetrics(core.Config().Metrics)}
+	return NewWithHealth(core, func(store.HealthReport) {})
+}
+
+// NewWithHealth is New for a replica that stores the health of nodes. noteHealth gets each node conflict, and must
+// not block.
+func NewWithHealth(core *coordinator.Core, noteHealth func(store.HealthReport)) *Coordinator {
+	return &Coordinator{core: core, cfg: core.Config(), metrics: newMetrics(core.Config().Metrics), noteHealth: noteHealth}
 }
 
 // StoreNow estimates the store's clock, for display.

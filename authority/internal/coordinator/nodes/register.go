@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -134,7 +135,8 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 		return a, replayed, err
 	case a.Code == lease.Wait:
 		a.Detail += c.describeConflictHosts(ctx, r.caller, r.address)
-		c.handleNodeConflict(ctx, r.caller, a.Detail)
+		c.handleNodeConflict(ctx, r.caller, a)
+		a.Session = nil
 	case a.Session != nil:
 		if refusal, err := c.endSessionIfRevoked(ctx, r.caller); err != nil || refusal != "" {
 			return c.refuseNode(r.caller, refusal, err)
@@ -150,9 +152,13 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 	return a, replayed, nil
 }
 
-func (c *Coordinator) handleNodeConflict(ctx context.Context, caller Caller, detail string) {
+func (c *Coordinator) handleNodeConflict(ctx context.Context, caller Caller, refusal lease.Answer) {
 	c.metrics.nodeConflicts.Inc()
-	c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", detail))
+	c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", refusal.Detail))
+	if other := refusal.Session; other != nil {
+		conflict := nodehealth.Conflict{Session: other.ID, ExpiresAt: other.ExpiresAt, JobError: refusal.Detail}
+		c.noteHealth(store.HealthReport{Node: other.Node, Tenants: other.Tenants, Report: nodehealth.Report{Conflict: conflict}, At: c.StoreNow()})
+	}
 	if err := c.dropRequestsOfExpiredSession(ctx, caller); err != nil { // they end with the pause
 		c.cfg.Log.Warn("the requests of an expired session stay queued", zap.String("node", caller.Node), zap.Error(err))
 	}

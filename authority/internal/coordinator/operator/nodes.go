@@ -136,8 +136,10 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 	for i, n := range known {
 		known[i].Reason = view.Text(n.Reason)
 	}
-	storeHistory := c.core.StoreHistory().WithStatus(f.Now, c.cfg.Engine.JudgeStore())
-	of, inSession := coordinator.NodesByKey(known), make(map[string]bool, len(sessions))
+	of := coordinator.NodesByKey(known)
+	healthOf := func(s lease.Session) nodehealth.Health { return of[store.NodeKey(s.Node, s.Tenants)].Health }
+	storeHistory := c.core.StoreHistory().WithStatus(f.Now, c.cfg.Engine.JudgeStore()).WithNodes(sessions, healthOf, f.Now)
+	inSession := make(map[string]bool, len(sessions))
 	for _, s := range sessions {
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
 		inSession[key] = true

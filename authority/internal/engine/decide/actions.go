@@ -273,14 +273,19 @@ func Resolve(s scope.Scope, r lease.ResolveRequest) Action {
 }
 
 // Register opens or resumes the session of a node. The witnesses must have
-// been verified.
+// been verified. The response to a conflict has the session of the other process, which is not for the caller.
 func Register(r lease.RegisterRequest, witnesses []Witness) Action {
 	return Action{
 		Verb:      VerbRegister,
 		Node:      r.Node,
 		Witnesses: witnesses,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Register(f, findOpenSession(c, r.Node, r.Tenants), r)
+			open := findOpenSession(c, r.Node, r.Tenants)
+			change, a := lease.Register(f, open, r)
+			if a.Reason == lease.NodeConflict {
+				a.Session = open
+			}
+			return change, a
 		},
 	}
 }

@@ -21,6 +21,10 @@ type History struct {
 	failures []interval // the oldest first
 	slowness interval   // the latest one; a failure counts too
 	stall    interval   // the latest time in which this replica committed nothing, for whatever cause
+
+	// WithNodes sets these.
+	nodes   int // that have a session
+	outages []nodehealth.Outage
 }
 
 // WithStall returns h with the latest stall of this replica.
@@ -96,9 +100,18 @@ func (h History) explainsUncertainty(start, end time.Time, margin time.Duration)
 func (h History) AssessNode(reported nodehealth.Health, s lease.Session, now time.Time) nodehealth.Status {
 	own := reported
 	own.Uncertain = slices.Clone(reported.Uncertain)
+	var outages []nodehealth.Outage
 	for i, p := range own.Uncertain {
-		if p.Cause == nodehealth.Unreachable && h.explainsUncertainty(p.Start, p.End(), reported.UncertainAfter) {
+		if p.Cause != nodehealth.Unreachable || now.Sub(p.End()) > nodehealth.Window {
+			continue
+		}
+		outage, isShared := h.findOutageOf(p, p.Start.Add(-reported.UncertainAfter), s.TTL)
+		switch {
+		case h.explainsUncertainty(p.Start, p.End(), reported.UncertainAfter):
 			own.Uncertain[i].Cause = nodehealth.StoreFailure
+		case isShared:
+			own.Uncertain[i].Cause = nodehealth.SharedOutage
+			outages = append(outages, outage)
 		}
 	}
 	if h.ExplainsSlowRenewals(s, now) {
@@ -106,6 +119,7 @@ func (h History) AssessNode(reported nodehealth.Health, s lease.Session, now tim
 	}
 	status := own.Assess(s, now)
 	status.Renewal = reported.Renewal
+	status.Outages = slices.Compact(outages)
 
 	isLate := status.Condition == nodehealth.Uncertain || status.Condition == nodehealth.Silent
 	lateSince := now.Add(status.UncertainAfter - status.RenewedAgo)
@@ -114,6 +128,8 @@ func (h History) AssessNode(reported nodehealth.Health, s lease.Session, now tim
 		status.Condition = nodehealth.StoreFails
 	case isLate && h.stall.explainsUncertainty(lateSince, now, status.UncertainAfter):
 		status.Condition = nodehealth.Reconnecting
+	case status.Condition == nodehealth.Flapping && h.mayBeExcusedSoon(own, s, now):
+		status.Condition = nodehealth.Recovered
 	}
 	return status
 }

@@ -36,7 +36,17 @@ type Writer struct {
 	noted   chan struct{}
 
 	mu      sync.Mutex
-	pending map[string]store.HealthReport // by the key of the node
+	pending map[pendingKey]store.HealthReport
+}
+
+// pendingKey keeps a conflict from replacing the node's own report.
+type pendingKey struct {
+	node       string
+	isConflict bool
+}
+
+func keyOf(r store.HealthReport) pendingKey {
+	return pendingKey{node: store.NodeKey(r.Node, r.Tenants), isConflict: r.Report.IsConflict()}
 }
 
 // New returns a Writer. With a nil registerer it exports no metric.
@@ -46,7 +56,7 @@ func New(s Store, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Wr
 		clock:   c,
 		log:     log,
 		noted:   make(chan struct{}, 1),
-		pending: map[string]store.HealthReport{},
+		pending: map[pendingKey]store.HealthReport{},
 		results: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_node_health_reports_total",
 			Help: "Health reports of nodes, by the result of their write: stored, or failed and to be tried again.",
@@ -57,10 +67,10 @@ func New(s Store, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Wr
 	return w
 }
 
-// Note takes a report in place of any unwritten one of the same node.
+// Note takes a report in place of any unwritten one of the same node and kind.
 func (w *Writer) Note(r store.HealthReport) {
 	w.mu.Lock()
-	w.pending[store.NodeKey(r.Node, r.Tenants)] = r
+	w.pending[keyOf(r)] = r
 	w.mu.Unlock()
 	w.wakeRunLoop()
 }
@@ -87,17 +97,23 @@ func (w *Writer) Run(ctx context.Context) {
 	}
 }
 
-// takeBatch removes a batch from the pending reports.
+// takeBatch removes a batch from the pending reports. It has at most one report for a node.
 func (w *Writer) takeBatch() (batch []store.HealthReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	hasNode := map[string]bool{}
 	for key, r := range w.pending {
 		if len(batch) == MaxBatch {
-			w.wakeRunLoop()
 			break
 		}
-		batch = append(batch, r)
-		delete(w.pending, key)
+		if !hasNode[key.node] {
+			hasNode[key.node] = true
+			batch = append(batch, r)
+			delete(w.pending, key)
+		}
+	}
+	if len(w.pending) > 0 {
+		w.wakeRunLoop()
 	}
 	return batch
 }
@@ -119,7 +135,7 @@ func (w *Writer) writeBatch(ctx context.Context, batch []store.HealthReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, r := range batch {
-		key := store.NodeKey(r.Node, r.Tenants)
+		key := keyOf(r)
 		if _, newer := w.pending[key]; !newer {
 			w.pending[key] = r
 		}

@@ -83,3 +83,23 @@ func TestReportsAreWrittenInBatchesUntilTheyAreStored(t *testing.T) {
 	require.Equal(t, []store.HealthReport{report("last", "lab")}, <-b.calls, "nothing was written in between")
 	b.answer(nil)
 }
+
+func TestWriter_ConflictReplacesNoReport(t *testing.T) {
+	t.Parallel()
+	b := newBench()
+	own, conflict := report("n1", "lab"), report("n1", "")
+	conflict.Report.Conflict.Session = "s1"
+	b.Note(own)
+	b.Note(conflict)
+	go b.Run(t.Context())
+
+	var written []store.HealthReport
+	for range 2 {
+		batch := <-b.calls
+		require.Len(t, batch, 1, "a store takes one report for a node")
+		written = append(written, batch...)
+		b.answer(nil)
+	}
+
+	require.ElementsMatch(t, []store.HealthReport{own, conflict}, written)
+}

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,10 +48,7 @@ func checkNodeRenewals(f *facts) verdict {
 					withNode(s).setAdvice("Check the machine and its sidecar. These leases are at risk:", cliPrefix+"leases --node "+s.Node)
 			}
 		case st.Condition == nodehealth.Flapping:
-			last := st.Uncertain[len(st.Uncertain)-1]
-			v.addFinding(Warning, "Node %s was uncertain %s within %s. The last time it lasted %s, with the cause %s.",
-				s.Node, formatCount(len(st.Uncertain), "time"), formatDuration(nodehealth.Window), formatDuration(last.Lasted), last.Cause).
-				withNode(s).setAdvice("Show each period, then check the load, the disk or the network of the node.", cliPrefix+"nodes --health --search "+s.Node)
+			v.addFlappingNode(s, st)
 		case f.storeHistory.ExplainsSlowRenewals(s, f.Now):
 		case nodehealth.Renewal{Usual: st.Renewal.Usual}.Slow(st.UncertainAfter):
 			v.addFinding(Warning, "A renewal of node %s usually takes %s. The node stops new calls after %s without one.", s.Node, formatDuration(st.Renewal.Usual), formatDuration(st.UncertainAfter)).
@@ -59,6 +57,19 @@ func checkNodeRenewals(f *facts) verdict {
 	}
 	v.summary = fmt.Sprintf("Checked %s.", formatCount(alive, "live node"))
 	return v
+}
+
+// addFlappingNode leaves out the periods that the authority has caused.
+func (v *verdict) addFlappingNode(s lease.Session, st nodehealth.Status) {
+	own := slices.DeleteFunc(slices.Clone(st.Uncertain), func(p nodehealth.Period) bool { return p.Cause.IsOfAuthority() })
+	last := own[len(own)-1]
+	advice := "Show each period, then check the load, the disk or the network of the node."
+	if last.Cause == nodehealth.ClockEvent {
+		advice = "Show each period, then check the time service of the node, and whether its machine sleeps."
+	}
+	v.addFinding(Warning, "Node %s was uncertain %s within %s. The last time it lasted %s, with the cause %s.",
+		s.Node, formatCount(len(own), "time"), formatDuration(nodehealth.Window), formatDuration(last.Lasted), last.Cause).
+		withNode(s).setAdvice(advice, cliPrefix+"nodes --health --search "+s.Node)
 }
 
 // addNodeFault reports what fails the jobs of a live node. A wrong clock is left to checkClocks.

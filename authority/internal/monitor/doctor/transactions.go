@@ -9,6 +9,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
 // errStoreFails is the reason of the reads that were given up, so that the report on the store does not wait for them.
@@ -81,8 +83,9 @@ func (d *Doctor) recordStoreHistory(f *facts) {
 			since = n.Since
 		}
 	}
-	f.storeHistory = d.cfg.Core.StoreHistory().RecordState(now, since, isSlow)
-	d.cfg.Core.SetStoreHistory(f.storeHistory)
+	history := d.cfg.Core.StoreHistory().RecordState(now, since, isSlow)
+	d.cfg.Core.SetStoreHistory(history)
+	f.storeHistory = history.WithNodes(f.Sessions, func(s lease.Session) nodehealth.Health { return f.nodeOf(s).Health }, f.Now)
 }
 
 // findWorstTransactions returns the first replica whose transactions fail, or else the slowest one.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
@@ -27,6 +28,9 @@ type unwellNodes struct {
 
 	// What the bounds have left out:
 	omittedAtRisk, omittedOthers, omittedScopes int
+
+	// lastOutageEnd is of the latest outage that most nodes have shared. It is zero if there was none in the last hour.
+	lastOutageEnd time.Time
 }
 
 type unwellNode struct {
@@ -57,6 +61,7 @@ func (n unwellNode) compareUrgency(o unwellNode) int {
 func findUnwellNodes(f *facts) (found unwellNodes) {
 	leasesOf := map[string][]*lease.Lease{} // by session, only of unwell nodes
 	sessions := listUnwellSessions(f)
+	found.lastOutageEnd = findLastOutageEnd(f)
 	for i, l := range f.Leases {
 		if _, isUnwell := sessions[l.Session]; isUnwell {
 			leasesOf[l.Session] = append(leasesOf[l.Session], &f.Leases[i])
@@ -84,6 +89,15 @@ func listUnwellSessions(f *facts) map[string]nodehealth.Status {
 		}
 	}
 	return sessions
+}
+
+func findLastOutageEnd(f *facts) (end time.Time) {
+	for _, s := range f.Sessions {
+		for _, o := range f.assessNode(s).Outages {
+			end = timeorder.PickLater(end, o.End)
+		}
+	}
+	return end
 }
 
 func describeUnwellNode(f *facts, s lease.Session, status nodehealth.Status, leases []*lease.Lease) unwellNode {
@@ -130,6 +144,7 @@ func newUnwellNodeCollector(latest func() unwellNodes) prometheus.CollectorFunc 
 	sessionEnd := desc("forgeyard_unwell_node_session_end_timestamp_seconds", "Time by which its jobs without a grace are lost.", "node", "tenants")
 	leaseEnd := desc("forgeyard_unwell_node_lease_end_timestamp_seconds", "Time at which its lease of a scope ends, with the grace.", "node", "tenants", "scope")
 	omitted := desc("forgeyard_unwell_omitted", "Nodes and scopes that the bounds of these metrics leave out.", "what")
+	outageEnd := desc("forgeyard_shared_outage_end_timestamp_seconds", "End of the latest outage that most nodes have shared, for one hour.")
 	return func(out chan<- prometheus.Metric) {
 		set := func(d *prometheus.Desc, value int64, labels ...string) {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
@@ -138,6 +153,9 @@ func newUnwellNodeCollector(latest func() unwellNodes) prometheus.CollectorFunc 
 		set(omitted, int64(found.omittedAtRisk), "nodes-at-risk")
 		set(omitted, int64(found.omittedOthers), "other-nodes")
 		set(omitted, int64(found.omittedScopes), "scopes")
+		if !found.lastOutageEnd.IsZero() {
+			set(outageEnd, found.lastOutageEnd.Unix())
+		}
 		for _, n := range found.nodes {
 			set(leases, int64(n.leases), n.name, n.tenants, string(n.condition))
 			if !n.uncertainSince.IsZero() {

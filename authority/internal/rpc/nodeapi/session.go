@@ -53,6 +53,8 @@ type Sessions struct {
 	TokenSigner *TokenSigner
 	// Health takes the reports of nodes, and must not block. If it is nil, they are dropped.
 	Health func(store.HealthReport)
+	// MaxClockBehind is added to those reports.
+	MaxClockBehind time.Duration
 	// Tracer is nil if nothing is traced.
 	Tracer *tracing.Tracer
 

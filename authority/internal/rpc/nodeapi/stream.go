@@ -300,6 +300,7 @@ func (s *stream) forwardHealthReport(ctx context.Context, m *pb.HealthReport) {
 	}
 	r := wire.FromHealthReport(m)
 	r.Address = remoteAddress(ctx)
+	r.MaxClockBehind = s.service.MaxClockBehind
 	s.service.Health(store.HealthReport{Node: s.peer.Node, Tenants: s.peer.Tenants, Report: r, At: s.service.Coordinator.StoreNow()})
 }
 

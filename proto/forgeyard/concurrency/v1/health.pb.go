@@ -40,6 +40,8 @@ type HealthReport struct {
 	DiskFailing    bool                   `protobuf:"varint,11,opt,name=disk_failing,json=diskFailing,proto3" json:"disk_failing,omitempty"`        // writes to its data directory fail for another reason, or hang
 	RestartCause   string                 `protobuf:"bytes,12,opt,name=restart_cause,json=restartCause,proto3" json:"restart_cause,omitempty"`      // as in UncleanRestart; empty: the previous process has stopped cleanly
 	Process        int64                  `protobuf:"varint,13,opt,name=process,proto3" json:"process,omitempty"`                                   // the same in all reports of one process
+	JobError       string                 `protobuf:"bytes,1000,opt,name=job_error,json=jobError,proto3" json:"job_error,omitempty"`                // why its last confined job could not start; empty: it has started
+	JobErrorAgo    *durationpb.Duration   `protobuf:"bytes,1001,opt,name=job_error_ago,json=jobErrorAgo,proto3" json:"job_error_ago,omitempty"`     // from that failure to the sending of the report
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -165,13 +167,27 @@ func (x *HealthReport) GetProcess() int64 {
 	return 0
 }
 
+func (x *HealthReport) GetJobError() string {
+	if x != nil {
+		return x.JobError
+	}
+	return ""
+}
+
+func (x *HealthReport) GetJobErrorAgo() *durationpb.Duration {
+	if x != nil {
+		return x.JobErrorAgo
+	}
+	return nil
+}
+
 // ReportedUncertainty is a time in which a sidecar could not rely on its session.
 type ReportedUncertainty struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ago           *durationpb.Duration   `protobuf:"bytes,1,opt,name=ago,proto3" json:"ago,omitempty"` // from its start to the sending of the report
 	Lasted        *durationpb.Duration   `protobuf:"bytes,2,opt,name=lasted,proto3" json:"lasted,omitempty"`
 	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk or clock-event
-	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // it lasted so long that the node's leases were lost
+	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // it lasted past the hard deadline
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,8 +253,8 @@ func (x *ReportedUncertainty) GetLost() bool {
 // NodeHealth is what the authority knows of whether a node can run jobs.
 type NodeHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// silent, uncertain, disk-full, disk-failing, wrong-clock, crashed, stalled, rebooted, flapping, slow, recovered,
-	// store-fails, reconnecting, well or stopped.
+	// silent, uncertain, disk-full, disk-failing, wrong-clock, cannot-run-jobs, crashed, stalled, rebooted, flapping,
+	// slow, recovered, store-fails, reconnecting, well or stopped.
 	Condition string `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"`
 	Place     string `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"` // The zone, rack or lab from the sidecar's configuration.
 	// The time since the last renewal. Absent if the node has no session.
@@ -248,10 +264,12 @@ type NodeHealth struct {
 	RenewalSlowest *durationpb.Duration `protobuf:"bytes,5,opt,name=renewal_slowest,json=renewalSlowest,proto3" json:"renewal_slowest,omitempty"` // The duration of the slowest of them.
 	// How far its clock is ahead of the store's. Negative if it is behind, absent if not measured.
 	ClockAhead    *durationpb.Duration `protobuf:"bytes,6,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`
-	Uncertain     []*UncertainPeriod   `protobuf:"bytes,7,rep,name=uncertain,proto3" json:"uncertain,omitempty"` // The uncertain periods of the last hour, the oldest first.
-	Host          string               `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`           // The name of its machine.
-	Address       string               `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`     // The IP address that its last report came from.
-	Restarts      []*UncleanRestart    `protobuf:"bytes,10,rep,name=restarts,proto3" json:"restarts,omitempty"`  // Those of the last 24 hours, the oldest first.
+	Uncertain     []*UncertainPeriod   `protobuf:"bytes,7,rep,name=uncertain,proto3" json:"uncertain,omitempty"`                // The uncertain periods of the last hour, the oldest first.
+	Host          string               `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`                          // The name of its machine.
+	Address       string               `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`                    // The IP address that its last report came from.
+	Restarts      []*UncleanRestart    `protobuf:"bytes,10,rep,name=restarts,proto3" json:"restarts,omitempty"`                 // Those of the last 24 hours, the oldest first.
+	JobError      string               `protobuf:"bytes,11,opt,name=job_error,json=jobError,proto3" json:"job_error,omitempty"` // What its last job got, while it cannot run jobs.
+	Outages       []*SharedOutage      `protobuf:"bytes,12,rep,name=outages,proto3" json:"outages,omitempty"`                   // Those that explain its periods with the cause shared-outage, the oldest first.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +374,73 @@ func (x *NodeHealth) GetRestarts() []*UncleanRestart {
 	return nil
 }
 
+func (x *NodeHealth) GetJobError() string {
+	if x != nil {
+		return x.JobError
+	}
+	return ""
+}
+
+func (x *NodeHealth) GetOutages() []*SharedOutage {
+	if x != nil {
+		return x.Outages
+	}
+	return nil
+}
+
+// SharedOutage is a time in which most nodes could not reach the authority. It is the same for all of them.
+type SharedOutage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"` // By the clock of the store.
+	Lasted        *durationpb.Duration   `protobuf:"bytes,2,opt,name=lasted,proto3" json:"lasted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedOutage) Reset() {
+	*x = SharedOutage{}
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedOutage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedOutage) ProtoMessage() {}
+
+func (x *SharedOutage) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedOutage.ProtoReflect.Descriptor instead.
+func (*SharedOutage) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SharedOutage) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *SharedOutage) GetLasted() *durationpb.Duration {
+	if x != nil {
+		return x.Lasted
+	}
+	return nil
+}
+
 // UncleanRestart is a start of a sidecar whose previous process has not stopped cleanly.
 type UncleanRestart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -367,7 +452,7 @@ type UncleanRestart struct {
 
 func (x *UncleanRestart) Reset() {
 	*x = UncleanRestart{}
-	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +464,7 @@ func (x *UncleanRestart) String() string {
 func (*UncleanRestart) ProtoMessage() {}
 
 func (x *UncleanRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +477,7 @@ func (x *UncleanRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncleanRestart.ProtoReflect.Descriptor instead.
 func (*UncleanRestart) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *UncleanRestart) GetStartedAt() *timestamppb.Timestamp {
@@ -414,15 +499,15 @@ type UncertainPeriod struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"` // By the clock of the store.
 	Lasted        *durationpb.Duration   `protobuf:"bytes,2,opt,name=lasted,proto3" json:"lasted,omitempty"`
-	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk, clock-event or store-fails.
-	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // True if it lasted so long that the node lost its leases.
+	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk, clock-event, store-fails or shared-outage.
+	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // True if it lasted past the hard deadline, which ends the leases that have no grace.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UncertainPeriod) Reset() {
 	*x = UncertainPeriod{}
-	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +519,7 @@ func (x *UncertainPeriod) String() string {
 func (*UncertainPeriod) ProtoMessage() {}
 
 func (x *UncertainPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +532,7 @@ func (x *UncertainPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertainPeriod.ProtoReflect.Descriptor instead.
 func (*UncertainPeriod) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_forgeyard_concurrency_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UncertainPeriod) GetStartedAt() *timestamppb.Timestamp {
@@ -482,7 +567,7 @@ var File_forgeyard_concurrency_v1_health_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"%forgeyard/concurrency/v1/health.proto\x12\x18forgeyard.concurrency.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x04\n" +
+	"%forgeyard/concurrency/v1/health.proto\x12\x18forgeyard.concurrency.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc2\x05\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\tR\x05place\x12>\n" +
 	"\rrenewal_usual\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\frenewalUsual\x12B\n" +
@@ -498,12 +583,14 @@ const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	" \x03(\tR\fmissingPorts\x12!\n" +
 	"\fdisk_failing\x18\v \x01(\bR\vdiskFailing\x12#\n" +
 	"\rrestart_cause\x18\f \x01(\tR\frestartCause\x12\x18\n" +
-	"\aprocess\x18\r \x01(\x03R\aprocess\"\x9f\x01\n" +
+	"\aprocess\x18\r \x01(\x03R\aprocess\x12\x1c\n" +
+	"\tjob_error\x18\xe8\a \x01(\tR\bjobError\x12>\n" +
+	"\rjob_error_ago\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\vjobErrorAgo\"\x9f\x01\n" +
 	"\x13ReportedUncertainty\x12+\n" +
 	"\x03ago\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03ago\x121\n" +
 	"\x06lasted\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06lasted\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
-	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xf9\x03\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xd8\x04\n" +
 	"\n" +
 	"NodeHealth\x12\x1c\n" +
 	"\tcondition\x18\x01 \x01(\tR\tcondition\x12\x14\n" +
@@ -518,7 +605,13 @@ const file_forgeyard_concurrency_v1_health_proto_rawDesc = "" +
 	"\x04host\x18\b \x01(\tR\x04host\x12\x18\n" +
 	"\aaddress\x18\t \x01(\tR\aaddress\x12D\n" +
 	"\brestarts\x18\n" +
-	" \x03(\v2(.forgeyard.concurrency.v1.UncleanRestartR\brestarts\"a\n" +
+	" \x03(\v2(.forgeyard.concurrency.v1.UncleanRestartR\brestarts\x12\x1b\n" +
+	"\tjob_error\x18\v \x01(\tR\bjobError\x12@\n" +
+	"\aoutages\x18\f \x03(\v2&.forgeyard.concurrency.v1.SharedOutageR\aoutages\"|\n" +
+	"\fSharedOutage\x129\n" +
+	"\n" +
+	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x121\n" +
+	"\x06lasted\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06lasted\"a\n" +
 	"\x0eUncleanRestart\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x14\n" +
@@ -542,39 +635,44 @@ func file_forgeyard_concurrency_v1_health_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_health_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_forgeyard_concurrency_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_forgeyard_concurrency_v1_health_proto_goTypes = []any{
 	(*HealthReport)(nil),          // 0: forgeyard.concurrency.v1.HealthReport
 	(*ReportedUncertainty)(nil),   // 1: forgeyard.concurrency.v1.ReportedUncertainty
 	(*NodeHealth)(nil),            // 2: forgeyard.concurrency.v1.NodeHealth
-	(*UncleanRestart)(nil),        // 3: forgeyard.concurrency.v1.UncleanRestart
-	(*UncertainPeriod)(nil),       // 4: forgeyard.concurrency.v1.UncertainPeriod
-	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*SharedOutage)(nil),          // 3: forgeyard.concurrency.v1.SharedOutage
+	(*UncleanRestart)(nil),        // 4: forgeyard.concurrency.v1.UncleanRestart
+	(*UncertainPeriod)(nil),       // 5: forgeyard.concurrency.v1.UncertainPeriod
+	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_forgeyard_concurrency_v1_health_proto_depIdxs = []int32{
-	5,  // 0: forgeyard.concurrency.v1.HealthReport.renewal_usual:type_name -> google.protobuf.Duration
-	5,  // 1: forgeyard.concurrency.v1.HealthReport.renewal_slowest:type_name -> google.protobuf.Duration
-	5,  // 2: forgeyard.concurrency.v1.HealthReport.clock_ahead:type_name -> google.protobuf.Duration
+	6,  // 0: forgeyard.concurrency.v1.HealthReport.renewal_usual:type_name -> google.protobuf.Duration
+	6,  // 1: forgeyard.concurrency.v1.HealthReport.renewal_slowest:type_name -> google.protobuf.Duration
+	6,  // 2: forgeyard.concurrency.v1.HealthReport.clock_ahead:type_name -> google.protobuf.Duration
 	1,  // 3: forgeyard.concurrency.v1.HealthReport.uncertain:type_name -> forgeyard.concurrency.v1.ReportedUncertainty
-	5,  // 4: forgeyard.concurrency.v1.HealthReport.observed:type_name -> google.protobuf.Duration
-	5,  // 5: forgeyard.concurrency.v1.HealthReport.uncertain_after:type_name -> google.protobuf.Duration
-	5,  // 6: forgeyard.concurrency.v1.ReportedUncertainty.ago:type_name -> google.protobuf.Duration
-	5,  // 7: forgeyard.concurrency.v1.ReportedUncertainty.lasted:type_name -> google.protobuf.Duration
-	5,  // 8: forgeyard.concurrency.v1.NodeHealth.renewed_ago:type_name -> google.protobuf.Duration
-	5,  // 9: forgeyard.concurrency.v1.NodeHealth.renewal_usual:type_name -> google.protobuf.Duration
-	5,  // 10: forgeyard.concurrency.v1.NodeHealth.renewal_slowest:type_name -> google.protobuf.Duration
-	5,  // 11: forgeyard.concurrency.v1.NodeHealth.clock_ahead:type_name -> google.protobuf.Duration
-	4,  // 12: forgeyard.concurrency.v1.NodeHealth.uncertain:type_name -> forgeyard.concurrency.v1.UncertainPeriod
-	3,  // 13: forgeyard.concurrency.v1.NodeHealth.restarts:type_name -> forgeyard.concurrency.v1.UncleanRestart
-	6,  // 14: forgeyard.concurrency.v1.UncleanRestart.started_at:type_name -> google.protobuf.Timestamp
-	6,  // 15: forgeyard.concurrency.v1.UncertainPeriod.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 16: forgeyard.concurrency.v1.UncertainPeriod.lasted:type_name -> google.protobuf.Duration
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	6,  // 4: forgeyard.concurrency.v1.HealthReport.observed:type_name -> google.protobuf.Duration
+	6,  // 5: forgeyard.concurrency.v1.HealthReport.uncertain_after:type_name -> google.protobuf.Duration
+	6,  // 6: forgeyard.concurrency.v1.HealthReport.job_error_ago:type_name -> google.protobuf.Duration
+	6,  // 7: forgeyard.concurrency.v1.ReportedUncertainty.ago:type_name -> google.protobuf.Duration
+	6,  // 8: forgeyard.concurrency.v1.ReportedUncertainty.lasted:type_name -> google.protobuf.Duration
+	6,  // 9: forgeyard.concurrency.v1.NodeHealth.renewed_ago:type_name -> google.protobuf.Duration
+	6,  // 10: forgeyard.concurrency.v1.NodeHealth.renewal_usual:type_name -> google.protobuf.Duration
+	6,  // 11: forgeyard.concurrency.v1.NodeHealth.renewal_slowest:type_name -> google.protobuf.Duration
+	6,  // 12: forgeyard.concurrency.v1.NodeHealth.clock_ahead:type_name -> google.protobuf.Duration
+	5,  // 13: forgeyard.concurrency.v1.NodeHealth.uncertain:type_name -> forgeyard.concurrency.v1.UncertainPeriod
+	4,  // 14: forgeyard.concurrency.v1.NodeHealth.restarts:type_name -> forgeyard.concurrency.v1.UncleanRestart
+	3,  // 15: forgeyard.concurrency.v1.NodeHealth.outages:type_name -> forgeyard.concurrency.v1.SharedOutage
+	7,  // 16: forgeyard.concurrency.v1.SharedOutage.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 17: forgeyard.concurrency.v1.SharedOutage.lasted:type_name -> google.protobuf.Duration
+	7,  // 18: forgeyard.concurrency.v1.UncleanRestart.started_at:type_name -> google.protobuf.Timestamp
+	7,  // 19: forgeyard.concurrency.v1.UncertainPeriod.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 20: forgeyard.concurrency.v1.UncertainPeriod.lasted:type_name -> google.protobuf.Duration
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_health_proto_init() }
@@ -588,7 +686,7 @@ func file_forgeyard_concurrency_v1_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_health_proto_rawDesc), len(file_forgeyard_concurrency_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -47,6 +47,9 @@ type Monitor struct {
 	ahead        *time.Duration
 	disk         diskState
 	missingPorts []string
+	// jobError says why the last confined job could not start. It is empty if that one has started.
+	jobError   string
+	jobErrorAt boottime.Instant
 	// reported is the last delivery that got a response.
 	reported Delivery
 	// urgentChanges counts the changes that must be reported at once.
@@ -146,6 +149,31 @@ func (m *Monitor) SetMissingPorts(paths []string) {
 		m.missingPorts = paths
 		m.urgentChanges++
 	}
+}
+
+// SetJobError takes the error of a confined job that could not start, or "" for one that has started. The next
+// heartbeat reports it.
+func (m *Monitor) SetJobError(text string, now boottime.Instant) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if text != "" || m.jobError != "" {
+		m.urgentChanges++
+	}
+	m.jobError = text
+	m.jobErrorAt = now
+}
+
+// JobError returns the text of the last SetJobError.
+func (m *Monitor) JobError() string {
+	if m == nil {
+		return ""
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.jobError
 }
 
 // Connected says that the sidecar has registered. The replica may not have the last report.

@@ -235,3 +235,32 @@ func TestDisk_IsJudgedByRealWrites(t *testing.T) {
 	k.SetJournalFailed(true)
 	require.True(t, k.beat(ms).DiskFailing)
 }
+
+func TestSetJobError_IsReportedUntilAJobStarts(t *testing.T) {
+	t.Parallel()
+	k := newKeeper()
+	k.beats(2, ms)
+
+	k.SetJobError("", k.now)
+	require.Nil(t, k.beat(ms), "a job that starts is no news")
+	k.SetJobError("denied", k.now.Add(-time.Second))
+	failed := k.beat(ms)
+	k.SetJobError("", k.now)
+	started := k.beat(ms)
+
+	require.Equal(t, "denied", failed.JobError)
+	require.Equal(t, time.Second, failed.JobErrorAgo)
+	require.Empty(t, started.JobError)
+}
+
+func TestRenewed_LargeStepOfTheClockIsReportedAtOnce(t *testing.T) {
+	t.Parallel()
+	k := newKeeper()
+	k.beats(2, ms)
+
+	k.ahead = -48 * time.Hour
+	reports := k.beats(2, ms)
+
+	require.Len(t, reports, 1)
+	require.Equal(t, k.ahead, *reports[0].ClockAhead)
+}

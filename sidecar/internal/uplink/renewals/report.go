@@ -15,6 +15,8 @@ const (
 	// clockTolerance is the longest round trip that measures the clock, and the least change of the
 	// result that is reported.
 	clockTolerance = 500 * time.Millisecond
+	// urgentClockChange is reported at once, because the authority may reject the commands of the node now.
+	urgentClockChange = time.Minute
 )
 
 // Delivery is what a heartbeat carries. Report is nil if there is nothing new.
@@ -57,7 +59,11 @@ func (m *Monitor) Renewed(r Renewal) {
 		m.delays.Observe(delay.Seconds())
 	}
 	if !r.StoreTime.IsZero() && trip <= clockTolerance {
-		m.ahead = new(r.Wall.Add(-trip / 2).Sub(r.StoreTime))
+		ahead := r.Wall.Add(-trip / 2).Sub(r.StoreTime)
+		if m.ahead != nil && (ahead-*m.ahead).Abs() >= urgentClockChange {
+			m.urgentChanges++
+		}
+		m.ahead = &ahead
 	}
 }
 
@@ -87,6 +93,10 @@ func (m *Monitor) Pending(now boottime.Instant) Delivery {
 		MissingPorts:   m.missingPorts,
 		DiskFull:       m.disk.isFull(now),
 		DiskFailing:    m.disk.isFailing(now),
+	}
+	if m.jobError != "" {
+		r.JobError = m.jobError
+		r.JobErrorAgo = now.Sub(m.jobErrorAt)
 	}
 	if m.cfg.RestartCause != "" {
 		r.RestartCause = m.cfg.RestartCause

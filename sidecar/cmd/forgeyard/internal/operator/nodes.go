@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -19,7 +18,6 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -39,8 +37,7 @@ func newNodesCommand(a *cli.App) *cobra.Command {
 	}
 	return makeListCommand(a, cmd, "nodes", r, listNodes, func(g *show.Grid, list *pb.ListNodesResponse) {
 		if *health {
-			writeHealthRows(g, list.GetNodes())
-			writeRestartRows(g, list.GetNodes())
+			writeHealth(g, list.GetNodes())
 		} else {
 			writeNodeRows(g, list.GetNodes())
 		}
@@ -93,78 +90,6 @@ func warnIfTenantHasNoNode(a *cli.App, ctx context.Context, c pb.ConcurrencyServ
 	}
 	if len(known) > 0 && !slices.Contains(known, tenant) {
 		a.Say("%s: no node of the tenant %s has ever connected; check the spelling", on, tenant)
-	}
-}
-
-// writeHealthRows is the table of `nodes --health`: the worst nodes first, and below them the periods
-// in which a node was uncertain.
-func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
-	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b *pb.Node) int {
-		return cmp.Or(conditionOf(a).Compare(conditionOf(b)), cmp.Compare(a.GetHealth().GetPlace(), b.GetHealth().GetPlace()))
-	})
-	g.Header("NODE", "HEALTH", "PLACE", "LEASES", "RENEWED", "USUAL DELAY", "SLOWEST", "UNCERTAIN", "CLOCK", "LEASES END IN")
-	g.RankColumns("NODE", "HEALTH", "PLACE", "LEASES", "LEASES END IN", "RENEWED", "UNCERTAIN", "SLOWEST")
-	for _, n := range nodes {
-		h := n.GetHealth()
-		g.Row(n.GetName(), h.GetCondition(), h.GetPlace(), n.GetLeases(), show.Yes(h.GetRenewedAgo() == nil, "", show.Span(h.GetRenewedAgo())+" ago"),
-			formatRenewalDelay(h, h.GetRenewalUsual().AsDuration()), formatRenewalDelay(h, h.GetRenewalSlowest().AsDuration()), show.Number(int32(len(h.GetUncertain()))), formatClockOffset(h),
-			formatLeasesEnd(n))
-	}
-	if !slices.ContainsFunc(nodes, func(n *pb.Node) bool { return len(n.GetHealth().GetUncertain()) > 0 }) {
-		return
-	}
-	g.Line("\nuncertain in the last hour:")
-	g.Header("NODE", "FROM", "FOR", "CAUSE", "PAST DEADLINE")
-	for _, n := range nodes {
-		for _, p := range n.GetHealth().GetUncertain() {
-			g.Row(n.GetName(), show.When(p.GetStartedAt()), show.Span(p.GetLasted()), p.GetCause(), show.Yes(p.GetLost(), "yes", "no"))
-		}
-	}
-}
-
-// writeRestartRows lists the starts of sidecars after a crash, a stall or a reboot.
-func writeRestartRows(g *show.Grid, nodes []*pb.Node) {
-	if !slices.ContainsFunc(nodes, func(n *pb.Node) bool { return len(n.GetHealth().GetRestarts()) > 0 }) {
-		return
-	}
-	g.Line("\nunclean restarts in the last 24 hours:")
-	g.Header("NODE", "STARTED", "CAUSE")
-	for _, n := range nodes {
-		for _, r := range n.GetHealth().GetRestarts() {
-			g.Row(n.GetName(), show.When(r.GetStartedAt()), r.GetCause())
-		}
-	}
-}
-
-// formatLeasesEnd is the cell for how long the leases of a node last if it does not renew again.
-func formatLeasesEnd(n *pb.Node) string {
-	if n.GetLeases() == 0 || n.GetLeasesEndIn() == nil {
-		return ""
-	}
-	return show.Span(n.GetLeasesEndIn())
-}
-
-func conditionOf(n *pb.Node) nodehealth.Condition {
-	return nodehealth.Condition(n.GetHealth().GetCondition())
-}
-
-// formatRenewalDelay is the cell for a delay of renewals. It is empty for a node that has not reported.
-func formatRenewalDelay(h *pb.NodeHealth, d time.Duration) string {
-	if h.GetRenewalUsual() == nil {
-		return ""
-	}
-	return max(d.Round(time.Millisecond), time.Millisecond).String()
-}
-
-// formatClockOffset is the cell for the node's wall clock, compared with that of the store.
-func formatClockOffset(h *pb.NodeHealth) string {
-	switch ahead := h.GetClockAhead().AsDuration(); {
-	case h.GetClockAhead() == nil:
-		return ""
-	case ahead.Abs() < time.Second:
-		return "right"
-	default:
-		return fmt.Sprintf("%s %s", show.ShortDuration(ahead.Abs()), show.Yes(ahead > 0, "ahead", "behind"))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -17,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
@@ -42,7 +44,24 @@ func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
 }
 
 func (r *scopeRun) finishNotConfined(err error) error {
-	return r.finishWithStatus(cli.ExitRefused, "cannot-confine", fmt.Sprintf("--confine: %v", err))
+	r.reportConfinement(err)
+	return r.finishWithStatus(cli.ExitRefused, "cannot-confine", formatConfineError(err))
+}
+
+func formatConfineError(err error) string { return "--confine: " + err.Error() }
+
+// confinementReportTimeout is short, because a sidecar that does not respond must not delay the end of a run.
+const confinementReportTimeout = time.Second
+
+// reportConfinement tells the sidecar whether this node can confine a job, so that operators see it.
+func (r *scopeRun) reportConfinement(failure error) {
+	var report jobnet.ConfinementReport
+	if failure != nil {
+		report.Error = formatConfineError(failure)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), confinementReportTimeout)
+	defer cancel()
+	_ = jobnet.ReportConfinement(ctx, r.app.Socket, report) // the job's log has the failure. Peer 0.7: it takes no report
 }
 
 // reportNamespaces leads the reader of a verbose run to the differences that --confine makes.
@@ -111,6 +130,7 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 
 func (r *scopeRun) buildNetworkConfig(parts []client.Part, env []string) confine.Config {
 	cfg := confine.Config{Socket: r.app.Socket, Inherited: findAddressesInEnv(env), Env: env, Clock: r.clock, Say: r.app.Say}
+	cfg.ReportSetup = r.reportConfinement
 	var own []string
 	for _, p := range parts {
 		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
