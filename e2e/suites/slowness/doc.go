@@ -36,7 +36,7 @@
 //   - a critical alert fires within two minutes, if the store or all replicas fail for that long
 //   - a job that waits for the store prints the cause once
 //   - a crash, a stall or a power cut stays in the node's health under its own name
-//   - each finding clears within two minutes of the repair. That of an unclean restart has five minutes more.
+//   - each finding clears within two minutes of the repair. That of an unclean restart or a clone has five more.
 //     Records of past events may stay, and so may the warnings that count disk errors and expiry pauses
 //
 // The short form has only some rows, and waits neither for a page nor for those five minutes. LONG=1 runs all rows in full.

@@ -181,10 +181,14 @@ func (f *fleet) bootRunner(r *runner) {
 }
 
 func (f *fleet) startSidecarOf(r *runner) {
+	f.startSidecarProcess(r)
+	f.awaitSuccess(r.sidecar, "forgeyard", "--socket", r.socket(), "sidecar", "status", "--wait", "10s")
+}
+
+func (f *fleet) startSidecarProcess(r *runner) {
 	const script = `mount --bind "$0" /proc/sys/kernel/random/boot_id
 		exec setpriv --reuid ci --regid forgeyard --clear-groups --pdeathsig keep forgeyard-sidecar run -c "$1"`
 	r.sidecar = f.start(r.name, rootUser, "unshare", "--mount", "sh", "-ec", script, r.bootIDFile(), r.configFile())
-	f.awaitSuccess(r.sidecar, "forgeyard", "--socket", r.socket(), "sidecar", "status", "--wait", "10s")
 }
 
 // startRun starts `forgeyard run` on the scope of that name.

@@ -23,8 +23,8 @@ const (
 	pageWithin = 2 * time.Minute
 	// clearWithin covers a minute without a failure, a run of the doctor, a scrape and an evaluation of the rules.
 	clearWithin = 2 * time.Minute
-	// restartShownFor is how long an unclean restart of a sidecar is a finding. It is history after that.
-	restartShownFor = 5 * time.Minute
+	// faultShownFor is how long an unclean restart of a sidecar, or a conflict of two, is a finding.
+	faultShownFor = 5 * time.Minute
 	// aftermath is how long the views are read at least after a repair. The nodes report what they saw only then.
 	aftermath = 15 * time.Second
 )
@@ -32,7 +32,7 @@ const (
 func TestHealth_NamesTheBrokenPart(t *testing.T) {
 	needPrometheus(t)
 	var cases []isolatedCase
-	for _, i := range incidents {
+	for _, i := range slices.Concat(nodeIncidents, incidents) {
 		if !isLongForm() {
 			i.length = min(i.length, shortLength)
 		}
@@ -68,6 +68,9 @@ type scene struct {
 
 // play goes on after a failed check, so that the table has the whole row.
 func (i incident) play(t *testing.T, bin string) string {
+	if i.buildPrograms != nil {
+		bin = i.buildPrograms(t, bin)
+	}
 	freezes := freeze.StartWatcher(t.Context())
 	s := &scene{
 		fleet:    startFleet(t, bin, i.via, i.disk),
@@ -97,6 +100,7 @@ func (i incident) play(t *testing.T, bin string) string {
 	s.checkHarm()
 	s.checkJobLogs()
 	s.checkNamedInTime()
+	s.checkCondition()
 	s.checkPage()
 	s.checkCauseStays()
 	s.checkNoWrongBlame()
@@ -138,11 +142,11 @@ func (s *scene) checkFindingsClear() string {
 	waitUntil(s.t, repaired.Add(aftermath))
 	waitUntil(s.t, s.began.Add(nameWithin))
 	limit := clearWithin
-	if s.incident.restartCause != "" {
+	if s.incident.restartCause != "" || s.incident.fadesSlowly {
 		if !isLongForm() {
 			return "not awaited"
 		}
-		limit += restartShownFor
+		limit += faultShownFor
 	}
 	for w, err := range awaitClearViews(s.watchers, limit-time.Since(repaired)) {
 		s.failCell(w.column, "does not clear", fmt.Sprintf("at %s: %v", w.source, err))
@@ -153,7 +157,7 @@ func (s *scene) checkFindingsClear() string {
 // checkHarm proves that the incident has done what its row says.
 func (s *scene) checkHarm() {
 	switch s.incident.harm {
-	case noHarm:
+	case noHarm, sparesRunningJobs:
 		lost := s.jobs.finish()
 		if len(lost) > 0 {
 			s.failCell(jobColumn, "jobs are lost", fmt.Sprint(lost))
@@ -233,6 +237,14 @@ func (s *scene) checkNamedInTime() {
 		if !isNamed {
 			s.failCell(doctorColumn, "not named at "+r.name, fmt.Sprintf("nor by the node's health, within %s", nameWithin))
 		}
+	}
+}
+
+func (s *scene) checkCondition() {
+	want := string(s.incident.condition)
+	isWanted := func(seen sighting) bool { return seen.label == want && s.isInTime(seen, nameWithin) }
+	if want != "" && !slices.ContainsFunc(s.listNamings(healthColumn), isWanted) {
+		s.failCell(healthColumn, "not "+want, fmt.Sprint("within ", nameWithin))
 	}
 }
 

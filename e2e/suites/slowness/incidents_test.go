@@ -3,6 +3,7 @@ package slowness_test
 import (
 	"fmt"
 	"os"
+	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
 // incident is a row of the table of health.
@@ -26,6 +28,12 @@ type incident struct {
 	harm   harm
 	// restartCause must stay in the runner's health after the repair. It is empty if the sidecar has no unclean end.
 	restartCause string
+	// condition must be the runner's health at some time. It is empty if any finding will do.
+	condition nodehealth.Condition
+	// fadesSlowly is true if the finding outlasts the repair by faultShownFor. That of a restartCause always does.
+	fadesSlowly bool
+	// buildPrograms is nil if the row runs the shipped programs.
+	buildPrograms func(t *testing.T, bin string) (dir string)
 	// isInShortForm is true if the row also runs without LONG=1, for at most shortLength.
 	isInShortForm bool
 }
@@ -34,10 +42,11 @@ type incident struct {
 type harm int
 
 const (
-	noHarm         harm = iota // each job succeeds, so no view has to name anything
-	failsJobs                  // jobs of the first runner fail
-	stopsGrants                // the store keeps new jobs from starting
-	stopsAuthority             // no replica responds
+	noHarm            harm = iota // each job succeeds, so no view has to name anything
+	sparesRunningJobs             // the jobs that run succeed, but the views must name the part
+	failsJobs                     // jobs of the first runner fail
+	stopsGrants                   // the store keeps new jobs from starting
+	stopsAuthority                // no replica responds
 )
 
 const (

@@ -22,6 +22,8 @@ const (
 	storePart   part = "store"
 	replicaPart part = "replica"
 	runnerPart  part = runnerName
+	// authorityOrNetworkPart is what an outage blames that most nodes have shared.
+	authorityOrNetworkPart part = "authority or network"
 	// otherPart stands for all that no incident breaks, such as a clock or a certificate.
 	otherPart part = "other"
 )
@@ -130,6 +132,8 @@ func (n nodeRow) listFindings() (found []finding) {
 	for _, period := range n.Health.Uncertain {
 		switch period.Cause {
 		case nodehealth.Unreachable, nodehealth.Failover: // they name no single part
+		case nodehealth.SharedOutage:
+			found = append(found, finding{part: authorityOrNetworkPart, label: string(period.Cause), isHistory: true})
 		case storeFails:
 			found = append(found, finding{part: storePart, label: storeFails, isHistory: true})
 		default:
