@@ -160,7 +160,7 @@ func stateCSSClass(state any) string {
 		return "st late"
 	case "uncertain", "flapping", "slow", "unreachable", "crashed", "stalled", "rebooted":
 		return "st shaky"
-	case "quarantined", "disk-full", "disk-failing", "wrong-clock":
+	case "quarantined", "disk-full", "disk-failing", "wrong-clock", "cannot-run-jobs":
 		return "st broken"
 	case "frozen", "drained", "revoked", "removed":
 		return "st shut"

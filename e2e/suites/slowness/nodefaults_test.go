@@ -155,6 +155,7 @@ func (s *scene) blockNodePortTwice() (repair func()) {
 	}
 	s.causeTwoOutages(func() { changeRule("add") }, func() { changeRule("del") })
 	s.checkNamedInTime()
+	assert.NotEmpty(s.t, s.listNamings(needsYouColumn), "the first page does not show the outages")
 	s.forgetOutages()
 	return func() {}
 }

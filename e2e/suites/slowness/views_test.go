@@ -170,6 +170,9 @@ func (f *fleet) readNeedsYou(browser *web.Client) (found []finding, err error) {
 	if !strings.Contains(strings.ToLower(page.Text()), "needs you") {
 		return nil, fmt.Errorf("another page with the status %d: %s", page.Status, page.Text())
 	}
+	if strings.Contains(page.Text(), "Most nodes were cut off") {
+		found = append(found, finding{part: authorityOrNetworkPart, label: "outage", isHistory: true})
+	}
 	for _, item := range casePattern.FindAllStringSubmatch(page.HTML, -1) {
 		text := strings.Join(strings.Fields(tagPattern.ReplaceAllString(item[1], " ")), " ")
 		link := item[2]

@@ -38,6 +38,8 @@ type Board struct {
 	// Unlisted counts the closed scopes beyond the first MaxClosures, which are in neither list.
 	Unlisted int
 	Nodes    []*Node
+	// Outages are those of the last hour that most nodes have shared, the oldest first. They are over, so they are no Cases.
+	Outages []nodehealth.Outage
 	// Reservations has those that are alive, in the order of their start.
 	Reservations []reservation.Reservation
 	// Calls and Keys have the effects and the idempotency keys whose outcome nobody knows.
@@ -392,6 +394,6 @@ func (b *Board) computeVersion() uint64 {
 	for _, r := range b.Reservations {
 		fmt.Fprint(sum, r.ID, r.State, r.ExpiresAt.Unix())
 	}
-	fmt.Fprint(sum, b.Unlisted, len(b.Calls), len(b.Keys), len(b.Cases), b.faults)
+	fmt.Fprint(sum, b.Unlisted, len(b.Outages), len(b.Calls), len(b.Keys), len(b.Cases), b.faults)
 	return sum.Sum64()
 }

@@ -40,7 +40,10 @@ func (b *Board) addNodes(all []operator.NodeRow, p access.Person) {
 			b.bySession[row.Session.ID] = n
 		}
 		b.Nodes, b.byName[n.Name] = append(b.Nodes, n), append(b.byName[n.Name], n)
+		b.Outages = append(b.Outages, n.Health.Outages...)
 	}
+	slices.SortFunc(b.Outages, func(x, y nodehealth.Outage) int { return x.Start.Compare(y.Start) })
+	b.Outages = slices.Compact(b.Outages)
 }
 
 // Named returns the nodes of one name. There are several if tenants have chosen the same.

@@ -44,7 +44,7 @@ func (s State) urgencyRank() int {
 	switch s {
 	case Blocked, Asked:
 		return 0
-	case Silent, State(nodehealth.DiskFull), State(nodehealth.DiskFailing), State(nodehealth.WrongClock):
+	case Silent, State(nodehealth.DiskFull), State(nodehealth.DiskFailing), State(nodehealth.WrongClock), State(nodehealth.CannotRunJobs):
 		return 1
 	case Overdue:
 		return 2
