@@ -27,6 +27,7 @@ type KeyFilter struct {
 	AsOf      time.Time // see Cursor
 	After     *Cursor
 	Limit     int
+	MaxCount  int // see LeaseFilter
 }
 
 // Open reports whether f selects only records without an outcome: few, and the ones that

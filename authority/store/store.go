@@ -203,6 +203,8 @@ type LeaseFilter struct {
 	AliveAfter time.Time
 	After      *Cursor
 	Limit      int
+	// MaxCount lets a count stop at this number. With 0 it counts all.
+	MaxCount int
 }
 
 // ScopeView is a scope with its record, as operators see it.

@@ -35,6 +35,7 @@ type adapter struct {
 	store.StepPruner
 	WorkProber
 	LeaseLookup
+	ScopeNameLister
 
 	missing []Part
 }
@@ -64,6 +65,7 @@ func Complete(s Required) Store {
 	a.StepPruner = choosePart[store.StepPruner](a, StepPruner, f)
 	a.WorkProber = choosePart[WorkProber](a, ProbeWork, f)
 	a.LeaseLookup = choosePart[LeaseLookup](a, LeasesOn, f)
+	a.ScopeNameLister = choosePart[ScopeNameLister](a, ScopeNames, f)
 	return a
 }
 
@@ -112,6 +114,7 @@ func listConsequences() []consequence {
 		{StepPruner, "pruning does not catch up with a backlog"},
 		{ProbeWork, "each sweep of an idle authority makes all its reads"},
 		{LeasesOn, "a node that connects again waits for one read for each of its receipts"},
+		{ScopeNames, "a page of scopes without an exact total reads all scopes"},
 	}
 }
 
@@ -281,6 +284,17 @@ func (f fallback) ScopesAfter(ctx context.Context, of store.Selection, after str
 	later := slices.DeleteFunc(all, func(r lease.Record) bool { return r.Scope.String() <= after })
 	slices.SortFunc(later, func(a, b lease.Record) int { return strings.Compare(a.Scope.String(), b.Scope.String()) })
 	return later[:min(limit, len(later))], total, nil
+}
+
+func (f fallback) ScopeNames(ctx context.Context, of store.Selection, text, after string, limit int) (names []string, _ int, _ error) {
+	all, total, err := f.store.FindScopes(ctx, of, text, math.MaxInt32)
+	for _, r := range all {
+		if name := r.Scope.String(); name > after {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names[:min(limit, len(names))], min(limit, total), err
 }
 
 // wholePruneBatch is how many rows of each kind the fallback deletes in one round of pruning.

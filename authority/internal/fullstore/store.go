@@ -53,6 +53,14 @@ type Indexed interface {
 	store.StepPruner
 	WorkProber
 	LeaseLookup
+	ScopeNameLister
+}
+
+// ScopeNameLister reads the list of scopes with one scan of the table.
+type ScopeNameLister interface {
+	// ScopeNames returns the first limit names after after, of the scopes that FindScopes selects. counted
+	// also includes the earlier names, but stops at limit.
+	ScopeNames(ctx context.Context, of store.Selection, text, after string, limit int) (names []string, counted int, err error)
 }
 
 // LeaseLookup reads the leases of many scopes at once.
@@ -117,6 +125,7 @@ const (
 	StepPruner      Part = "StepPruner"
 	ProbeWork       Part = "ProbeWork"
 	LeasesOn        Part = "LeasesOn"
+	ScopeNames      Part = "ScopeNames"
 )
 
 // SharedParts returns the parts of Shared.

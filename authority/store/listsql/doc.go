@@ -9,7 +9,8 @@
 //   - Without Ended, no query reads what has ended (TestNoQueryReadsWhatHasEnded of both stores).
 //
 // Not guaranteed: that the cost of a page depends on its size alone. A count reads every row that it
-// counts, and no index orders the leases that have not ended, because every grant would pay for it.
+// counts. No index orders the scopes by name, the idempotency keys by time, or the leases by node or holder,
+// because every grant would pay for it.
 //
 // To test it:
 //

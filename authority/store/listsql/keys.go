@@ -24,7 +24,7 @@ func (d Dialect) Keys(columns string, f store.KeyFilter) List {
 
 // CountKeys returns the query for one number.
 func (d Dialect) CountKeys(f store.KeyFilter) Query {
-	return d.buildQuery(`SELECT count(*) FROM idempotency i`, d.keyConditions(f), ``)
+	return d.buildCountQuery(`idempotency i`, d.keyConditions(f), f.MaxCount)
 }
 
 func (d Dialect) keyConditions(f store.KeyFilter) condition {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -27,7 +28,7 @@ func (d Dialect) Leases(columns string, f store.LeaseFilter) List {
 
 // CountLeases returns the query for one number.
 func (d Dialect) CountLeases(f store.LeaseFilter) Query {
-	return d.buildQuery(`SELECT count(*) FROM lease l`, d.leaseConditions(f), ``)
+	return d.buildCountQuery(`lease l`, d.leaseConditions(f), f.MaxCount)
 }
 
 // HeldBySession returns the query for rows of a session and a number.
@@ -50,7 +51,16 @@ func (d Dialect) leaseConditions(f store.LeaseFilter) condition {
 	id := f.Scope.ID()
 	return allOf(
 		onlyIf(!f.Ended, sqlCondition(notEnded)), onlyIf(!f.Scope.IsZero(), sqlCondition(`l.scope_id = ?`, id[:])), d.matchesSelection(`l.scope`, f.Scopes.OfTenant(f.Tenant)),
-		equalIfSet(`l.node`, f.Node), equalIfSet(`l.state`, f.State), matchesHolder(store.HolderKindColumn, `l.holder_id`, f.Holder),
+		equalIfSet(`l.node`, f.Node), d.matchesLeaseState(f.State), matchesHolder(store.HolderKindColumn, `l.holder_id`, f.Holder),
 		onlyIf(!f.AliveAfter.IsZero(), anyOf(sqlCondition(notEnded), sqlCondition(`l.state = 'ended' AND l.ended_at > ?`, d.Time(f.AliveAfter)))),
 		onlyIf(f.FromID != "", sqlCondition(`l.id >= ?`, f.FromID)), d.containsText(f.Search, `l.scope`, `l.holder_kind || ':' || l.holder_id`, `l.node`, `l.id`))
+}
+
+// matchesLeaseState keeps a list of ended leases away from the index of their ends. That index has nearly
+// all rows, in another order, so SQLite would read and sort them all for one page.
+func (d Dialect) matchesLeaseState(state lease.State) condition {
+	if state == lease.Ended {
+		return notTrue(sqlCondition(notEnded))
+	}
+	return equalIfSet(`l.state`, state)
 }

@@ -23,6 +23,7 @@ type Dialect struct {
 	Contains string                      // format: the expression, folded as by store.Fold, contains a text
 	Holder   string                      // format: a member of the holder in w.body; takes its name
 	Unsorted string                      // format: the text column, in a form that no index serves
+	HasTime  string                      // format: the column holds a time, as partial indexes say it; may be empty
 }
 
 // Query is a statement with its arguments.
@@ -120,6 +121,14 @@ func (d Dialect) buildQuery(head string, c condition, tail string) Query {
 		text.WriteString(piece)
 	}
 	return Query{Text: text.String(), Args: c.args}
+}
+
+// buildCountQuery counts the rows of a table that satisfy a condition. It stops at most, unless that is 0.
+func (d Dialect) buildCountQuery(table string, c condition, most int) Query {
+	if most == 0 {
+		return d.buildQuery(`SELECT count(*) FROM `+table, c, ``)
+	}
+	return d.buildQuery(`SELECT count(*) FROM (SELECT 1 FROM `+table, c, fmt.Sprintf(` LIMIT %d) counted`, most))
 }
 
 func (d Dialect) inList(column string, texts []string) condition {

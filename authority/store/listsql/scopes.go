@@ -28,3 +28,13 @@ func (d Dialect) ScopesAfter(columns string, of store.Selection, after string, l
 	rows := d.buildQuery(`SELECT `+columns+` FROM scope`, allOf(all, sqlCondition(name+` > ?`, after)), ` ORDER BY `+name)
 	return List{parts: []Query{rows}, limit: limit}, d.buildQuery(`SELECT count(*) FROM scope`, all, ``)
 }
+
+// ScopeNames returns the query for rows of a name, and whether it follows after. The names that follow come
+// first. The others fill the rows up to limit, so that one scan also counts the list.
+func (d Dialect) ScopeNames(of store.Selection, text, after string, limit int) List {
+	name := fmt.Sprintf(d.Unsorted, `name`)
+	where := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of), d.containsText(text, `name`))
+	rows := d.buildQuery(`SELECT name, `+name+` > ? AS follows FROM scope`, where, ` ORDER BY follows DESC, `+name)
+	rows.Args = append([]any{after}, rows.Args...)
+	return List{parts: []Query{rows}, limit: limit}
+}

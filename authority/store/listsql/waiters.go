@@ -2,6 +2,7 @@ package listsql
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 )
@@ -26,7 +27,7 @@ func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor)
 	order := `w.order_at, w.id`
 	id := f.Scope.ID()
 	if f.Ended && !f.AsOf.IsZero() {
-		where = allOf(anyOf(where, sqlCondition(`w.ended_at > ?`, d.Time(f.AsOf))), everWaitedForScope(f))
+		where = allOf(d.waitsOrEndedAfter(f.AsOf), everWaitedForScope(f))
 	} else if !f.Scope.IsZero() {
 		from = fromQueueEntries
 		where = sqlCondition(inQueue+` AND p.scope_id = ?`, id[:])
@@ -36,6 +37,16 @@ func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor)
 		where = allOf(where, sqlCondition(`(`+order+`) > (?, ?)`, d.Time(after.At), after.ID))
 	}
 	return d.buildQuery(`SELECT w.body`+from, allOf(where, d.waiterConditions(f)), ` ORDER BY `+order)
+}
+
+// waitsOrEndedAfter holds for the requests that wait, or have ended after a time. Each half has its own
+// index. With OR, SQLite would read all requests.
+func (d Dialect) waitsOrEndedAfter(t time.Time) condition {
+	ended := `w.ended_at > ?`
+	if d.HasTime != "" {
+		ended += ` AND ` + fmt.Sprintf(d.HasTime, `w.ended_at`)
+	}
+	return sqlCondition(`w.id IN (SELECT w.id FROM waiter w WHERE `+isWaiting+` UNION ALL SELECT w.id FROM waiter w WHERE `+ended+`)`, d.Time(t))
 }
 
 func (d Dialect) endedRequestsQuery(f store.WaiterFilter, after *store.Cursor) Query {

@@ -25,6 +25,7 @@ func listDialect() listsql.Dialect {
 		Mark:     func(n int) string { return "$" + strconv.Itoa(n) },
 		Time:     func(t time.Time) any { return t },
 		NoTime:   `%s IS NULL`,
+		HasTime:  `%s IS NOT NULL`,
 		Texts:    func(texts []string) any { return texts },
 		In:       `%s = ANY(?::text[])`,
 		Pattern:  strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%").Replace,
@@ -179,6 +180,12 @@ func (s *Store) LeasesOn(ctx context.Context, scopes []scope.Scope) ([]lease.Lea
 func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
 	ids, _ := scopeArrays(scopes)
 	return queryRows(ctx, s.pool, sqlread.ScanReservation, reservationsOnScopes, ids, store.TenantsOf(scopes))
+}
+
+// ScopeNames implements fullstore.ScopeNameLister.
+func (s *Store) ScopeNames(ctx context.Context, of store.Selection, text, after string, limit int) ([]string, int, error) {
+	rows, err := readList(ctx, s, listDialect().ScopeNames(of, text, after, limit), sqlread.ScanScopeName)
+	return sqlread.FollowingNames(rows), len(rows), err
 }
 
 func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {

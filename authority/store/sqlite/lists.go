@@ -24,6 +24,7 @@ func listDialect() listsql.Dialect {
 		Mark:     func(int) string { return "?" },
 		Time:     func(t time.Time) any { return toMicros(t) },
 		NoTime:   `%s = 0`,
+		HasTime:  `%s > 0`,
 		Texts:    func(texts []string) any { return toJSON(texts) },
 		In:       `%s IN (SELECT value FROM json_each(?))`,
 		Pattern:  strings.NewReplacer("[", "[[]", "?", "[?]").Replace,
@@ -184,6 +185,12 @@ func formatScopeIDs(scopes []scope.Scope) []string {
 		ids[i] = sc.ID().String()
 	}
 	return ids
+}
+
+// ScopeNames implements fullstore.ScopeNameLister.
+func (s *Store) ScopeNames(ctx context.Context, of store.Selection, text, after string, limit int) ([]string, int, error) {
+	rows, err := readList(ctx, s, listDialect().ScopeNames(of, text, after, limit), sqlread.ScanScopeName)
+	return sqlread.FollowingNames(rows), len(rows), err
 }
 
 func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {

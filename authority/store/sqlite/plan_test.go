@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -41,6 +42,16 @@ func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 		require.NoError(t, err)
 		require.NotContains(t, strings.Join(plan, "\n"), "TEMP B-TREE", "it is read in order, up to its limit")
 	}
+}
+
+func TestEndedLeases_AreReadInTheOrderOfTheList(t *testing.T) {
+	t.Parallel()
+	s, err := sqlitetest.Open(t.Context(), config(t))
+	require.NoError(t, err)
+	defer s.Close()
+	plan, err := s.Plan(t.Context(), sqlite.LeasesQuery(store.LeaseFilter{Ended: true, State: lease.Ended, Node: "node-7"}))
+	require.NoError(t, err)
+	require.Equal(t, []string{"SCAN l"}, plan)
 }
 
 func TestPrune_ReadsTheOldestRowsByAnIndex(t *testing.T) {

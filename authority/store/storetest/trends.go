@@ -19,6 +19,8 @@ func trendCases() []Case {
 		{"trends: only * has a meaning in a pattern", testTrendPatternsAreLiteral},
 		{"trends: ended leases are listed by their end", testLeasesEndedIn},
 		{"trends: the list of scopes continues after a name", testScopesAfter},
+		{"trends: the names of scopes are counted with their page", testScopeNames},
+		{"trends: a count of leases may stop early", testCountMayStop},
 	}
 }
 
@@ -142,4 +144,43 @@ func testScopesAfter(t *testing.T, b *Bench) {
 	require.Equal(t, 4, total)
 	require.Len(t, found, 2)
 	require.Equal(t, []string{"eu-b", "eu-c"}, []string{found[0].Scope.Name(), found[1].Scope.Name()})
+}
+
+func testScopeNames(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	for _, name := range []string{"eu-d", "us-a", "eu-b", "eu-a", "eu-c"} {
+		b.acquireAndClaim(t, scopeNamed(t, name), s)
+	}
+	const eu = "acme/environment:eu-"
+	for name, tc := range map[string]struct {
+		text, after string
+		limit       int
+		wantNames   []string
+		wantCounted int
+	}{
+		"the first page": {limit: 2, wantNames: []string{eu + "a", eu + "b"}, wantCounted: 2},
+		"the last page":  {after: eu + "b", limit: 9, wantNames: []string{eu + "c", eu + "d"}, wantCounted: 4},
+		"past the end":   {after: eu + "d", limit: 3, wantCounted: 3},
+		"with a text":    {text: "U-C", limit: 9, wantNames: []string{eu + "c"}, wantCounted: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			names, counted, err := b.completeStore(t).ScopeNames(t.Context(), store.Selection{{eu + "*"}}, tc.text, tc.after, tc.limit)
+			require.NoError(t, err)
+			require.Equal(t, tc.wantNames, names)
+			require.Equal(t, tc.wantCounted, counted)
+		})
+	}
+}
+
+func testCountMayStop(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	for _, name := range []string{"a", "b", "c"} {
+		b.acquireAndClaim(t, scopeNamed(t, name), s)
+	}
+	stopped, err := b.Store.CountLeases(t.Context(), store.LeaseFilter{Node: "n1", Ended: true, MaxCount: 2})
+	require.NoError(t, err)
+	require.Contains(t, []int{2, 3}, stopped)
+	all, err := b.Store.CountLeases(t.Context(), store.LeaseFilter{Node: "n1", Ended: true, MaxCount: 4})
+	require.NoError(t, err)
+	require.Equal(t, 3, all)
 }

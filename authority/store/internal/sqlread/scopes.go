@@ -96,6 +96,28 @@ func NewRecordScanner() ScanFunc[lease.Record] { return scopeTable.newScanner() 
 // ScanScope reads the name of a scope.
 func ScanScope(r Row) (scope.Scope, error) { return scanAndParse(r, scope.Parse) }
 
+// ScopeName is a row of listsql.Dialect.ScopeNames.
+type ScopeName struct {
+	name    string
+	follows bool
+}
+
+// ScanScopeName reads a ScopeName.
+func ScanScopeName(r Row) (n ScopeName, err error) {
+	err = r.Decode(&n.name, &n.follows)
+	return n, err
+}
+
+// FollowingNames returns the names that follow the one which the query was given.
+func FollowingNames(rows []ScopeName) (names []string) {
+	for _, row := range rows {
+		if row.follows {
+			names = append(names, row.name)
+		}
+	}
+	return names
+}
+
 // ScanEpochs reads the name of a scope, its stored epoch and the highest epoch of its leases.
 func ScanEpochs(r Row) (e store.Epochs, err error) {
 	var name string
