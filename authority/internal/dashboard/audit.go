@@ -37,7 +37,6 @@ type auditData struct {
 	Rows      []auditRow
 	Forced    int
 	Pager     pager
-	AtLeast   bool // the total is where counting stops
 	Chain     audit.State
 }
 
@@ -65,7 +64,7 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 		return view{}, err
 	}
 	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))
-	data.Pager, data.AtLeast = newStorePager(r, lines), lines.Total >= operator.MaxAuditTotal
+	data.Pager = newStorePager(r, lines)
 	data.Chain, err = d.Operator.AuditChain(r.Context(), r.Person)
 	v := view{Template: "audit", Nav: "audit", Data: data}
 	if data.By.selectsAll() { // the lines of nodes come too fast to be followed
@@ -75,7 +74,8 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 }
 
 func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
-	q = operator.AuditQuery{Scope: "*", Search: r.Value("q"), Actions: actionsOfTopic(a.What.Chosen), Page: page.Request{Token: r.Value("after"), Limit: auditLines}}
+	q = operator.AuditQuery{Scope: "*", Search: r.Value("q"), Actions: actionsOfTopic(a.What.Chosen), Page: r.storePageRequest()}
+	q.Page.Limit = auditLines
 	if _, err := scope.ParsePattern(q.Search); err == nil {
 		q.Scope, q.Search = q.Search, ""
 	}
@@ -86,7 +86,7 @@ func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
 		q.Page.Limit = 2 * pageRows
 	}
 	if r.Value("as") == "text" {
-		q.Page = page.Request{Limit: reportLines}
+		q.Page = page.Request{Limit: reportLines, Count: page.CountNone}
 	}
 	parseSince := func(text string, now time.Time) (time.Time, error) {
 		return moment.LastStart(text, r.Value("until"), now)
@@ -105,7 +105,8 @@ func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
 
 // listDecisionsSince returns the latest decisions of users.
 func (d *Dashboard) listDecisionsSince(r *request, since time.Time) ([]auditRow, error) {
-	lines, err := d.Operator.Audit(r.Context(), r.Person, operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines}})
+	q := operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines, Count: page.CountNone}}
+	lines, err := d.Operator.Audit(r.Context(), r.Person, q)
 	return buildAuditRows(lines.Rows), err
 }
 

@@ -1,8 +1,9 @@
 package dashboard
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
 )
 
 // export is a table that a page offers as JSON and as CSV, with the same names and values.
@@ -20,6 +22,9 @@ type export struct {
 	Columns []string
 	Rows    [][]any        // of texts, numbers and lists of texts
 	About   map[string]any // more members for JSON
+
+	// ReadMore returns the rows that follow Rows, a batch at a time, and none at the end. It may be nil.
+	ReadMore func() ([][]any, error)
 }
 
 // wantsExport reports whether the address asks for a file, and not for the page.
@@ -32,41 +37,38 @@ func (e export) toView(r *request) view {
 	return view{File: &file{Type: "text/csv; charset=utf-8", Name: e.Name + ".csv", Write: e.writeCSV}}
 }
 
-func (e export) writeJSON(w io.Writer) error {
-	objects := make([]map[string]any, len(e.Rows))
-	for i, row := range e.Rows {
-		objects[i] = map[string]any{}
-		for j, value := range row {
-			objects[i][e.Columns[j]] = value
-		}
+// streamExport returns e with all rows that readBatch gives. Each batch is read only when the one before was
+// sent, so a slow reader holds no transaction. The first one is read now, so that its error has a status.
+func (r *request) streamExport(e export, readBatch func(context.Context) ([][]any, error)) (_ view, err error) {
+	e.Rows, err = readBatch(r.Context())
+	if err != nil {
+		return view{}, err
 	}
-	document := map[string]any{e.Name: objects}
-	for name, value := range e.About {
-		document[name] = value
+	e.ReadMore = func() ([][]any, error) {
+		ctx, cancel := lookup.WithTimeout(r.untimed, pageTimeout)
+		defer cancel()
+		return readBatch(ctx)
 	}
-	return json.NewEncoder(w).Encode(document)
+	return e.toView(r), nil
 }
 
-func (e export) writeCSV(w io.Writer) error {
-	records := [][]string{e.Columns}
-	for _, row := range e.Rows {
-		record := make([]string, len(row))
-		for i, value := range row {
-			record[i] = formatCSVValue(value)
-		}
-		records = append(records, record)
-	}
-	return writeEscapedCSV(w, records)
-}
+// incompleteNotice ends a file whose rest could not be read. A proxy can hide that a response was aborted.
+const incompleteNotice = "\nERROR: this export is incomplete. Load it again. The log of the authority has the cause.\n"
 
-func formatCSVValue(value any) string {
-	switch v := value.(type) {
-	case []string:
-		return strings.Join(v, ", ")
-	case float64:
-		return fmt.Sprintf("%.3f", v)
+// sendFile aborts the response if the file cannot be written to its end. The client then reports an error.
+func (d *Dashboard) sendFile(w http.ResponseWriter, r *request, v view) {
+	w.WriteHeader(cmp.Or(v.Status, http.StatusOK))
+	if r.Method == http.MethodHead {
+		return
 	}
-	return fmt.Sprint(value)
+	err := v.File.Write(w)
+	if err == nil {
+		return
+	}
+	d.Log.Warn("an export has ended before its last row", zap.String("path", r.URL.Path), zap.Error(err))
+	_, _ = io.WriteString(w, incompleteNotice) // the client may be gone
+	_ = http.NewResponseController(w).Flush()
+	panic(http.ErrAbortHandler)
 }
 
 // listExportFormats returns the values of the parameter as for which a page responds with a file.

@@ -33,6 +33,8 @@ type findData struct {
 	Labels map[string]device.Labels
 
 	ScopeCount, JobCount, NodeCount int
+
+	HasMoreScopes bool // than ScopeCount
 }
 
 func (d *Dashboard) showFindPage(r *request) (view, error) {
@@ -62,7 +64,7 @@ func (d *Dashboard) showFindPage(r *request) (view, error) {
 func (d *Dashboard) hasNewJob(r *request, text string) bool {
 	const clockError = 10 * time.Second // a job of a node whose clock is further behind shows with the next Board
 	since, _ := ulid.New(ulid.Timestamp(r.Board.Now.Add(-clockError)), nil)
-	q := operator.LeaseQuery{Search: text, FromID: since.String(), Page: page.Request{Limit: 1}}
+	q := operator.LeaseQuery{Search: text, FromID: since.String(), Page: page.Request{Limit: 1, Count: page.CountNone}}
 	if waiters, _ := d.Operator.Waiters(r.Context(), r.Person, operator.WaiterQuery(q)); len(waiters.Rows) > 0 {
 		return true
 	}
@@ -75,7 +77,7 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 	if strings.Contains(text, "*") {
 		query = operator.ScopeQuery{Pattern: "*" + text + "*", Limit: foundRows}
 	}
-	stored, err := d.Operator.FindScopes(r.Context(), r.Person, query)
+	stored, err := operator.FindScopesBriefly(r.Context(), d.Operator, r.Person, query)
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +100,10 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 		data.Scopes[i] = b.WithReservation(s)
 	}
 	data.ScopeCount = max(stored.Total+added, len(data.Scopes))
+	if stored.Total > page.MaxBriefTotal {
+		data.ScopeCount = page.MaxBriefTotal
+		data.HasMoreScopes = true
+	}
 	data.JobCount = len(data.Holders) + len(data.Waiters)
 	data.NodeCount = len(data.Nodes)
 	if data.isEmpty() {

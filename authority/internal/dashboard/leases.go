@@ -2,9 +2,8 @@ package dashboard
 
 import (
 	"cmp"
-	"encoding/csv"
+	"context"
 	"html/template"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,10 +11,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -56,7 +55,7 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 	rows := filterRows(r.Board.Leases, func(h *overview.Held) bool { return data.matchesFilter(h, q, r.Value("node")) })
 	sortByRequestedColumn(r, rows, leaseSortOrders())
 	if r.Value("as") == "csv" {
-		return view{File: &file{Type: "text/csv; charset=utf-8", Name: "leases.csv", Write: func(w io.Writer) error { return writeLeasesCSV(w, rows) }}}, nil
+		return toHeldLeasesExport(rows).toView(r), nil
 	}
 	data.Overdue = len(filterRows(rows, func(h *overview.Held) bool { return h.State == overview.Overdue }))
 	data.Rows, data.Pager = paginateRows(r, rows)
@@ -109,81 +108,55 @@ func compareHolders(a, b lease.Holder) int {
 	return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.ID, b.ID))
 }
 
-func writeLeasesCSV(w io.Writer, rows []*overview.Held) error {
-	records := [][]string{{"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link"}}
+// listLeaseColumns returns the columns of the export of held leases.
+func listLeaseColumns() []string {
+	return []string{"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link"}
+}
+
+func toHeldLeasesExport(rows []*overview.Held) export {
+	e := export{Name: "leases", Columns: listLeaseColumns()}
 	for _, h := range rows {
 		l := h.Lease
-		record := []string{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
-			l.AcquiredAt.UTC().Format(time.RFC3339), strconv.Itoa(len(h.Of.Queue)), l.Origin.By, l.Origin.Link}
-		records = append(records, record)
+		row := []any{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
+			l.AcquiredAt.UTC().Format(time.RFC3339), len(h.Of.Queue), l.Origin.By, l.Origin.Link}
+		e.Rows = append(e.Rows, row)
 	}
-	return writeEscapedCSV(w, records)
+	return e
 }
 
-// writeEscapedCSV writes records for a spreadsheet. It escapes their cells in place.
-func writeEscapedCSV(w io.Writer, records [][]string) error {
-	for _, record := range records {
-		for i, text := range record {
-			record[i] = escapeCSVCell(text)
-		}
-	}
-	if _, err := io.WriteString(w, "\uFEFF"); err != nil { // without the mark, Excel does not read UTF-8
-		return err
-	}
-	return csv.NewWriter(w).WriteAll(records)
-}
+// endedBatchRows is how many ended leases an export has in memory.
+const endedBatchRows = 2000
 
-// escapeCSVCell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection").
-func escapeCSVCell(text string) string {
-	text = plaintext.Visible(text)
-	if text != "" && slices.Contains([]byte("=+-@"), text[0]) {
-		return "'" + text
-	}
-	return text
-}
-
-// The export of ended leases reads them in pages, and keeps them in memory.
-const (
-	maxEndedCSVRows  = 10_000
-	endedCSVPageRows = 500
-)
-
-// MaxCSVRows returns how many ended leases an export has at most.
-func (leasesData) MaxCSVRows() int { return maxEndedCSVRows }
-
-// exportEndedLeases returns the newest ended leases that match the filter, as CSV. The first columns are
+// exportEndedLeases returns all ended leases that match the filter, newest first. The first columns are
 // those of the export of held leases, but the epoch is in full.
 func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
-	records := [][]string{{
-		"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link",
-		"ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes",
-	}}
+	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes")
 	q := r.endedLeasesQuery()
-	q.Page.Token = ""
-	q.Page.Limit = endedCSVPageRows
-	for range maxEndedCSVRows / endedCSVPageRows {
-		found, err := d.Operator.Leases(r.Context(), r.Person, q)
-		if err != nil {
-			return view{}, err
+	q.Page = page.Request{Limit: endedBatchRows, Count: page.CountNone}
+	isDone := false
+	return r.streamExport(export{Name: "ended-leases", Columns: columns}, func(ctx context.Context) (rows [][]any, _ error) {
+		if isDone {
+			return nil, nil
 		}
+		found, err := d.Operator.Leases(ctx, r.Person, q)
 		for _, row := range found.Rows {
-			records = append(records, formatEndedRecord(row.Lease))
-		}
-		if found.Next == "" {
-			break
+			rows = append(rows, toEndedExportRow(row.Lease))
 		}
 		q.Page.Token = found.Next
-	}
-	write := func(w io.Writer) error { return writeEscapedCSV(w, records) }
-	return view{File: &file{Type: "text/csv; charset=utf-8", Name: "ended-leases.csv", Write: write}}, nil
+		isDone = found.Next == ""
+		return rows, err
+	})
 }
 
-func formatEndedRecord(l lease.Lease) []string {
-	record := []string{
+func toEndedExportRow(l lease.Lease) []any {
+	row := []any{
 		stateEnded, l.Scope.String(), l.Holder.String(), l.Node, l.Epoch.String(), l.AcquiredAt.UTC().Format(time.RFC3339), "",
 		l.Origin.By, l.Origin.Link, l.EndedAt.UTC().Format(time.RFC3339), string(l.ShownEndReason()),
 	}
-	return append(record, formatJobCells(l)...)
+	for _, cell := range formatJobCells(l) {
+		row = append(row, cell)
+	}
+	return row
 }
 
 // formatJobCells returns the last five cells of a record. A number that is unknown stays empty, so that

@@ -19,7 +19,11 @@ const pageRows = 40
 type pager struct {
 	From, To, Total int // From is 0 if it is not known
 	Previous, Next  template.URL
+	MoreThanTotal   bool // the count has stopped early
 }
+
+// IsWholeList reports whether the page has all rows.
+func (p pager) IsWholeList() bool { return p.To == p.Total && !p.MoreThanTotal }
 
 // paginateRows returns the rows of this page, of a list that is in memory.
 func paginateRows[T any](r *request, rows []T) ([]T, pager) {
@@ -38,11 +42,11 @@ func paginateRows[T any](r *request, rows []T) ([]T, pager) {
 
 // storePageRequest returns the request for this page of a list that the store has.
 func (r *request) storePageRequest() page.Request {
-	return page.Request{Token: r.Value("after"), Limit: pageRows}
+	return page.Request{Token: r.Value("after"), Limit: pageRows, Count: page.CountBriefly}
 }
 
 func newStorePager[T any](r *request, of page.Of[T]) pager {
-	p := pager{To: len(of.Rows), Total: of.Total}
+	p := pager{To: len(of.Rows), Total: of.Total, MoreThanTotal: of.MoreThanTotal}
 	if r.Value("after") == "" {
 		p.From = 1
 	} else {

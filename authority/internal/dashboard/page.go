@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
@@ -42,6 +43,9 @@ type request struct {
 
 	d   *Dashboard
 	out http.ResponseWriter // for cookies
+
+	// untimed is the context without pageTimeout, for an export that takes as long as its reader does.
+	untimed context.Context
 }
 
 // view is a page, a redirect or a file.
@@ -88,7 +92,7 @@ func (d *Dashboard) publicHandler(name string, h handler) http.Handler {
 		began := d.Clock.Boot()
 		ctx, cancel := lookup.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
-		q := &request{Request: r.WithContext(ctx), d: d, out: w}
+		q := &request{Request: r.WithContext(ctx), d: d, out: w, untimed: r.Context()}
 		v, err := h(q)
 		if err != nil {
 			v = d.errorView(q, err)
@@ -138,10 +142,7 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 		if v.File.Name != "" {
 			w.Header().Set("Content-Disposition", `attachment; filename="`+v.File.Name+`"`)
 		}
-		return func() {
-			w.WriteHeader(cmp.Or(v.Status, http.StatusOK))
-			_ = v.File.Write(w) // a browser that is gone reads nothing
-		}
+		return func() { d.sendFile(w, r, v) }
 	case v.Embedded && len(d.EmbedIn) > 0:
 		w.Header().Set("Content-Security-Policy", contentSecurityPolicy+strings.Join(d.EmbedIn, " "))
 	}
@@ -162,7 +163,7 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	return func() {
 		w.WriteHeader(cmp.Or(v.Status, http.StatusOK))
-		_, _ = page.WriteTo(w) // as above
+		_, _ = page.WriteTo(w) // a browser that is gone reads nothing
 	}
 }
 
@@ -209,6 +210,9 @@ func messageView(status int, headline, text string) view {
 func (d *Dashboard) errorView(r *request, err error) view {
 	if why, refused := errors.AsType[refusal](siteErrorToRefusal(err)); refused {
 		return messageView(http.StatusConflict, "This site cannot show that.", why.Error())
+	}
+	if slow, ok := errors.AsType[*page.SlowSearchError](err); ok {
+		return messageView(http.StatusBadRequest, "Narrow the search.", slow.Problem())
 	}
 	switch {
 	case errors.Is(err, access.ErrDenied):

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"html/template"
@@ -14,7 +15,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -64,21 +64,18 @@ func (r *request) LeaseOfListed(s operator.ListedScope) *lease.Lease {
 
 // exportScopes returns the rows of all pages.
 func (d *Dashboard) exportScopes(r *request) (view, error) {
-	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at"}}
-	next := page.Request{Limit: coordinator.MaxRows}
-	for {
-		found, err := d.Operator.Scopes(r.Context(), r.Person, r.readScopePattern(), next)
-		if err != nil {
-			return view{}, err
-		}
-		for _, s := range found.Rows {
-			e.Rows = append(e.Rows, toScopeExportRow(s))
-		}
-		if found.Next == "" {
-			return e.toView(r), nil
-		}
-		next.Token = found.Next
+	all, err := operator.NewScopeExport(r.Context(), d.Operator, r.Person, r.readScopePattern())
+	if err != nil {
+		return view{}, err
 	}
+	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at"}}
+	return r.streamExport(e, func(ctx context.Context) (rows [][]any, _ error) {
+		scopes, err := all.Next(ctx)
+		for _, s := range scopes {
+			rows = append(rows, toScopeExportRow(s))
+		}
+		return rows, err
+	})
 }
 
 func toScopeExportRow(s operator.ListedScope) []any {

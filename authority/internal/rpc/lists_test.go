@@ -131,6 +131,36 @@ func TestEveryListHasPagesAndATotalOfWhatTheCallerSees(t *testing.T) {
 	}
 }
 
+func TestSkipTotal_LeavesOutOnlyTheTotal(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	for i := range 3 {
+		s, sc := b.join(fmt.Sprint("node-", i), "acme"), fmt.Sprintf("acme/environment:free-%d", i)
+		s.hold(sc)
+		s.queueFor(sc, "next", 0)
+		b.freezeFor(fmt.Sprintf("acme/device:%d-*", i), "audit")
+		b.storeKey("acme", idempotency.Unknown)
+	}
+	for _, c := range []struct{ name, field, value string }{
+		{"ListLeases", "tenant", "acme"}, {"ListWaiters", "tenant", "acme"}, {"ListReservations", "tenant", "acme"},
+		{"ListIdempotency", "tenant", "acme"}, {"ListIdempotency", "state", "unknown"}, {"ListAudit", "scope", "*"},
+	} {
+		t.Run(c.name+" by "+c.field, func(t *testing.T) {
+			counted, _, total, err := b.list("admin", c.name, map[string]any{c.field: c.value, "limit": int32(3)})
+			require.NoError(t, err)
+			require.GreaterOrEqual(t, total, 3)
+
+			first, next, total, err := b.list("admin", c.name, map[string]any{c.field: c.value, "limit": int32(2), "skip_total": true})
+			require.NoError(t, err)
+			require.Zero(t, total)
+			second, _, total, err := b.list("admin", c.name, map[string]any{c.field: c.value, "limit": int32(1), "page_token": next})
+			require.NoError(t, err)
+			require.GreaterOrEqual(t, total, 3, "the token also serves a request that counts")
+			require.Equal(t, counted, append(first, second...))
+		})
+	}
+}
+
 func TestCountsAreExactBeyondTheLargestPage(t *testing.T) {
 	t.Parallel()
 	const many = coordinator.MaxRows + 7

@@ -26,7 +26,7 @@ const (
 	defaultAudit = 100
 	maxActions   = 32
 	// MaxAuditTotal is where the list stops counting. Such a total means at least so many.
-	MaxAuditTotal = audit.MaxTotal
+	MaxAuditTotal = 100_000
 )
 
 // AuditQuery selects lines of the audit log.
@@ -51,26 +51,38 @@ func (c *Coordinator) Audit(ctx context.Context, p access.Person, q AuditQuery) 
 	if err != nil {
 		return none, err
 	}
-	// The times are no part of the name: "2h ago" is another time for each page.
-	list, limit := page.Named("audit", q.Scope, q.By, q.Actor, q.Actions, q.Node, q.Search, q.hasFilters()), q.Page.Within(defaultAudit, coordinator.MaxRows).Limit
-	after, err := page.After[store.AuditKey](list, q.Page.Token)
+	tooSlow := &page.SlowSearchError{
+		Field:  "since",
+		Value:  formatOptionalTime(q.Since),
+		Advice: "give a later time, one scope, or ask only for the entries of operators",
+	}
+	found, err := page.LimitSearch(ctx, tooSlow, func(ctx context.Context) (page.Of[store.AuditLine], error) { return c.readAuditPage(ctx, q, f) })
 	if err != nil {
 		return none, err
 	}
-	lines, total, err := c.core.AuditLog().Search(ctx, f, after, limit+1)
-	if errors.Is(err, audit.ErrTooSlow) {
-		return none, &input.Error{
-			Field: "since",
-			Value: formatOptionalTime(q.Since),
-			Problem: fmt.Sprintf(
-				"the search took more than %s; give a later time, one scope, or ask only for the entries of operators", audit.SearchTimeout),
-		}
-	}
 	view := ViewOf(p)
-	for i := range lines {
-		lines[i].Audit = view.Audit(lines[i].Audit)
+	for i, line := range found.Rows {
+		found.Rows[i].Audit = view.Audit(line.Audit)
 	}
-	return page.Cut(list, lines, limit, total, store.AuditLine.Key), err
+	return found, nil
+}
+
+func (c *Coordinator) readAuditPage(ctx context.Context, q AuditQuery, f store.AuditFilter) (none page.Of[store.AuditLine], _ error) {
+	// The times are no part of the name: "2h ago" is another time for each page.
+	list := page.Named("audit", q.Scope, q.By, q.Actor, q.Actions, q.Node, q.Search, q.hasFilters())
+	r := q.Page.Within(defaultAudit, coordinator.MaxRows)
+	after, err := page.After[store.AuditKey](list, r.Token)
+	if err != nil {
+		return none, err
+	}
+	lines, err := c.core.AuditLog().Search(ctx, f, after, r.Limit+1)
+	if err != nil {
+		return none, err
+	}
+	found := page.Cut(list, lines, r.Limit, 0, store.AuditLine.Key)
+	return page.WithTotal(ctx, found, r, func(ctx context.Context, most int) (int, error) {
+		return c.core.AuditLog().Count(ctx, f, cmp.Or(most, MaxAuditTotal))
+	})
 }
 
 func (q AuditQuery) hasFilters() bool {

@@ -52,7 +52,10 @@ func (c *Coordinator) Keys(ctx context.Context, p access.Person, q KeyQuery) (no
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountKeys(ctx, f) })
+	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
+		f.MaxCount = most
+		return c.cfg.Store.CountKeys(ctx, f)
+	})
 	return page.Map(found, current), err
 }
 

@@ -21,9 +21,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// defaultPageSize is the size of a page of a stored list, when the caller names none.
-const defaultPageSize = 1000
-
 // Readable selects the scopes that a user reads, for the filters of the store.
 func Readable(p access.Person) store.Selection {
 	return store.Selection{}.And(p.Patterns(access.Read)...)
@@ -64,46 +61,6 @@ func parseHolderFilter(text string) (lease.Holder, error) {
 		return h, &input.Error{Field: "holder", Value: input.Clip(text), Problem: "must read kind:id, for example deployment:web-42, or be a kind alone; use the search for a part of an id"}
 	}
 	return h, input.CheckOptionalName("holder", id)
-}
-
-// bookmark is what the token of a stored list holds.
-type bookmark struct {
-	AsOf  time.Time    `json:"a,omitzero"` // the store's time at the first page
-	After store.Cursor `json:"c"`
-}
-
-// paging is one page of a list that the store pages and counts.
-type paging struct {
-	list  page.List
-	limit int
-	asOf  time.Time
-	after *store.Cursor // nil: the first page
-}
-
-func (c *Coordinator) parsePageRequest(list page.List, r page.Request) (paging, error) {
-	pg := paging{list: list, limit: r.Within(defaultPageSize, coordinator.MaxRows).Limit, asOf: c.cfg.Engine.StoreNow()}
-	mark, err := page.After[bookmark](list, r.Token)
-	if mark != nil {
-		pg.asOf, pg.after = mark.AsOf, &mark.After
-	}
-	return pg, err
-}
-
-// storeLimit is the limit for the store: one more row shows whether there is a next page.
-func (pg paging) storeLimit() int { return pg.limit + 1 }
-
-// buildPage makes the page from the rows that the store returned. It counts only if they are not the
-// whole list.
-func buildPage[T any](pg paging, rows []T, cursor func(T) store.Cursor, count func() (int, error)) (page.Of[T], error) {
-	total := len(rows)
-	if pg.after != nil || len(rows) > pg.limit {
-		counted, err := count()
-		if err != nil {
-			return page.Of[T]{}, err
-		}
-		total = max(total, counted) // rows can end between the two reads
-	}
-	return page.Cut(pg.list, rows, pg.limit, total, func(row T) bookmark { return bookmark{pg.asOf, cursor(row)} }), nil
 }
 
 // LeaseQuery selects leases. Zero fields select all that have not ended.
@@ -154,11 +111,14 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 	if f.State != "" {
 		f.Ended = f.State == lease.Ended
 	}
-	rows, err := c.cfg.Store.Leases(ctx, f)
+	rows, err := readHistory(ctx, q, func(ctx context.Context) ([]lease.Lease, error) { return c.cfg.Store.Leases(ctx, f) })
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountLeases(ctx, f) })
+	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
+		f.MaxCount = most
+		return c.cfg.Store.CountLeases(ctx, f)
+	})
 	if err != nil || len(rows) == 0 {
 		return page.Of[LeaseRow]{Total: found.Total}, err
 	}
@@ -316,11 +276,11 @@ func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuer
 	f.AsOf = pg.asOf
 	f.After = pg.after
 	f.Limit = pg.storeLimit()
-	rows, err := c.cfg.Store.Waiters(ctx, f)
+	rows, err := readHistory(ctx, LeaseQuery(q), func(ctx context.Context) ([]waitqueue.Waiter, error) { return c.cfg.Store.Waiters(ctx, f) })
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
+	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
 	if err != nil {
 		return none, err
 	}

@@ -306,7 +306,7 @@ func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q Promi
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountPromises(ctx, f) })
+	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountPromises(ctx, f) })
 	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(facts.InEffect(r)) }), err
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -14,8 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -23,127 +20,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
-
-const (
-	defaultScopeRows = 1000
-	// maxNamedScopes is the largest page whose states are read by the names of its scopes, and not by its pattern.
-	maxNamedScopes = 100
-)
-
-// ListedScope is a row of the list of scopes.
-type ListedScope struct {
-	Scope       scope.Scope
-	State       DeviceState // every scope has the states of a device
-	Holders     []lease.Holder
-	Waiting     int
-	LastGranted time.Time // zero: before the retention
-}
-
-// Scopes returns a page of the scopes that were ever granted and that the user reads, by name. pattern may
-// be empty or a scope.
-func (c *Coordinator) Scopes(ctx context.Context, p access.Person, pattern string, r page.Request) (none page.Of[ListedScope], _ error) {
-	of, err := selectReadableScopes(p, pattern)
-	if err != nil {
-		return none, err
-	}
-	records, err := c.readScopePage(ctx, of, page.Named("scopes", pattern), r.Within(defaultScopeRows, coordinator.MaxRows))
-	if err != nil {
-		return none, err
-	}
-	found := page.Map(records, func(rec lease.Record) ListedScope { return ListedScope{Scope: rec.Scope, Waiting: rec.Queued} })
-	err = c.addScopeStates(ctx, of, found.Rows)
-	if err != nil {
-		return none, fmt.Errorf("read the state of the scopes: %w", err)
-	}
-	return found, nil
-}
-
-// selectReadableScopes returns the scopes that the user reads, of a scope or a pattern. A pattern that begins
-// with * needs no tenant.
-func selectReadableScopes(p access.Person, pattern string) (store.Selection, error) {
-	if strings.HasPrefix(pattern, "*") {
-		err := cmp.Or(checkReadRole(p), input.CheckOptionalText("scope", pattern, 2*scope.MaxName))
-		return Readable(p).And(pattern), err
-	}
-	of, _, err := parseScopeSelection(p, pattern, "")
-	return of, err
-}
-
-func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, list page.List, r page.Request) (none page.Of[lease.Record], _ error) {
-	nameOf := func(rec lease.Record) string { return rec.Scope.String() }
-	after, err := page.After[string](list, r.Token)
-	if err != nil {
-		return none, err
-	}
-	if after == nil {
-		after = new("")
-	}
-	rows, total, err := c.cfg.Store.ScopesAfter(ctx, of, *after, r.Limit+1)
-	return page.Cut(list, rows, r.Limit, total, nameOf), err
-}
-
-// addScopeStates completes the rows. of selects at least their scopes.
-func (c *Coordinator) addScopeStates(ctx context.Context, of store.Selection, rows []ListedScope) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	var devices []*inventory.Device
-	var names []string
-	for _, row := range rows {
-		devices = append(devices, cmp.Or(c.core.Inventory().Find(row.Scope), &inventory.Device{Scope: row.Scope}))
-		names = append(names, row.Scope.String())
-	}
-	if len(rows) <= maxNamedScopes {
-		of = store.Selection{names}
-	}
-	records, errRecords := c.readDeviceRecords(ctx, of, devices)
-	queues, errQueues := c.readNameQueues(ctx, of)
-	last, errLast := c.cfg.Store.LastLeases(ctx, inventory.ScopesOf(devices), 1)
-	if err := errors.Join(errRecords, errQueues, errLast); err != nil {
-		return err
-	}
-	f := c.Facts()
-	for i, d := range devices {
-		s := d.Scope
-		rows[i].State, _ = c.collectDeviceFacts(f, records, d).deriveState()
-		if rows[i].State == DeviceFree && findBlockingSet(queues[s], s, f.Now) != nil {
-			rows[i].State = DeviceKept
-		}
-		for _, l := range records.leases[s] {
-			rows[i].Holders = append(rows[i].Holders, l.Holder)
-		}
-		if len(last[s]) > 0 {
-			rows[i].LastGranted = last[s][0].AcquiredAt
-		}
-	}
-	return nil
-}
-
-// ScopeQuery selects scopes that were ever granted.
-type ScopeQuery struct {
-	Pattern string // for scope.Match; empty: any
-	Text    string // a part of the name, in any case; empty: any
-	Limit   int
-}
-
-// Found is the first scopes by name, and the number of all.
-type Found struct {
-	Records []lease.Record
-	Total   int
-}
-
-// FindScopes searches the scopes that a user reads.
-func (c *Coordinator) FindScopes(ctx context.Context, p access.Person, q ScopeQuery) (found Found, err error) {
-	if err := cmp.Or(checkReadRole(p), input.CheckOptionalText("q", q.Pattern+q.Text, 2*scope.MaxName)); err != nil {
-		return found, err
-	}
-	found.Records, found.Total, err = c.cfg.Store.FindScopes(ctx, Readable(p).And(cmp.Or(q.Pattern, "*")), q.Text, q.Limit)
-	for _, closed := range c.core.SelectIdleClosed(found.Records) {
-		at := slices.IndexFunc(found.Records, func(r lease.Record) bool { return r.Scope == closed.Scope })
-		found.Records[at] = closed
-	}
-	return found, err
-}
 
 // MaxHistoryRows is how many leases and how many requests from before a time ScopeAt reads.
 const MaxHistoryRows = 1000

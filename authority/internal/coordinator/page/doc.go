@@ -10,6 +10,8 @@
 //     whichever other rows come and go (TestRowsThatStayAreReadOnce).
 //   - A token is valid only for the list and the filters that it was made for. Any other text is
 //     refused with an *input.Error (TestATokenIsBoundToItsListAndFilters, FuzzToken).
+//   - A list of history is counted only as far as the request asks (TestWithTotal), and a search that
+//     takes too long says how to narrow it (TestLimitSearch).
 //
 // Not guaranteed: that the pages show one moment, or that a token is secret or cannot be forged.
 // A token grants nothing: the rights of the caller are checked for every page.

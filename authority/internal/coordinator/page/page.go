@@ -6,6 +6,7 @@ import "slices"
 type Request struct {
 	Token string // Next of the page before; empty: the first page
 	Limit int    // rows of the page; each list says what 0 stands for
+	Count Count
 }
 
 // Within returns r with usual in place of a limit of 0 or less, and with a limit of at most most.
@@ -22,11 +23,14 @@ type Of[T any] struct {
 	Rows  []T
 	Next  string // token of the next page; empty: this is the last one
 	Total int    // rows of the whole list, on all pages
+
+	// MoreThanTotal is true if CountBriefly has stopped before the end of the list.
+	MoreThanTotal bool
 }
 
 // Map returns the same page with each row converted by f.
 func Map[T, U any](p Of[T], f func(T) U) Of[U] {
-	out := Of[U]{Rows: make([]U, len(p.Rows)), Next: p.Next, Total: p.Total}
+	out := Of[U]{Rows: make([]U, len(p.Rows)), Next: p.Next, Total: p.Total, MoreThanTotal: p.MoreThanTotal}
 	for i, row := range p.Rows {
 		out.Rows[i] = f(row)
 	}
@@ -58,5 +62,9 @@ func Slice[T, K any](l List, r Request, rows []T, key func(T) K, compare func(a,
 			start++
 		}
 	}
-	return Cut(l, rows[start:], r.Limit, len(rows), key), nil
+	total := len(rows)
+	if r.Count == CountNone {
+		total = 0
+	}
+	return Cut(l, rows[start:], r.Limit, total, key), nil
 }

@@ -2,46 +2,34 @@ package audit
 
 import (
 	"context"
-	"errors"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// Limits of a search.
-const (
-	// MaxTotal is where counting stops. A total of MaxTotal means at least so many.
-	MaxTotal = 100_000
-	// SearchTimeout ends a search that reads too many lines which do not match.
-	SearchTimeout = 10 * time.Second
-)
-
-// ErrTooSlow is returned by a search that has not ended within SearchTimeout.
-var ErrTooSlow = errors.New("the search of the audit log took too long")
-
-// Search returns at most limit lines from behind after on, newest first, and how many match in all.
-func (l *Log) Search(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, int, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, SearchTimeout, ErrTooSlow)
-	defer cancel()
-	lines, total, err := l.findAndCount(ctx, f, after, limit)
-	if err != nil && errors.Is(context.Cause(ctx), ErrTooSlow) {
-		err = ErrTooSlow
+// Search returns at most limit lines from behind after on, newest first.
+func (l *Log) Search(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
+	release, err := l.admitSearch(ctx, f)
+	if err != nil {
+		return nil, err
 	}
-	return lines, total, err
+	defer release()
+	return l.cfg.Store.FindAudit(ctx, f, after, limit)
 }
 
-func (l *Log) findAndCount(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, int, error) {
-	if f.On == nil && !f.OfPeople() { // no index has only these lines
-		release, err := acquireSlot(ctx, l.reads)
-		if err != nil {
-			return nil, 0, err
-		}
-		defer release()
+// Count counts the lines that match, up to most.
+func (l *Log) Count(ctx context.Context, f store.AuditFilter, most int) (int, error) {
+	release, err := l.admitSearch(ctx, f)
+	if err != nil {
+		return 0, err
 	}
-	lines, err := l.cfg.Store.FindAudit(ctx, f, after, limit)
-	if err != nil || (after == nil && len(lines) < limit) {
-		return lines, len(lines), err
+	defer release()
+	return l.cfg.Store.CountAudit(ctx, f, most)
+}
+
+// admitSearch waits for a slot, unless an index has only the lines of f.
+func (l *Log) admitSearch(ctx context.Context, f store.AuditFilter) (release func(), _ error) {
+	if f.On != nil || f.OfPeople() {
+		return func() {}, nil
 	}
-	total, err := l.cfg.Store.CountAudit(ctx, f, MaxTotal)
-	return lines, max(total, len(lines)), err
+	return acquireSlot(ctx, l.reads)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -31,7 +30,7 @@ func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditReque
 		Actions: r.GetAction(),
 		Node:    r.GetNode(),
 		Search:  r.GetQ(),
-		Page:    page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
+		Page:    toHistoryPageRequest(r),
 	}
 	if q.Since, err = parseOptionalTime("since", r.GetSince()); err != nil {
 		return nil, rpc.ToStatus(err)

@@ -69,6 +69,20 @@ func toPageRequest(r listRequest) page.Request {
 	return page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())}
 }
 
+// historyRequest is the request of a list that can be too long to count.
+type historyRequest interface {
+	listRequest
+	GetSkipTotal() bool
+}
+
+func toHistoryPageRequest(r historyRequest) page.Request {
+	request := toPageRequest(r)
+	if r.GetSkipTotal() {
+		request.Count = page.CountNone
+	}
+	return request
+}
+
 // ListLeases implements the service.
 func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
 	p, err := access.PersonOf(ctx)
@@ -83,7 +97,7 @@ func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesReq
 		Holder: r.GetHolder(),
 		Search: r.GetQ(),
 		Ended:  r.GetEnded(),
-		Page:   toPageRequest(r),
+		Page:   toHistoryPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -331,7 +345,7 @@ func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) 
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	found, err := s.Coordinator.Scopes(ctx, p, r.GetScope(), page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())})
+	found, err := s.Coordinator.Scopes(ctx, p, r.GetScope(), toHistoryPageRequest(r))
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -363,7 +377,7 @@ func (s *ConcurrencyService) ListWaiters(ctx context.Context, r *pb.ListWaitersR
 		Holder: r.GetHolder(),
 		Search: r.GetQ(),
 		Ended:  r.GetEnded(),
-		Page:   toPageRequest(r),
+		Page:   toHistoryPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)

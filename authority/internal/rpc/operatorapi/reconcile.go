@@ -180,7 +180,7 @@ func (s *ConcurrencyService) ListIdempotency(ctx context.Context, r *pb.ListIdem
 		State:     idempotency.State(r.GetState()),
 		Operation: r.GetOperation(),
 		Tenant:    r.GetTenant(),
-		Page:      toPageRequest(r),
+		Page:      toHistoryPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)

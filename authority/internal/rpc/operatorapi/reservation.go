@@ -23,7 +23,7 @@ func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListRes
 		Kind:   reservation.Kind(r.GetKind()),
 		Ended:  r.GetEnded(),
 		Tenant: r.GetTenant(),
-		Page:   toPageRequest(r),
+		Page:   toHistoryPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)

@@ -220,15 +220,16 @@ func (x *GetStatusResponse) GetRecoveryNeedsOperator() bool {
 
 type ListLeasesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                          // Only this scope, or those that match a pattern with *.
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`                            // Only this node.
-	Ended         bool                   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                         // Include leases that have ended.
-	Limit         int32                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                         // The rows of a page, at most 10000. The default is 1000.
-	PageToken     string                 `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filters must be the same.
-	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                        // Only this tenant.
-	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                          // Only this state: granted, live, draining or ended.
-	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                        // Only this holder (kind:id), or all holders of a kind.
-	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                  // A text to find in scope, holder, node or id. Case is ignored.
+	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                              // Only this scope, or those that match a pattern with *.
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`                                // Only this node.
+	Ended         bool                   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                             // Include leases that have ended.
+	Limit         int32                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                             // The rows of a page, at most 10000. The default is 1000.
+	PageToken     string                 `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`     // The next_page_token of the page before. The filters must be the same.
+	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // Only this tenant.
+	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                              // Only this state: granted, live, draining or ended.
+	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                            // Only this holder (kind:id), or all holders of a kind.
+	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, node or id. Case is ignored.
+	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +325,13 @@ func (x *ListLeasesRequest) GetQ() string {
 		return x.Q
 	}
 	return ""
+}
+
+func (x *ListLeasesRequest) GetSkipTotal() bool {
+	if x != nil {
+		return x.SkipTotal
+	}
+	return false
 }
 
 type ListLeasesResponse struct {
@@ -1372,15 +1380,16 @@ func (x *PendingForceRelease) GetExpiresAt() *timestamppb.Timestamp {
 
 type ListWaitersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                          // Only this scope, or those that match a pattern with *.
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`                            // Only this node.
-	Ended         bool                   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                         // Include requests that have left the queue.
-	Limit         int32                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                         // The rows of a page, at most 10000. The default is 1000.
-	PageToken     string                 `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filters must be the same.
-	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                        // Only this tenant.
-	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                          // Only this state: waiting, parked, granted or left.
-	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                        // Only this holder (kind:id), or all holders of a kind.
-	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                  // A text to find in scope, holder, node or id. Case is ignored.
+	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                              // Only this scope, or those that match a pattern with *.
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`                                // Only this node.
+	Ended         bool                   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                             // Include requests that have left the queue.
+	Limit         int32                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                             // The rows of a page, at most 10000. The default is 1000.
+	PageToken     string                 `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`     // The next_page_token of the page before. The filters must be the same.
+	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // Only this tenant.
+	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                              // Only this state: waiting, parked, granted or left.
+	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                            // Only this holder (kind:id), or all holders of a kind.
+	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, node or id. Case is ignored.
+	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1476,6 +1485,13 @@ func (x *ListWaitersRequest) GetQ() string {
 		return x.Q
 	}
 	return ""
+}
+
+func (x *ListWaitersRequest) GetSkipTotal() bool {
+	if x != nil {
+		return x.SkipTotal
+	}
+	return false
 }
 
 type ListWaitersResponse struct {
@@ -3009,15 +3025,16 @@ type ListAuditRequest struct {
 	// other filters search all that the caller may see. Without any filter, the list has the entries
 	// about nodes and join tokens.
 	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	Limit         int32                  `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`                         // The rows of a page. The default is 100.
-	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filters must be the same.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`                          // Only entries at or after this time.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=until,proto3" json:"until,omitempty"`                          // Only entries before this time.
-	By            string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`                                // people for what people did, which includes reopenings on a node, or nodes for everything else.
-	Actor         string                 `protobuf:"bytes,7,opt,name=actor,proto3" json:"actor,omitempty"`                          // Only this actor, as the entries name it, or the person of this name.
-	Action        []string               `protobuf:"bytes,8,rep,name=action,proto3" json:"action,omitempty"`                        // Only these actions.
-	Node          string                 `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`                            // Only this node.
-	Q             string                 `protobuf:"bytes,10,opt,name=q,proto3" json:"q,omitempty"`                                 // A text to find in scope, node or actor.
+	Limit         int32                  `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`                             // The rows of a page. The default is 100.
+	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`     // The next_page_token of the page before. The filters must be the same.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`                              // Only entries at or after this time.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=until,proto3" json:"until,omitempty"`                              // Only entries before this time.
+	By            string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`                                    // people for what people did, which includes reopenings on a node, or nodes for everything else.
+	Actor         string                 `protobuf:"bytes,7,opt,name=actor,proto3" json:"actor,omitempty"`                              // Only this actor, as the entries name it, or the person of this name.
+	Action        []string               `protobuf:"bytes,8,rep,name=action,proto3" json:"action,omitempty"`                            // Only these actions.
+	Node          string                 `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`                                // Only this node.
+	Q             string                 `protobuf:"bytes,10,opt,name=q,proto3" json:"q,omitempty"`                                     // A text to find in scope, node or actor.
+	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3120,6 +3137,13 @@ func (x *ListAuditRequest) GetQ() string {
 		return x.Q
 	}
 	return ""
+}
+
+func (x *ListAuditRequest) GetSkipTotal() bool {
+	if x != nil {
+		return x.SkipTotal
+	}
+	return false
 }
 
 type ListAuditResponse struct {
@@ -3917,11 +3941,12 @@ type ListReservationsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this scope, or those that match a pattern with *. Freezes that cover them are included.
 	Scope         string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	Kind          string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                            // Only this kind: units, freeze or drain.
-	Ended         bool   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                         // Include those that have ended.
-	Limit         int32  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                         // The rows of a page, at most 10000. The default is 1000.
-	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filters must be the same.
-	Tenant        string `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                        // Only this tenant.
+	Kind          string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                                // Only this kind: units, freeze or drain.
+	Ended         bool   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                             // Include those that have ended.
+	Limit         int32  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                             // The rows of a page, at most 10000. The default is 1000.
+	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`     // The next_page_token of the page before. The filters must be the same.
+	Tenant        string `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // Only this tenant.
+	SkipTotal     bool   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3996,6 +4021,13 @@ func (x *ListReservationsRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *ListReservationsRequest) GetSkipTotal() bool {
+	if x != nil {
+		return x.SkipTotal
+	}
+	return false
 }
 
 type ListReservationsResponse struct {
@@ -4436,11 +4468,12 @@ func (x *ReleaseReservationResponse) GetReservation() *Reservation {
 
 type ListIdempotencyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                          // Only this state: in-progress, succeeded, failed-terminal or unknown.
-	Operation     string                 `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"`                  // Only this operation.
-	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`                         // The rows of a page, at most 10000. The default is 1000.
-	PageToken     string                 `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filters must be the same.
-	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`                        // Only this tenant.
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                              // Only this state: in-progress, succeeded, failed-terminal or unknown.
+	Operation     string                 `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"`                      // Only this operation.
+	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`                             // The rows of a page, at most 10000. The default is 1000.
+	PageToken     string                 `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`     // The next_page_token of the page before. The filters must be the same.
+	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // Only this tenant.
+	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4508,6 +4541,13 @@ func (x *ListIdempotencyRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *ListIdempotencyRequest) GetSkipTotal() bool {
+	if x != nil {
+		return x.SkipTotal
+	}
+	return false
 }
 
 type ListIdempotencyResponse struct {
@@ -4716,7 +4756,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\bsoftware\x18\f \x01(\tR\bsoftware\x12\x1c\n" +
 	"\tabilities\x18\r \x03(\tR\tabilities\x12-\n" +
 	"\x12idle_scopes_closed\x18\xe8\a \x01(\bR\x10idleScopesClosed\x127\n" +
-	"\x17recovery_needs_operator\x18\xe9\a \x01(\bR\x15recoveryNeedsOperator\"\xdc\x01\n" +
+	"\x17recovery_needs_operator\x18\xe9\a \x01(\bR\x15recoveryNeedsOperator\"\xfc\x01\n" +
 	"\x11ListLeasesRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -4727,7 +4767,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06tenant\x18\x06 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
 	"\x06holder\x18\b \x01(\tR\x06holder\x12\f\n" +
-	"\x01q\x18\t \x01(\tR\x01q\"\x8e\x01\n" +
+	"\x01q\x18\t \x01(\tR\x01q\x12\x1e\n" +
+	"\n" +
+	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\x8e\x01\n" +
 	"\x12ListLeasesResponse\x12:\n" +
 	"\x06leases\x18\x01 \x03(\v2\".forgeyard.concurrency.v1.LeaseRowR\x06leases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -4828,7 +4870,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12=\n" +
 	"\frequested_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vrequestedAt\x129\n" +
 	"\n" +
-	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xdd\x01\n" +
+	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xfd\x01\n" +
 	"\x12ListWaitersRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -4839,7 +4881,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06tenant\x18\x06 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
 	"\x06holder\x18\b \x01(\tR\x06holder\x12\f\n" +
-	"\x01q\x18\t \x01(\tR\x01q\"\x90\x01\n" +
+	"\x01q\x18\t \x01(\tR\x01q\x12\x1e\n" +
+	"\n" +
+	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\x90\x01\n" +
 	"\x13ListWaitersResponse\x12;\n" +
 	"\awaiters\x18\x01 \x03(\v2!.forgeyard.concurrency.v1.WaitingR\awaiters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -4968,7 +5012,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\n" +
 	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
 	"\v_command_id\"\x15\n" +
-	"\x13RestoreNodeResponse\"\xa1\x02\n" +
+	"\x13RestoreNodeResponse\"\xc1\x02\n" +
 	"\x10ListAuditRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x1d\n" +
@@ -4981,7 +5025,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06action\x18\b \x03(\tR\x06action\x12\x12\n" +
 	"\x04node\x18\t \x01(\tR\x04node\x12\f\n" +
 	"\x01q\x18\n" +
-	" \x01(\tR\x01q\"\xb9\x01\n" +
+	" \x01(\tR\x01q\x12\x1e\n" +
+	"\n" +
+	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\xb9\x01\n" +
 	"\x11ListAuditResponse\x12>\n" +
 	"\aentries\x18\x01 \x03(\v2$.forgeyard.concurrency.v1.AuditEntryR\aentries\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -5039,7 +5085,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\rwithout_nodes\x18\x06 \x03(\tR\fwithoutNodes\x12%\n" +
 	"\x0ewithout_reason\x18\a \x01(\tR\rwithoutReason\"P\n" +
 	"\x14ResolveScopeResponse\x128\n" +
-	"\x06answer\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.AnswerR\x06answer\"\xa6\x01\n" +
+	"\x06answer\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.AnswerR\x06answer\"\xc6\x01\n" +
 	"\x17ListReservationsRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -5047,7 +5093,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x16\n" +
-	"\x06tenant\x18\x06 \x01(\tR\x06tenant\"\xa3\x01\n" +
+	"\x06tenant\x18\x06 \x01(\tR\x06tenant\x12\x1e\n" +
+	"\n" +
+	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\xa3\x01\n" +
 	"\x18ListReservationsResponse\x12I\n" +
 	"\freservations\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ReservationR\freservations\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -5083,14 +5131,16 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\vreservation\x18\x02 \x01(\tR\vreservation\x12\x10\n" +
 	"\x03why\x18\x03 \x01(\tR\x03why\"e\n" +
 	"\x1aReleaseReservationResponse\x12G\n" +
-	"\vreservation\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\"\x99\x01\n" +
+	"\vreservation\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\"\xb9\x01\n" +
 	"\x16ListIdempotencyRequest\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x16\n" +
-	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"\x9e\x01\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x1e\n" +
+	"\n" +
+	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\x9e\x01\n" +
 	"\x17ListIdempotencyResponse\x12E\n" +
 	"\arecords\x18\x01 \x03(\v2+.forgeyard.concurrency.v1.IdempotencyRecordR\arecords\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +

@@ -24,9 +24,10 @@ const (
 
 type ListScopesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                          // Only this scope, or those that match a pattern with *.
-	PageToken     string                 `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // The next_page_token of the page before. The filter must be the same.
-	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`                         // The rows of a page, at most 10000. The default is 1000.
+	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                              // Only this scope, or those that match a pattern with *.
+	PageToken     string                 `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`     // The next_page_token of the page before. The filter must be the same.
+	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`                             // The rows of a page, at most 10000. The default is 1000.
+	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -80,6 +81,13 @@ func (x *ListScopesRequest) GetLimit() int32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListScopesRequest) GetSkipTotal() bool {
+	if x != nil {
+		return x.SkipTotal
+	}
+	return false
 }
 
 type ListScopesResponse struct {
@@ -226,12 +234,14 @@ var File_forgeyard_concurrency_v1_scopelist_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\n" +
-	"(forgeyard/concurrency/v1/scopelist.proto\x12\x18forgeyard.concurrency.v1\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"^\n" +
+	"(forgeyard/concurrency/v1/scopelist.proto\x12\x18forgeyard.concurrency.v1\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"~\n" +
 	"\x11ListScopesRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"\x91\x01\n" +
+	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12\x1e\n" +
+	"\n" +
+	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\x91\x01\n" +
 	"\x12ListScopesResponse\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ListedScopeR\x06scopes\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
