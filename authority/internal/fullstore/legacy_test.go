@@ -207,7 +207,7 @@ func TestLogMissingParts_NamesWhatIsOff(t *testing.T) {
 	fullstore.LogMissingParts(zap.New(core), openReleasedStore(clock.System()), nil)
 	require.Equal(t, 1, logs.Len())
 	off := logs.All()[0].ContextMap()
-	require.Len(t, off, 17)
+	require.Len(t, off, 18)
 	require.Equal(t, "each failover is a data loss", off["Recovery"])
 }
 

@@ -23,7 +23,7 @@ type Dialect struct {
 	Contains string                      // format: the expression, folded as by store.Fold, contains a text
 	Holder   string                      // format: a member of the holder in w.body; takes its name
 	Unsorted string                      // format: the text column, in a form that no index serves
-	HasTime  string                      // format: the column holds a time, as partial indexes say it; may be empty
+	HasTime  string                      // format: the column holds a time; empty if the planner infers that from a comparison
 }
 
 // Query is a statement with its arguments.

@@ -39,13 +39,13 @@ func (d Dialect) waitingRequestsQuery(f store.WaiterFilter, after *store.Cursor)
 	return d.buildQuery(`SELECT w.body`+from, allOf(where, d.waiterConditions(f)), ` ORDER BY `+order)
 }
 
-// waitsOrEndedAfter holds for the requests that wait, or have ended after a time. Each half has its own
-// index. With OR, SQLite would read all requests.
+// waitsOrEndedAfter holds for the requests that wait, or have ended after a time. Each half has a partial
+// index. SQLite uses them only in two queries, each of which repeats the predicate of its index.
 func (d Dialect) waitsOrEndedAfter(t time.Time) condition {
-	ended := `w.ended_at > ?`
-	if d.HasTime != "" {
-		ended += ` AND ` + fmt.Sprintf(d.HasTime, `w.ended_at`)
+	if d.HasTime == "" {
+		return anyOf(sqlCondition(isWaiting), sqlCondition(`w.ended_at > ?`, d.Time(t)))
 	}
+	ended := `w.ended_at > ? AND ` + fmt.Sprintf(d.HasTime, `w.ended_at`)
 	return sqlCondition(`w.id IN (SELECT w.id FROM waiter w WHERE `+isWaiting+` UNION ALL SELECT w.id FROM waiter w WHERE `+ended+`)`, d.Time(t))
 }
 

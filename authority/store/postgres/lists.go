@@ -25,7 +25,6 @@ func listDialect() listsql.Dialect {
 		Mark:     func(n int) string { return "$" + strconv.Itoa(n) },
 		Time:     func(t time.Time) any { return t },
 		NoTime:   `%s IS NULL`,
-		HasTime:  `%s IS NOT NULL`,
 		Texts:    func(texts []string) any { return texts },
 		In:       `%s = ANY(?::text[])`,
 		Pattern:  strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%").Replace,

@@ -471,6 +471,7 @@ func QueriesOfWhatIsAlive(d listsql.Dialect) []listsql.Query {
 		out = append(append(out, reservations.Count()), reservations.List(`r.id, r.why`).Parts()...)
 	}
 	open := store.KeyFilter{States: []idempotency.State{idempotency.Unknown}}
-	out = append(out, d.Waiters(store.WaiterFilter{Ended: true, AsOf: at}).Parts()[0])
+	afterAllEnds := at.AddDate(200, 0, 0)
+	out = append(out, d.Waiters(store.WaiterFilter{Ended: true, AsOf: afterAllEnds}).Parts()[0])
 	return append(append(out, d.CountKeys(open)), d.Keys(`i.body`, open).Parts()...)
 }
