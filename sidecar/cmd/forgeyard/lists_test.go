@@ -72,6 +72,25 @@ func TestAListIsPrintedWholeOrSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestEndedLeases_AreLimitedOnlyOnATerminal(t *testing.T) {
+	t.Parallel()
+	config := serveService(t, crowded{leases: 1500})
+	const notice = "forgeyard: the newest 1,000 of 1,500; --limit 0 prints all"
+	for args, wantRows := range map[string]int{"--ended": 1000, "--state ended": 1000, "--ended --limit 0": 1500, "--ended --limit 7": 7, "--node n": 1500} {
+		t.Run(args, func(t *testing.T) {
+			screen := strings.Join(readScreen(t, 200, strings.Fields("leases --config "+config+" "+args)...), "\n")
+			require.Equal(t, wantRows, strings.Count(screen, "acme/custom:"))
+			require.Equal(t, wantRows == 1000, strings.Contains(screen, notice))
+		})
+	}
+	t.Run("in a pipe", func(t *testing.T) {
+		code, out, errOut := forgeyard(t, "leases", "--ended", "--config", config)
+		require.Zero(t, code, errOut)
+		require.Equal(t, 1500, strings.Count(out, "acme/custom:"))
+		require.Equal(t, 1, strings.Count(out, "REJECTED WRITES"), "ended leases may follow the first page")
+	})
+}
+
 func TestJSONHasTheTotalAndTheTokenOfTheLastPage(t *testing.T) {
 	t.Parallel()
 	config := serveService(t, crowded{leases: 2950})

@@ -102,10 +102,10 @@ func (a *App) CompleteScopes(c *cobra.Command, _ []string, prefix string) ([]str
 		}
 		pattern := prefix + "*"
 		for _, ended := range []bool{false, true} { // a long history may time out
-			list, err := api.ListLeases(ctx, &pb.ListLeasesRequest{Scope: pattern, Ended: ended})
+			list, err := api.ListLeases(ctx, &pb.ListLeasesRequest{Scope: pattern, Ended: ended, SkipTotal: true})
 			if status.Code(err) == codes.InvalidArgument { // the tenant is incomplete, or the authority takes no pattern
 				pattern = ""
-				list, _ = api.ListLeases(ctx, &pb.ListLeasesRequest{Ended: ended})
+				list, _ = api.ListLeases(ctx, &pb.ListLeasesRequest{Ended: ended, SkipTotal: true})
 			}
 			for _, l := range list.GetLeases() {
 				names = append(names, l.GetLease().GetScope())

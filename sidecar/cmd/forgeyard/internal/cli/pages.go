@@ -20,6 +20,9 @@ type Pages struct {
 	Limit int32  // rows to print; 0: all
 	Token string // where to start; empty: at the first row
 
+	// IsNewest is true if the command has set Limit itself, to show only the newest rows of a history.
+	IsNewest bool
+
 	// SizeField names the field of the request that limits a page, if that is not "limit".
 	SizeField protoreflect.Name
 }
@@ -49,8 +52,25 @@ type ListCall[Q proto.Message, R Page] func(context.Context, Q, ...grpc.CallOpti
 // ReadPages reads pages until it has p.Limit rows or the list ends, and returns them as one
 // response, with the total and the token of the last page.
 func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q, call ListCall[Q, R]) (all R, err error) {
+	isFirst := true
+	err = visitPages(ctx, p, request, call, func(page R) error {
+		if isFirst {
+			all = page
+			isFirst = false
+			return nil
+		}
+		proto.Merge(all, page)
+		setProtoField(all, "total", page.GetTotal())
+		setProtoField(all, "next_page_token", page.GetNextPageToken())
+		return nil
+	})
+	return all, err
+}
+
+// visitPages passes pages to visit until they had p.Limit rows, or the list ends.
+func visitPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q, call ListCall[Q, R], visit func(R) error) error {
 	if p.Limit < 0 {
-		return all, &ExitError{Code: ExitUsage, Text: fmt.Sprintf("--limit %d: must be 0 for all rows, or more", p.Limit)}
+		return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("--limit %d: must be 0 for all rows, or more", p.Limit)}
 	}
 	if p.SizeField == "" {
 		p.SizeField = "limit"
@@ -63,20 +83,16 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 		setProtoField(request, p.SizeField, size)
 		setProtoField(request, "page_token", token)
 		page, err := call(ctx, request)
-		switch {
-		case err != nil:
-			return all, err
-		case token == p.Token:
-			all = page
-		default:
-			proto.Merge(all, page)
-			setProtoField(all, "total", page.GetTotal())
-			setProtoField(all, "next_page_token", page.GetNextPageToken())
+		if err != nil {
+			return err
 		}
-		read = rowsOf(all).Len()
+		read += rowsOf(page).Len()
 		token = page.GetNextPageToken()
+		if err := visit(page); err != nil {
+			return err
+		}
 		if token == "" || p.Limit > 0 && read >= int(p.Limit) {
-			return all, nil
+			return nil
 		}
 	}
 }
@@ -84,27 +100,39 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 // PrintList prints what ReadPages has returned, and says on standard error when rows are missing.
 func (a *App) PrintList(p Pages, list Page, rows func(*show.Grid)) error {
 	err := a.Print(list, rows)
-	if err != nil {
-		return err
+	if err == nil {
+		a.sayMissingRows(p, list)
 	}
+	return err
+}
+
+func (a *App) sayMissingRows(p Pages, list Page) {
 	read := rowsOf(list).Len()
 	total := int(list.GetTotal())
-	counts := formatThousands(read) + " of " + formatThousands(total)
+	counts := formatThousands(read)
+	if total > 0 {
+		counts += " of " + formatThousands(total)
+	}
+	if p.IsNewest {
+		counts = "the newest " + counts
+	} else if total == 0 {
+		counts = "only " + counts
+	}
 	switch {
 	case list.GetNextPageToken() != "":
 		a.Say("%s; --limit 0 prints all, and --page-token %s the next ones", counts, list.GetNextPageToken())
 	case p.Token == "" && read == int(p.Limit) && read < total: // the list of a sidecar has no pages
 		a.Say("%s; --limit 0 prints all", counts)
 	}
-	return nil
 }
 
 // Empty reports whether a list has no rows.
 func Empty(list Page) bool { return rowsOf(list).Len() == 0 }
 
-func rowsOf(page Page) protoreflect.List {
-	m := page.ProtoReflect()
-	return m.Mutable(m.Descriptor().Fields().ByNumber(1)).List()
+func rowsOf(page Page) protoreflect.List { return page.ProtoReflect().Mutable(rowsField(page)).List() }
+
+func rowsField(page Page) protoreflect.FieldDescriptor {
+	return page.ProtoReflect().Descriptor().Fields().ByNumber(1)
 }
 
 func setProtoField(m proto.Message, field protoreflect.Name, value any) {

@@ -47,15 +47,17 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			mixed := strings.Contains(r.GetScope(), "*") || (r.GetScope() == "" && proto.Size(r) > 0)
+			printPeriod(a, r)
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
-				mixed := strings.Contains(r.GetScope(), "*") || (r.GetScope() == "" && proto.Size(r) > 0)
-				list, err := cli.ReadPages(cmd.Context(), f.pages, r, c.ListAudit)
+				jobs := newJobFinder(cmd.Context(), c, &pb.ListLeasesRequest{Scope: r.GetScope(), Node: r.GetNode(), Ended: true})
+				table := func(g *show.Grid, list *pb.ListAuditResponse) { writeAuditRows(g, list.GetEntries(), jobs, mixed) }
+				list, err := cli.PrintHistory(cmd.Context(), a, f.pages, r, c.ListAudit, table)
 				if err != nil {
 					return addFilterAdvice(err, r.GetScope() == "" && !mixed)
 				}
-				printPeriod(a, r)
-				jobs := newJobFinder(cmd.Context(), c, &pb.ListLeasesRequest{Scope: r.GetScope(), Node: r.GetNode(), Ended: true})
-				return f.printEntries(a, list, jobs, mixed)
+				f.sayWhatIsMissing(a, list)
+				return nil
 			})
 		},
 	}
@@ -106,29 +108,29 @@ func printPeriod(a *cli.App, r *pb.ListAuditRequest) {
 	}
 }
 
-// printEntries adds the column SCOPE if the lines can be about several scopes.
-func (f *auditFlags) printEntries(a *cli.App, list *pb.ListAuditResponse, jobs *jobFinder, mixed bool) error {
-	err := a.PrintList(f.pages, list, func(g *show.Grid) {
-		withLast := func(scope, reason any, cells ...any) []any {
-			if mixed {
-				cells = append(cells, scope)
-			}
-			return append(cells, reason)
+// writeAuditRows adds the column SCOPE if the lines can be about several scopes.
+func writeAuditRows(g *show.Grid, entries []*pb.AuditEntry, jobs *jobFinder, mixed bool) {
+	withLast := func(scope, reason any, cells ...any) []any {
+		if mixed {
+			cells = append(cells, scope)
 		}
-		g.Header(withLast("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")...)
-		for _, e := range list.GetEntries() {
-			g.Row(withLast(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))...)
-			jobs.writeOnce(g, e.GetLease())
-		}
-	})
+		return append(cells, reason)
+	}
+	g.Header(withLast("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")...)
+	for _, e := range entries {
+		g.Row(withLast(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))...)
+		jobs.writeOnce(g, e.GetLease())
+	}
+}
+
+func (f *auditFlags) sayWhatIsMissing(a *cli.App, list *pb.ListAuditResponse) {
+	isTruncated := f.pages.Limit > 0 && list.GetNextPageToken() != ""
 	switch {
-	case err != nil:
-	case len(list.GetEntries()) == 0:
+	case cli.Empty(list):
 		a.Say("no line of the audit log matches")
-	case list.GetMoreThanTotal() && list.GetNextPageToken() != "":
+	case isTruncated && list.GetMoreThanTotal():
 		a.Say("there may be more than that, because the authority stops counting there")
 	}
-	return err
 }
 
 // formatEpochCell returns an empty cell for an entry about a node, which has no epoch.

@@ -15,7 +15,9 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/subject"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -141,12 +143,14 @@ func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command
 	pages.Flags(cmd, rows)
 	cmd.Args = cmdline.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if includesEnded(request) && a.WritesToTerminal() && !cmd.Flags().Changed("limit") {
+			pages.Limit = newestEndedRows
+			pages.IsNewest = true
+		}
 		return a.Authority(func(c pb.ConcurrencyServiceClient) error {
-			list, err := cli.ReadPages(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })
+			call := func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) }
+			list, err := printPages(cmd.Context(), a, pages, request, call, table)
 			if err != nil {
-				return err
-			}
-			if err := a.PrintList(pages, list, func(g *show.Grid) { table(g, list) }); err != nil {
 				return err
 			}
 			if cli.Empty(list) {
@@ -156,6 +160,35 @@ func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command
 		})
 	}
 	return cmd
+}
+
+// printPages prints a list of history as a stream, and any other list at once. It returns the first rows.
+func printPages[Q proto.Message, R cli.Page](ctx context.Context, a *cli.App, p cli.Pages, request Q, call cli.ListCall[Q, R], table func(*show.Grid, R)) (R, error) {
+	if _, isHistory := any(request).(interface{ GetSkipTotal() bool }); isHistory {
+		return cli.PrintHistory(ctx, a, p, request, call, table)
+	}
+	list, err := cli.ReadPages(ctx, p, request, call)
+	if err != nil {
+		return list, err
+	}
+	return list, a.PrintList(p, list, func(g *show.Grid) { table(g, list) })
+}
+
+// newestEndedRows is how many rows of a list with --ended a terminal shows without --limit.
+const newestEndedRows = 1000
+
+// includesEnded reports whether a request asks for what has ended, by --ended or by --state.
+func includesEnded(request proto.Message) bool {
+	switch r := request.(type) {
+	case *pb.ListLeasesRequest:
+		return r.GetEnded() || r.GetState() == string(lease.Ended)
+	case *pb.ListWaitersRequest:
+		state := waitqueue.State(r.GetState())
+		return r.GetEnded() || state == waitqueue.Granted || state == waitqueue.Left
+	case *pb.ListReservationsRequest:
+		return r.GetEnded()
+	}
+	return false
 }
 
 // scopeFilterOf returns the filter scope of a request, if it has one.
@@ -171,6 +204,7 @@ const (
 	scopeFilterHelp  = "only this scope, or the scopes that match a pattern such as 'acme/environment:eu-*'"
 	tenantFilterHelp = "only this tenant"
 	holderFilterHelp = "only this holder, such as deployment:web-42, or this kind of holder"
+	endedLimitHelp   = "; a terminal shows the newest 1000, unless you give --limit"
 	searchFilterHelp = "only rows with this text in scope, holder, node or id"
 )
 
@@ -180,7 +214,10 @@ func warnOfUnusedScope(a *cli.App, cmd *cobra.Command, c pb.ConcurrencyServiceCl
 	switch {
 	case filter == "":
 	case strings.Contains(filter, "*"):
-		if list, err := c.ListLeases(cmd.Context(), &pb.ListLeasesRequest{Scope: filter, Ended: true, Limit: 1}); err == nil && cli.Empty(list) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), cli.HintTimeout)
+		defer cancel()
+		list, err := c.ListLeases(ctx, &pb.ListLeasesRequest{Scope: filter, Ended: true, Limit: 1, SkipTotal: true})
+		if err == nil && cli.Empty(list) {
 			a.Say("pattern %s: no lease is on record for a scope that matches it and that you can see; check the spelling", filter)
 		}
 	default:

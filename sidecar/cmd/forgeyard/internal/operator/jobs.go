@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
@@ -23,10 +24,13 @@ type jobFinder struct {
 // newJobFinder looks among the leases that match filter.
 func newJobFinder(ctx context.Context, c pb.ConcurrencyServiceClient, filter *pb.ListLeasesRequest) *jobFinder {
 	filter.Limit = maxSearchedLeases
+	filter.SkipTotal = true
 	if strings.HasPrefix(filter.GetScope(), "*") { // a pattern of leases needs a tenant
 		filter.Scope = ""
 	}
 	return &jobFinder{listLeases: func() []*pb.LeaseRow {
+		ctx, cancel := context.WithTimeout(ctx, cli.HintTimeout)
+		defer cancel()
 		list, _ := c.ListLeases(ctx, filter)
 		return list.GetLeases()
 	}}

@@ -36,21 +36,36 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 	cli.CompleteWords(cmd, "state", "granted", "live", "draining", "ended")
 	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
-	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended leases")
+	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended leases"+endedLimitHelp)
 	var origins originColumns
 	origins.addFlag(cmd)
-	return makeListCommand(a, cmd, "leases", r, pb.ConcurrencyServiceClient.ListLeases,
-		func(g *show.Grid, list *pb.ListLeasesResponse) { writeLeaseRows(g, list.GetLeases(), origins) })
+	var columns *leaseColumns // of the first page, because later ones have no header
+	return makeListCommand(a, cmd, "leases", r, pb.ConcurrencyServiceClient.ListLeases, func(g *show.Grid, list *pb.ListLeasesResponse) {
+		if columns == nil {
+			columns = chooseLeaseColumns(list.GetLeases(), g.HasMoreRows && includesEnded(r))
+		}
+		writeLeaseRows(g, list.GetLeases(), *columns, origins)
+	})
 }
 
-func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
-	showsHistory := slices.ContainsFunc(rows, func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) })
+// leaseColumns says which of the optional columns a table of leases has.
+type leaseColumns struct{ plannedEnd, history bool }
+
+func chooseLeaseColumns(rows []*pb.LeaseRow, expectsEnded bool) *leaseColumns {
+	hasEnded := func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) }
+	hasPlannedEnd := func(r *pb.LeaseRow) bool { return r.GetLease().GetPlannedEnd() != nil }
+	return &leaseColumns{
+		plannedEnd: slices.ContainsFunc(rows, hasPlannedEnd),
+		history:    expectsEnded || slices.ContainsFunc(rows, hasEnded),
+	}
+}
+
+func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, origins originColumns) {
 	titles := []any{"SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE"}
-	showsPlannedEnd := slices.ContainsFunc(rows, func(r *pb.LeaseRow) bool { return r.GetLease().GetPlannedEnd() != nil })
-	if showsPlannedEnd {
+	if columns.plannedEnd {
 		titles = append(titles, "UNTIL")
 	}
-	if showsHistory {
+	if columns.history {
 		titles = append(titles, "ENDED", "WHY")
 		titles = withHistoryTitles(titles...)
 	}
@@ -66,10 +81,10 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
 		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
-		if showsPlannedEnd {
+		if columns.plannedEnd {
 			cells = append(cells, show.When(l.GetPlannedEnd()))
 		}
-		if showsHistory {
+		if columns.history {
 			cells = append(cells, show.When(l.GetEndedAt()), formatEndAndBlock(l))
 			cells = withHistoryCells(l, cells...)
 		}
@@ -161,12 +176,10 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Scope = cmp.Or(strings.Join(args, ""), r.Scope) // unlike other lists, it accepts an empty argument
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewScopeServiceClient(conn).ListScopes)
-				if err != nil {
-					return err
-				}
 				jobs := newJobFinder(cmd.Context(), pb.NewConcurrencyServiceClient(conn), &pb.ListLeasesRequest{Scope: r.GetScope()})
-				return a.PrintList(pages, list, func(g *show.Grid) { writeScopeRows(g, list.GetScopes(), jobs) })
+				table := func(g *show.Grid, list *pb.ListScopesResponse) { writeScopeRows(g, list.GetScopes(), jobs) }
+				_, err := cli.PrintHistory(cmd.Context(), a, pages, r, pb.NewScopeServiceClient(conn).ListScopes, table)
+				return err
 			})
 		},
 	}

@@ -201,7 +201,7 @@ func newWaitersCommand(a *cli.App) *cobra.Command {
 	cli.CompleteWords(cmd, "state", "waiting", "parked", "granted", "left")
 	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
-	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include requests that have left the queue")
+	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include requests that have left the queue"+endedLimitHelp)
 	var origins originColumns
 	origins.addFlag(cmd)
 	return makeListCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListWaiters,

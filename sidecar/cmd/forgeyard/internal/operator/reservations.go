@@ -37,7 +37,7 @@ func newReservationsCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
 	cmd.Flags().StringVar(&r.Kind, "kind", "", "only this kind: units, freeze or drain")
 	cli.CompleteWords(cmd, "kind", reservation.Kinds()...)
-	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended ones")
+	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended ones"+endedLimitHelp)
 	cmd.AddCommand(newRenewReservationCommand(a), newEndReservationCommand(a, "release <id>", "End a reservation early", false))
 	return makeListCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations,
 		func(g *show.Grid, list *pb.ListReservationsResponse) { writeReservationRows(g, list.GetReservations()) })

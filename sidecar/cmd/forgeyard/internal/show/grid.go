@@ -19,6 +19,8 @@ import (
 type Grid struct {
 	// Width is the number of columns of the terminal, or 0 if the output is no terminal.
 	Width int
+	// HasMoreRows is true for a part of a TableStream that is not the last one.
+	HasMoreRows bool
 
 	lines []line
 }
