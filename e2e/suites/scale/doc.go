@@ -1,5 +1,5 @@
 // Package scale measures how the product behaves with much of something: sidecars, leases, scopes,
-// waiters and effects. It has benchmarks only, which `make bench-scale` runs. At their end they print
+// waiters, effects and history. It has benchmarks only, which `make bench-scale` runs. At their end they print
 // each figure beside its target, as Markdown for docs/internals/benchmarks.md.
 //
 // A benchmark fails when a result is wrong, for example when a lease is lost. It does not fail when a
@@ -7,4 +7,6 @@
 //
 // Variables: LONG=1 watches the fleet for five minutes, and pruning for ten on each store. PRUNE_FOR sets
 // another length for pruning, NODES the size of the fleet, and PROFILES a folder for profiles of the authority.
+// LONG=1 also adds an aged store of ten times the size. OTHER names a folder of programs with the same schema,
+// which then read the aged store too.
 package scale
