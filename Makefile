@@ -295,7 +295,7 @@ bench-shards: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdcontroller ## Take
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) -shards -rounds 3 $(ARGS)
 
 .PHONY: bench-scale
-bench-scale: build ## Many sidecars, leases, scopes, waiters and effects, and an aged store: 15 minutes (ONLY=Fleet, LONG=1, OTHER=FOLDER)
+bench-scale: build ## Many sidecars, leases, scopes, waiters and effects, and an aged store: 17 minutes (ONLY=Fleet, LONG=1, OTHER=FOLDER)
 	@deploy/deps install test
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) OTHER=$(abspath $(OTHER)) $(ALONE) $(GO_TEST) -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/suites/scale
 

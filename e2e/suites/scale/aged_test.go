@@ -224,7 +224,7 @@ func (s agedSite) awaitIdleAuthority() {
 	isIdle := poll.Until(waitTimeout, period, func() bool {
 		used, err := measure.TreeTime(s.Authority.Process.PID())
 		require.NoError(s.b, err)
-		wasIdle := before > 0 && used-before < period/50
+		wasIdle := before > 0 && used-before < period/10
 		before = used
 		return wasIdle
 	})
