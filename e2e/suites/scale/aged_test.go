@@ -187,6 +187,7 @@ func (r listResult) String() string {
 // readLists reads each list once, with the programs of a folder.
 func (s agedSite) readLists(bin string, lists []agedList) map[string]listResult {
 	browser := s.startAndSignIn(bin)
+	s.read(browser, "/leases?state=ended&q="+unknownText) // reads all leases, so that both programs find warm caches
 	results := map[string]listResult{}
 	for _, l := range lists {
 		results[l.request] = s.read(browser, l.request)
