@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -115,4 +116,28 @@ func TestForceReleaseTakesTheShortFormOfAnEpoch(t *testing.T) {
 		require.Equal(t, want, code, errOut)
 		require.Contains(t, errOut, map[int]string{cli.ExitRefused: "epoch 1.7:", cli.ExitUsage: "such as 101038.15"}[want])
 	}
+}
+
+// loanBehindHistory has a page of ended leases, and after it a loan.
+type loanBehindHistory struct {
+	pb.UnimplementedConcurrencyServiceServer
+}
+
+func (loanBehindHistory) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
+	return &pb.GetStatusResponse{Abilities: ability.List()}, nil
+}
+
+func (loanBehindHistory) ListLeases(_ context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
+	if r.GetEnded() && r.GetPageToken() == "" {
+		return &pb.ListLeasesResponse{Leases: []*pb.LeaseRow{{Lease: &pb.Lease{Scope: prod, State: "ended"}}}, NextPageToken: "next"}, nil
+	}
+	return &pb.ListLeasesResponse{Leases: []*pb.LeaseRow{{Lease: &pb.Lease{Scope: prod, State: "live", PlannedEnd: timestamppb.Now()}}}}, nil
+}
+
+func TestLeases_PipeHasTheColumnOfALaterPage(t *testing.T) {
+	t.Parallel()
+	code, out, errOut := forgeyard(t, "leases", "--ended", "--config", serveService(t, loanBehindHistory{}))
+
+	require.Zero(t, code, errOut)
+	require.Contains(t, out, "UNTIL")
 }

@@ -143,7 +143,8 @@ func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command
 	pages.Flags(cmd, rows)
 	cmd.Args = cmdline.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if includesEnded(request) && a.WritesToTerminal() && !cmd.Flags().Changed("limit") {
+		isForUser := a.Output == cli.TableFormat && a.WritesToTerminal() // a script can have a terminal too
+		if includesEnded(request) && isForUser && !cmd.Flags().Changed("limit") {
 			pages.Limit = newestEndedRows
 			pages.IsNewest = true
 		}
@@ -204,7 +205,7 @@ const (
 	scopeFilterHelp  = "only this scope, or the scopes that match a pattern such as 'acme/environment:eu-*'"
 	tenantFilterHelp = "only this tenant"
 	holderFilterHelp = "only this holder, such as deployment:web-42, or this kind of holder"
-	endedLimitHelp   = "; a terminal shows the newest 1000, unless you give --limit"
+	endedLimitHelp   = "; a table on a terminal has the newest 1000, unless you give --limit"
 	searchFilterHelp = "only rows with this text in scope, holder, node or id"
 )
 

@@ -2,12 +2,14 @@ package operator
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -40,9 +42,17 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 	var origins originColumns
 	origins.addFlag(cmd)
 	var columns *leaseColumns // of the first page, because later ones have no header
-	return makeListCommand(a, cmd, "leases", r, pb.ConcurrencyServiceClient.ListLeases, func(g *show.Grid, list *pb.ListLeasesResponse) {
+	var service pb.ConcurrencyServiceClient
+	listLeases := func(c pb.ConcurrencyServiceClient, ctx context.Context, r *pb.ListLeasesRequest, _ ...grpc.CallOption) (*pb.ListLeasesResponse, error) {
+		service = c
+		return c.ListLeases(ctx, r)
+	}
+	return makeListCommand(a, cmd, "leases", r, listLeases, func(g *show.Grid, list *pb.ListLeasesResponse) {
 		if columns == nil {
 			columns = chooseLeaseColumns(list.GetLeases(), g.HasMoreRows && includesEnded(r))
+			if g.HasMoreRows && !columns.plannedEnd {
+				columns.plannedEnd = mayHavePlannedEnd(cmd.Context(), service, r)
+			}
 		}
 		writeLeaseRows(g, list.GetLeases(), *columns, origins)
 	})
@@ -53,11 +63,24 @@ type leaseColumns struct{ plannedEnd, history bool }
 
 func chooseLeaseColumns(rows []*pb.LeaseRow, expectsEnded bool) *leaseColumns {
 	hasEnded := func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) }
-	hasPlannedEnd := func(r *pb.LeaseRow) bool { return r.GetLease().GetPlannedEnd() != nil }
 	return &leaseColumns{
 		plannedEnd: slices.ContainsFunc(rows, hasPlannedEnd),
 		history:    expectsEnded || slices.ContainsFunc(rows, hasEnded),
 	}
+}
+
+func hasPlannedEnd(r *pb.LeaseRow) bool { return r.GetLease().GetPlannedEnd() != nil }
+
+// mayHavePlannedEnd looks ahead for a list that is printed page by page. It reads no history, because an ended lease
+// has no planned end.
+func mayHavePlannedEnd(ctx context.Context, c pb.ConcurrencyServiceClient, filter *pb.ListLeasesRequest) bool {
+	if filter.GetState() == string(lease.Ended) {
+		return false
+	}
+	held := proto.CloneOf(filter)
+	held.Ended = false
+	list, err := cli.ReadPages(ctx, cli.Pages{}, held, c.ListLeases)
+	return err != nil || slices.ContainsFunc(list.GetLeases(), hasPlannedEnd)
 }
 
 func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, origins originColumns) {
