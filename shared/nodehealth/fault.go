@@ -69,11 +69,11 @@ func (h Health) findFault(now time.Time) Fault {
 			Command:   timeCommand,
 		}
 	case h.Conflict.BothRun && h.Conflict.isRecent(now):
-		const advice = "Two sidecars have its identity, as after the copy of an image. " +
-			"Stop one, and let it join with a name and a data directory of its own."
+		const advice = "Two sidecars have its identity, as after the copy of an image. Stop the one whose status says " +
+			"node-conflict, and let it join under a name of its own. This fault ends 5 minutes after its last refusal."
 		return newJobFault(h.Conflict.JobError, advice)
 	case h.JobError != "" && now.Sub(h.JobErrorAt) <= faultTime:
-		return newJobFault(h.JobError, "Repair that, or take the runner out of its pool.")
+		return newJobFault(h.JobError, "This fault ends when a confined job starts there, or after 5 minutes.")
 	}
 	recent := listRestartsWithin(h.Restarts, Window, now)
 	if len(recent) == 0 {
@@ -94,7 +94,7 @@ func newJobFault(jobError, advice string) Fault {
 	return Fault{
 		Condition: CannotRunJobs,
 		summary:   "Node %s cannot run jobs",
-		Advice:    "Its last job got: " + strings.TrimSuffix(jobError, ".") + ". " + advice,
+		Advice:    "Its jobs fail with: " + strings.TrimSuffix(jobError, ".") + ". " + advice,
 		Command:   statusCommand,
 		JobError:  jobError,
 	}

@@ -89,6 +89,6 @@ func TestANodeConflictTellsTheTwoProcessesApart(t *testing.T) {
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		status, err := twin.Status(t.Context())
 		require.NoError(c, err)
-		require.Regexp(c, `node-conflict: .*with another data directory: its lock file is inode \d+ .* last reported from host \S+ at 127.0.0.1; this process connects from 127.0.0.1`, status.GetDetail())
+		require.Regexp(c, `node-conflict: .*with another data directory: its lock file is inode \d+ .* last reported from host \S+ at 127.0.0.1; the refused process connects from 127.0.0.1`, status.GetDetail())
 	}, waitTimeout, 10*time.Millisecond)
 }

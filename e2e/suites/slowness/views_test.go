@@ -170,7 +170,7 @@ func (f *fleet) readNeedsYou(browser *web.Client) (found []finding, err error) {
 	if !strings.Contains(strings.ToLower(page.Text()), "needs you") {
 		return nil, fmt.Errorf("another page with the status %d: %s", page.Status, page.Text())
 	}
-	if strings.Contains(page.Text(), "Most nodes were cut off") {
+	if strings.Contains(page.Text(), "Most nodes could not renew") {
 		found = append(found, finding{part: authorityOrNetworkPart, label: "outage", isHistory: true})
 	}
 	for _, item := range casePattern.FindAllStringSubmatch(page.HTML, -1) {

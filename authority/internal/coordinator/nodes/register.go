@@ -134,9 +134,13 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 	case err != nil:
 		return a, replayed, err
 	case a.Code == lease.Wait:
-		a.Detail += c.describeConflictHosts(ctx, r.caller, r.address)
-		c.handleNodeConflict(ctx, r.caller, a)
-		a.Session = nil
+		hosts := c.describeConflictHosts(ctx, r.caller, r.address)
+		a.Detail += hosts
+		c.handleNodeConflict(ctx, r.caller, a.Detail)
+		if a.Session != nil {
+			c.reportConflict(*a.Session, hosts)
+			a.Session = nil
+		}
 	case a.Session != nil:
 		if refusal, err := c.endSessionIfRevoked(ctx, r.caller); err != nil || refusal != "" {
 			return c.refuseNode(r.caller, refusal, err)
@@ -152,16 +156,19 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 	return a, replayed, nil
 }
 
-func (c *Coordinator) handleNodeConflict(ctx context.Context, caller Caller, refusal lease.Answer) {
+func (c *Coordinator) handleNodeConflict(ctx context.Context, caller Caller, detail string) {
 	c.metrics.nodeConflicts.Inc()
-	c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", refusal.Detail))
-	if other := refusal.Session; other != nil {
-		conflict := nodehealth.Conflict{Session: other.ID, ExpiresAt: other.ExpiresAt, JobError: refusal.Detail}
-		c.noteHealth(store.HealthReport{Node: other.Node, Tenants: other.Tenants, Report: nodehealth.Report{Conflict: conflict}, At: c.StoreNow()})
-	}
+	c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", detail))
 	if err := c.dropRequestsOfExpiredSession(ctx, caller); err != nil { // they end with the pause
 		c.cfg.Log.Warn("the requests of an expired session stay queued", zap.String("node", caller.Node), zap.Error(err))
 	}
+}
+
+// reportConflict adds a refusal to the health of the node that has the session s. It leaves out the advice to wait,
+// because operators see the refusal only if that session goes on.
+func (c *Coordinator) reportConflict(s lease.Session, hosts string) {
+	conflict := nodehealth.Conflict{Session: s.ID, ExpiresAt: s.ExpiresAt, JobError: "another process has the session of node " + s.Node + hosts}
+	c.noteHealth(store.HealthReport{Node: s.Node, Tenants: s.Tenants, Report: nodehealth.Report{Conflict: conflict}, At: c.StoreNow()})
 }
 
 func (c *Coordinator) checkRegistration(r Registration) error {
@@ -271,7 +278,7 @@ func (c *Coordinator) describeConflictHosts(ctx context.Context, caller Caller, 
 	}
 	for _, n := range named {
 		if h := n.Health; n.Of(caller.Tenants) && h.Host != "" {
-			return fmt.Sprintf(". The node last reported from host %s at %s; this process connects from %s", h.Host, h.Address, address)
+			return fmt.Sprintf(". The node last reported from host %s at %s; the refused process connects from %s", h.Host, h.Address, address)
 		}
 	}
 	return ""

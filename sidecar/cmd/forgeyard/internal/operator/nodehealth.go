@@ -39,7 +39,7 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 func writeJobErrors(g *show.Grid, nodes []*pb.Node) {
 	for _, n := range nodes {
 		if text := n.GetHealth().GetJobError(); text != "" {
-			g.Line("\nthe last job of %s got: %s", n.GetName(), text)
+			g.Line("\n%s cannot run jobs: %s", n.GetName(), text)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func writeOutages(g *show.Grid, nodes []*pb.Node) {
 	if len(byStart) == 0 {
 		return
 	}
-	g.Line("\nmost nodes were cut off in the last hour, by a failure of the authority or of the network:")
+	g.Line("\nshared-outage in the last hour, a failure of the authority or of the network to it:")
 	g.Header("FROM", "FOR")
 	for _, start := range slices.Sorted(maps.Keys(byStart)) {
 		g.Row(show.When(byStart[start].GetStartedAt()), show.Span(byStart[start].GetLasted()))

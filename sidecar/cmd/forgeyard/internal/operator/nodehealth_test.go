@@ -53,7 +53,7 @@ func TestWriteHealth_PrintsAnOutageOnceAndTheErrorOfAJob(t *testing.T) {
 	writeHealth(g, []*pb.Node{newNode("a", ""), newNode("b", "--confine: denied"), newNode("c", "")})
 
 	text := strings.Join(g.Lines(), "\n")
-	require.Contains(t, text, "the last job of b got: --confine: denied")
+	require.Contains(t, text, "b cannot run jobs: --confine: denied")
 	require.Contains(t, text, "the authority or of the network")
 	require.Equal(t, 1, strings.Count(text, "\t16s"))
 	require.NotContains(t, text, "\t7s")
