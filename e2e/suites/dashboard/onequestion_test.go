@@ -93,7 +93,7 @@ func TestReopenForm_FromBeforeTheReportOpensNothing(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
 	node := s.startNode("node-a", "", shortSession())
-	s.jobOf([]string{"sh", "-c", "trap '' TERM; cat"}, node, "deployment:web-6", prod, "--scope", billing, "--no-grace")
+	s.startJobThatIgnoresTERM(node, "deployment:web-6", prod, "--scope", billing, "--no-grace")
 	require.NoError(t, node.Pause())
 	v := s.signInAs("oncall-1")
 	group := v.waitForText("/blocked?select=all", "One decision can open 2.")

@@ -108,9 +108,8 @@ func releaseJobThatExits(c *scene) {
 }
 
 func releaseJobThatIsKilled(c *scene) {
-	node, began := c.start(cluster.Serving{}), filepath.Join(c.t.TempDir(), "began")
-	c.jobOf([]string{"sh", "-c", `trap "" TERM; touch "$0"; cat`, began}, node, "run:web-6", prod)
-	require.Eventually(c.t, func() bool { _, err := os.Stat(began); return err == nil }, waitTimeout, often)
+	node := c.start(cluster.Serving{})
+	c.startJobThatIgnoresTERM(node, "run:web-6", prod)
 	c.startJobs(node, prod, "web-7", "patient-8")
 	c.releaseWeb6(1, afterUncleanStop())
 

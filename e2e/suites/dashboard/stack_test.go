@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -162,6 +163,14 @@ type job struct {
 func (s *stack) startJob(on *cluster.Sidecar, holder, scope string, flags ...string) job {
 	s.t.Helper()
 	return s.jobOf([]string{"cat"}, on, holder, scope, flags...)
+}
+
+// startJobThatIgnoresTERM returns when the command runs, which is later than the grant.
+func (s *stack) startJobThatIgnoresTERM(on *cluster.Sidecar, holder, scope string, flags ...string) {
+	s.t.Helper()
+	began := filepath.Join(s.t.TempDir(), "began")
+	s.jobOf([]string{"sh", "-c", `trap "" TERM; touch "$0"; cat`, began}, on, holder, scope, flags...)
+	require.Eventually(s.t, func() bool { _, err := os.Stat(began); return err == nil }, waitTimeout, often)
 }
 
 // jobOf is startJob for a command that ends with its input.
