@@ -144,7 +144,7 @@ func newUnwellNodeCollector(latest func() unwellNodes) prometheus.CollectorFunc 
 	sessionEnd := desc("forgeyard_unwell_node_session_end_timestamp_seconds", "Time by which its jobs without a grace are lost.", "node", "tenants")
 	leaseEnd := desc("forgeyard_unwell_node_lease_end_timestamp_seconds", "Time at which its lease of a scope ends, with the grace.", "node", "tenants", "scope")
 	omitted := desc("forgeyard_unwell_omitted", "Nodes and scopes that the bounds of these metrics leave out.", "what")
-	outageEnd := desc("forgeyard_shared_outage_end_timestamp_seconds", "End of the latest outage that most nodes have shared, for one hour.")
+	outageEnd := desc("forgeyard_shared_outage_end_timestamp_seconds", "End of the latest outage that most nodes have shared; 0: none in the last hour.")
 	return func(out chan<- prometheus.Metric) {
 		set := func(d *prometheus.Desc, value int64, labels ...string) {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
@@ -153,9 +153,7 @@ func newUnwellNodeCollector(latest func() unwellNodes) prometheus.CollectorFunc 
 		set(omitted, int64(found.omittedAtRisk), "nodes-at-risk")
 		set(omitted, int64(found.omittedOthers), "other-nodes")
 		set(omitted, int64(found.omittedScopes), "scopes")
-		if !found.lastOutageEnd.IsZero() {
-			set(outageEnd, found.lastOutageEnd.Unix())
-		}
+		set(outageEnd, max(found.lastOutageEnd.Unix(), 0))
 		for _, n := range found.nodes {
 			set(leases, int64(n.leases), n.name, n.tenants, string(n.condition))
 			if !n.uncertainSince.IsZero() {
