@@ -13,6 +13,10 @@ import (
 
 // checkSlotsFree judges I1: the slots of a grant exist, and nobody holds them.
 func (j *Judge) checkSlotsFree(g *Grant) {
+	j.checkModesApart(g)
+	if g.isShared {
+		return
+	}
 	for _, slot := range g.lease.Slots {
 		if slot >= g.ledger.policy.Slots() {
 			j.Break("I1", "%s exceeds the capacity", g)
@@ -37,6 +41,9 @@ func (j *Judge) checkEpoch(g *Grant) {
 }
 
 func (g *Grant) overlaps(other *Grant) bool {
+	if g.isShared || other.isShared {
+		return g.isOfOtherMode(other)
+	}
 	return slices.ContainsFunc(g.lease.Slots, func(slot int) bool { return slices.Contains(other.lease.Slots, slot) })
 }
 
@@ -49,6 +56,7 @@ type request struct {
 	leases                  []string
 	heir, ifKept, overrides bool
 	needsNoReport           bool
+	isShared                bool
 	checksFor               []scope.Scope // of the job whose check it is
 }
 
@@ -89,16 +97,15 @@ func (j *Judge) checkAllScopesGranted(g *Grant, with []lease.Lease) {
 // AllowsCleanup reports whether the policy of a scope lets a superseded holder call until it releases.
 func (j *Judge) AllowsCleanup(s scope.Scope) bool { return j.policy(s).SupersedeCleanup }
 
-// Reconciles reports whether an unclean end blocks s until somebody has checked it.
-func (j *Judge) Reconciles(s scope.Scope) bool {
-	return j.policy(s).OnUncleanEnd == lease.ReconcileAfter
-}
-
 // Frees reports whether s is granted again at once after an unclean end.
 func (j *Judge) Frees(s scope.Scope) bool { return j.policy(s).OnUncleanEnd == lease.FreeAfter }
 
 // setLastGrant makes g the last grant of its slots.
 func (of *ledger) setLastGrant(g *Grant) {
+	of.succeedOtherMode(g)
+	if g.isShared {
+		return
+	}
 	for _, slot := range g.lease.Slots {
 		if former := of.last[slot]; former != nil && former.successor == nil {
 			former.successor = g

@@ -67,7 +67,8 @@ type Grant struct {
 	excused    bool   // nobody has to check what it leaves
 	undone     bool   // a recovery has left it out
 	acted      bool   // something has acted under it
-	unrecorded bool   // both sites have forgotten its generation
+	isShared   bool
+	unrecorded bool // both sites have forgotten its generation
 
 	grantedAt, endedAt time.Duration
 	accountedAt        time.Duration // by its node; zero: not yet
@@ -219,6 +220,7 @@ func (j *Judge) noteLeaseChange(l *lease.Lease, granted []lease.Lease) {
 	g.lease = *l
 	g.noteStop()
 	j.checkKeepEnds(g, granted)
+	j.checkSharedEnd(g)
 	if l.State == lease.Ended && !g.ended {
 		g.ended, g.endedAt = true, j.now()
 	}
@@ -237,6 +239,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 		grantedAt: j.now(),
 		ended:     l.State == lease.Ended,
 		endedAt:   j.now(),
+		isShared:  j.requests[l.ID].isShared,
 	}
 	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
 	if use := j.uses[grantKey{l.ID, l.Epoch}]; use != nil {

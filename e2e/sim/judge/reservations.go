@@ -33,7 +33,8 @@ func (j *Judge) trackReservations(changed []reservation.Reservation, judgeGrants
 // lease ends before a hard one starts. The owner of another reservation gives way only to a hard one.
 func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 	l := &g.lease
-	if !l.Exclusive || l.Purpose != lease.Work {
+	hasWholeScope := l.Exclusive || g.isShared
+	if !hasWholeScope || l.Purpose != lease.Work {
 		return
 	}
 	owner := slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.Lease == l.ID })

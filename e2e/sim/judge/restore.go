@@ -214,7 +214,7 @@ func (j *Judge) CheckCovers(node string, hasCover func(lease string) bool) {
 func (g *Grant) needsCover() bool {
 	l := g.lease
 	isInDoubt := g.lost != 0 || g.undone || g.grantedAt <= g.judge.restoredAt
-	if g.ledger.policy.OnUncleanEnd != lease.ReconcileAfter || isInDoubt {
+	if !g.IsReconciled() || isInDoubt {
 		return false
 	}
 	awaitsAccount := l.EndReason == lease.Expired && l.Unsettled && !l.Accounted

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -11,6 +12,8 @@ import (
 type Survivor struct {
 	Grant      *Grant
 	reportable bool // its node had the chance to tell the authority in time
+
+	lastContactAt time.Duration
 }
 
 // Outlives notes that a process under g lives on.
@@ -39,6 +42,9 @@ func (s *Survivor) NoteContact() {
 	l := &s.Grant.lease
 	isRecorded := l.State != lease.Ended || l.Unsettled
 	s.reportable = s.reportable || isRecorded && !s.Grant.Replaced()
+	if isRecorded {
+		s.lastContactAt = s.Grant.judge.now()
+	}
 }
 
 // CheckAlone judges I5: no slot of its lease is granted while the process lives. Left out are a grant by an
@@ -46,7 +52,7 @@ func (s *Survivor) NoteContact() {
 func (s *Survivor) CheckAlone(who string) {
 	g := s.Grant
 	next := g.findSuccessor()
-	if next == nil || !s.reportable || g.isExcused() {
+	if next == nil || !s.reportable || !s.isAwaited() || g.isExcused() {
 		return
 	}
 	if next.judge == g.judge && next.lease.Epoch.Generation() == g.lease.Epoch.Generation() {

@@ -23,7 +23,7 @@ type trace struct {
 // Began notes that the first byte of an effect has left.
 func (g *Grant) Began(effect string) {
 	g.acted = true
-	if g.ledger.policy.OnUncleanEnd != lease.FreeAfter {
+	if g.ledger.policy.OnUncleanEnd != lease.FreeAfter && !g.isShared {
 		g.ledger.traces = append(g.ledger.traces, trace{under: g, effect: effect})
 	}
 }

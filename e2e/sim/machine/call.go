@@ -46,6 +46,9 @@ func (p *process) forwardCall(j *Job, key ownership.Key) {
 	p.checkJobFence(j, key)
 	t := permit.Term()
 	c := &call{process: p, job: j, permit: permit, grant: p.judge.Grant(t.Lease, t.Epoch), id: p.dice.ULID(p.clocks.Now())}
+	if hasToken := t.Grant.Fence != ownership.FenceNone; hasToken && c.grant.IsShared() {
+		p.judge.Break("shared", "%s sends a fencing token under %s, which is shared", j, c.grant)
+	}
 	p.calls = append(p.calls, c)
 	intent := effect.Effect{
 		ID:        c.id,

@@ -311,6 +311,7 @@ func (j *Job) buildRequest() node.Start {
 	r.IfKept = plan.IfKept
 	r.Confined = j.host.settings.Confines
 	r.Options.EndsWithJob = plan.EndsWithJob
+	r.Options.Shared = plan.Shared
 	r.Ordinal = uint64(plan.Ordinal)
 	r.CheckFor = j.checkedRequest()
 	r.Grace = j.isGated() || plan.Command && !plan.Bound
@@ -396,6 +397,7 @@ func (j *Job) beginWork() {
 	}
 	j.checkDevices()
 	j.checkSoleUser()
+	j.checkNoUpgrade()
 	j.doNextStep()
 }
 

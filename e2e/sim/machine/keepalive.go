@@ -87,7 +87,7 @@ func (s *stream) checkSilenceNotice(n *node.Notice) {
 // findSilenceExemption returns why silence must never end the holds of n, or "".
 func (s *stream) findSilenceExemption(n *node.Notice) string {
 	isDevice := func(t ownership.Term) bool { return t.Scope.Kind() == scope.Device }
-	isNotFree := func(t ownership.Term) bool { return !s.judge.Frees(t.Scope) }
+	isNotFree := func(t ownership.Term) bool { return !s.judge.Frees(t.Scope) && !s.job.plan.Shared }
 	switch {
 	case s.job.clientID() == "":
 		return "has promised no keep-alives"

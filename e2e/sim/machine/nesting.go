@@ -128,6 +128,13 @@ func (j *Job) checkSoleUser() {
 	}
 }
 
+// checkNoUpgrade judges I1 for a job that begins to work: only a job that has asked for it has a shared lease.
+func (j *Job) checkNoUpgrade() {
+	if at := slices.IndexFunc(j.grants, (*judge.Grant).IsShared); at >= 0 && !j.plan.Shared {
+		j.host.judge.Break("I1", "%s needs its scope alone, and works under %s, which is shared", j, j.grants[at])
+	}
+}
+
 // actsUnder reports whether the job has begun to work, and its command runs or its calls pass under g.
 func (j *Job) actsUnder(g *judge.Grant) bool {
 	i, p := slices.Index(j.grants, g), j.host.process

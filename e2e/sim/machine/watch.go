@@ -57,7 +57,7 @@ func (w *watch) checkSilent() {
 		case !c.grant.IsInvalid():
 		case c.isSending():
 			w.judge.Acts(c.grant, c.job.plan.Job, "sends a call")
-		case c.isConnected() && !w.judge.Reconciles(c.grant.Scope()): // else somebody has checked the provider
+		case c.isConnected() && !c.grant.IsReconciled(): // else somebody has checked the provider
 			w.judge.Acts(c.grant, c.job.plan.Job, "keeps a provider working")
 		}
 	}
@@ -175,6 +175,9 @@ func (w *watch) onMessage(m node.Message) {
 	}
 	if w.settings.Confines || w.settings.OneJob || m.Command.Acquire.Options.EndsWithJob {
 		w.judge.NeedsNoReport(leases)
+	}
+	if m.Command.Acquire.Options.Shared {
+		w.judge.AsksForSharing(leases)
 	}
 	if m.Command.Acquire.IfKept {
 		w.judge.DemandsKeep(leases)

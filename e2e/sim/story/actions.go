@@ -70,6 +70,9 @@ const (
 
 	SilenceEndedHold = "silence ended hold"
 
+	SharedTogether = "shared holders together"
+	ModeChanged    = "shared and ordinary in turn"
+
 	CheckStarted      = "check started"
 	CheckPassed       = "check passed"
 	CheckFoundOrdinal = "check found ordinal"
@@ -91,7 +94,7 @@ func Actions() []string {
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, RefusalJudged, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
-		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold,
+		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged,
 		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, LostRunnerTimed,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)

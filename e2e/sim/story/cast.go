@@ -62,6 +62,7 @@ type (
 		Scopes      []string
 		Any         []string // instead of Scopes: the model of each device, which the authority chooses
 		Units       int      // of the first scope
+		Shared      bool     // it holds its scope beside other such jobs
 		Wait        time.Duration
 		Patient     bool
 		Priority    int
