@@ -95,6 +95,8 @@ type RequestOptions struct {
 	// EndsWithJob says that the lease ends when its job does, so a lost runner gets the timed block. A receiver
 	// that ignores it asks for a check instead.
 	EndsWithJob bool `json:"ends_with_job,omitempty"`
+	// Shared asks for an exclusive scope beside other shared holders. See [Lease.IsShared].
+	Shared bool `json:"shared,omitempty"`
 }
 
 // Decisive returns o without the options that a receiver may ignore. Only the rest counts for whether two
@@ -112,7 +114,7 @@ func (o RequestOptions) Decisive() RequestOptions {
 func (r AcquireRequest) canSkipClaim(p Policy) bool {
 	isUnreservedWork := r.Purpose == Work && r.Reservation == ""
 	nodeCanReopen := p.OnUncleanEnd == ReconcileAfter && r.Covered
-	opensAgain := p.OnUncleanEnd == FreeAfter || nodeCanReopen
+	opensAgain := p.OnUncleanEnd == FreeAfter || r.isShared() || nodeCanReopen
 	return r.Live && isUnreservedWork && opensAgain
 }
 
@@ -187,7 +189,7 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool)
 // Admissible returns the refusal of a request that the scope and its policy will never
 // admit, or nil. Waiting cannot help such a request.
 func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
-	if refused := r.checkUnits(p); refused != nil {
+	if refused := cmp.Or(r.checkShared(p, c), r.checkUnits(p)); refused != nil {
 		return refused
 	}
 	refuse := func(why Reason, format string, args ...any) *Answer {
@@ -398,6 +400,9 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 		Ordinal:      r.Ordinal,
 		Supersedable: r.Supersedable,
 	}
+	if r.isShared() { // its success says nothing about what the scope has deployed
+		l.Ordinal = 0
+	}
 	if r.GivenBackBy != "" {
 		l.setMark(markGivenBack, r.GivenBackBy)
 	}
@@ -425,7 +430,8 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 
 // needsWholeScope reports whether the request needs the scope for itself alone.
 func (r AcquireRequest) needsWholeScope(p Policy) bool {
-	return r.Purpose != Work || (p.Requirement == Exclusive && !r.Beside)
+	admitsOthers := r.Beside || r.isShared()
+	return r.Purpose != Work || (p.Requirement == Exclusive && !admitsOthers)
 }
 
 // unitsNeeded is what the request takes of the scope; 0: it runs beside others.
@@ -443,9 +449,12 @@ func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 	if units == 0 {
 		return []int{}, true
 	}
+	if r.isShared() {
+		return c.pickSharedSlot()
+	}
 	used := map[int]bool{}
 	for _, l := range c.Leases {
-		if l.Exclusive {
+		if l.Exclusive || l.IsShared() { // also after the policy has got a capacity
 			return nil, false
 		}
 		for _, slot := range l.Slots {

@@ -128,8 +128,9 @@ type Summary struct {
 	State     State         `json:"state"`
 	Since     time.Time     `json:"since"`
 	Alive     bool          `json:"alive"`
-	ExpiresIn time.Duration `json:"expires_in"`     // of its session; zero when not alive
-	Until     time.Time     `json:"until,omitzero"` // the planned end of the lease, such as that of a loan or a keep
+	ExpiresIn time.Duration `json:"expires_in"`       // of its session; zero when not alive
+	Until     time.Time     `json:"until,omitzero"`   // the planned end of the lease, such as that of a loan or a keep
+	Shared    bool          `json:"shared,omitempty"` // as Lease.IsShared
 }
 
 func newRejection(r Reason, detail string) Answer {
@@ -150,6 +151,7 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		Alive:     f.Alive(s),
 		ExpiresIn: f.Remaining(s),
 		Until:     l.PlannedEnd(),
+		Shared:    l.IsShared(),
 	}
 	if l.isSessionless() {
 		sum.ExpiresIn = max(f.timeUntilLimit(l), 0)

@@ -100,6 +100,8 @@ func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (
 	was, found := before.findLease(Ref{Session: l.Session, Lease: l.ID, Epoch: l.Epoch})
 	claimed := found && was.State != Granted
 	switch {
+	case l.IsShared():
+		return Lease{}, "a shared lease cannot be kept"
 	case l.Purpose != Work || l.Lineage == "" || l.Units() == 0:
 		return Lease{}, "only a lease for work that has a lineage and takes units can be kept"
 	case l.EndReason != Released || !claimed:

@@ -150,11 +150,15 @@ func (l Lease) conflictsWith(other Lease) bool {
 	sharesSlot := slices.ContainsFunc(l.Slots, func(slot int) bool { return slices.Contains(other.Slots, slot) })
 	excludesOther := l.Exclusive && other.Units() > 0
 	isExcluded := other.Exclusive && l.Units() > 0
-	return sharesSlot || excludesOther || isExcluded
+	isOnlyOneShared := l.IsShared() && other.hasOrdinarySlot() || other.IsShared() && l.hasOrdinarySlot()
+	return sharesSlot || excludesOther || isExcluded || isOnlyOneShared
 }
 
 // fitsPolicy reports whether p could have given l its slots. The receipt does not cover them.
 func (l Lease) fitsPolicy(p Policy) bool {
+	if l.IsShared() {
+		return !l.Exclusive && p.describeSharingObstacle(l.Scope) == ""
+	}
 	isOutside := func(slot int) bool { return slot < 0 || slot >= p.Slots() }
 	if slices.ContainsFunc(l.Slots, isOutside) || checkOneOwnerPerSlot([]Lease{l}) != nil {
 		return false

@@ -323,6 +323,9 @@ func (f Facts) roomForRequest(p Policy, c Case, r AcquireRequest) reservation.Ro
 	if r.Override != "" {
 		c.Promises = filter(c.Promises, func(other reservation.Reservation) bool { return other.Kind != reservation.Freeze })
 	}
+	if r.isShared() { // a calendar that the leases fill names no reservation, and leaves the refusal to them
+		c.Leases = filter(c.Leases, Lease.hasOrdinarySlot)
+	}
 	return f.Calendar(p, c).Room(r.unitsNeeded(p), r.Reservation, f.Stamp())
 }
 

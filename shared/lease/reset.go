@@ -359,4 +359,4 @@ func (l Lease) Warning() string {
 }
 
 // SkipsReset reports whether l is released without the reset hook, although one may match its scope.
-func (l Lease) SkipsReset() bool { return l.hasMark(markSkipsReset) }
+func (l Lease) SkipsReset() bool { return l.hasMark(markSkipsReset) || l.IsShared() }

@@ -137,6 +137,10 @@ type endDetails struct {
 // becomes valid again.
 func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how endDetails) Change {
 	var ch Change
+	p = p.ForLease(l)
+	if l.IsShared() { // not even a process that has survived it blocks the scope
+		how.clean = true
+	}
 	if l.State == Granted {
 		ch.Promises = f.restoreConsumedReservation(c, l)
 		ch.Scope = l.returnUncheckedEnd(c.Scope)

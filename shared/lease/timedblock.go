@@ -246,7 +246,8 @@ func describeReopenTime(at time.Time) string {
 
 // takeUncheckedEnd moves the warning of a scope to the lease of its next job.
 func (l *Lease) takeUncheckedEnd(r *Record) {
-	if r.UncheckedEnd == "" || l.Purpose != Work {
+	isNextOwner := l.Purpose == Work && !l.IsShared()
+	if r.UncheckedEnd == "" || !isNextOwner {
 		return
 	}
 	l.setMark(markFollowsUncheckedEnd, r.UncheckedEnd)

@@ -70,8 +70,8 @@ func validateHolders(after Case) error {
 	return nil
 }
 
-// checkOneOwnerPerSlot checks that no slot is held twice, and that no units are held beside an exclusive
-// lease.
+// checkOneOwnerPerSlot checks that no slot is held twice, that no units are held beside an exclusive
+// lease, and that only shared leases are held beside a shared one.
 func checkOneOwnerPerSlot(leases []Lease) error {
 	holder := map[int]string{}
 	exclusive := ""
@@ -88,6 +88,11 @@ func checkOneOwnerPerSlot(leases []Lease) error {
 	}
 	if exclusive != "" && len(holder) > 1 {
 		return fmt.Errorf("lease %s is exclusive, and %d slots are held", exclusive, len(holder))
+	}
+	shared := slices.IndexFunc(leases, Lease.IsShared)
+	ordinary := slices.IndexFunc(leases, Lease.hasOrdinarySlot)
+	if shared >= 0 && ordinary >= 0 {
+		return fmt.Errorf("lease %s is shared, and lease %s is not", leases[shared].ID, leases[ordinary].ID)
 	}
 	return nil
 }

@@ -196,6 +196,9 @@ func (g *waitGraph) blockingParty(i int) string {
 		if first != i {
 			return g.waiters[first].Party()
 		}
+		if w.Options.Shared && !slices.ContainsFunc(g.byScope[a.Scope], g.excludesSharedRequests) {
+			continue
+		}
 		taken := g.held[a.Scope] - g.unitsKeptFor(w, a.Scope)
 		capacity := max(g.units(a.Scope), a.Units)
 		if taken+a.Units > capacity {
@@ -203,6 +206,11 @@ func (g *waitGraph) blockingParty(i int) string {
 		}
 	}
 	return ""
+}
+
+// excludesSharedRequests reports whether l is an ordinary lease of a party that still waits.
+func (g *waitGraph) excludesSharedRequests(l lease.Lease) bool {
+	return l.Units() > 0 && !l.IsShared() && g.remaining[l.Lineage] > 0
 }
 
 // partyBefore names a party that gets or holds the device d before waiter i, which asks for any device.

@@ -105,6 +105,7 @@ func FromSummary(m *pb.Summary) (*lease.Summary, error) {
 		ExpiresIn: m.GetExpiresIn().AsDuration(),
 		Origin:    FromOrigin(m.GetOrigin()),
 		Until:     FromTime(m.GetUntil()),
+		Shared:    m.GetShared(),
 	}, nil
 }
 

@@ -76,6 +76,7 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		Supersedable:       new(l.Supersedable),
 		Marks:              convertMarks[string](l.CurrentMarks()),
 		PlannedEnd:         ToTime(l.PlannedEnd()),
+		Shared:             l.IsShared(),
 	}
 	if l.OnUncleanEnd != "" {
 		out.OnUncleanEnd = new(string(l.OnUncleanEnd))
@@ -124,6 +125,7 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 		ExpiresIn: durationpb.New(s.ExpiresIn),
 		Origin:    ToOrigin(s.Origin),
 		Until:     ToTime(s.Until),
+		Shared:    s.Shared,
 	}
 }
 

@@ -147,6 +147,9 @@ type LostError struct {
 
 func (e *LostError) Error() string {
 	text := fmt.Sprintf("%s with epoch %d was lost: %s", e.Scope, e.Epoch, e.Reason)
+	if e.Epoch == 0 { // a shared lease has none
+		text = fmt.Sprintf("%s was lost: %s", e.Scope, e.Reason)
+	}
 	if e.Reason == string(ownership.Moved) { // the detail is "to site west"
 		text += " " + e.Detail
 	} else if e.Detail != "" {

@@ -342,8 +342,11 @@ func (p Part) lastEvent() *pb.HoldEvent {
 func (p Part) Scope() scope.Scope { return p.scope }
 
 // Token returns the fencing token. Send it with every write that does not go through the
-// proxy. Fence says how the target has to compare it.
+// proxy. Fence says how the target has to compare it. A shared lease has none, so its token is 0.
 func (p Part) Token() epoch.Epoch { return epoch.Epoch(p.lastEvent().GetEpoch()) }
+
+// IsShared reports whether the lease is shared. It is false for a [Shared] request inside an ordinary lease.
+func (p Part) IsShared() bool { return p.lastEvent().GetShared() }
 
 // Fence returns how the token protects a target: by itself, separately for each of the
 // Slots, or not at all, because others hold the scope too.

@@ -132,7 +132,19 @@ func Heir() Option { return func(o *options) { o.request.Heir = true } }
 // gets the timed block. `forgeyard renew` renews it, and so does a Watch of the API with Renews. After DetachToProcess
 // with a pid, that process is the job, and the hold needs no renewals.
 func EndsWithJob() Option {
-	return func(o *options) { o.request.Options = &pb.RequestOptions{EndsWithJob: true} }
+	return func(o *options) { o.laterOptions().EndsWithJob = true }
+}
+
+// Shared holds an exclusive scope beside other shared holders, and never beside an ordinary one. It is a promise not
+// to change the scope. The hold has no fencing token, and its end never blocks the scope.
+func Shared() Option { return func(o *options) { o.laterOptions().Shared = true } }
+
+// laterOptions adds that message only when it is needed, because an older sidecar refuses it.
+func (o *options) laterOptions() *pb.RequestOptions {
+	if o.request.Options == nil {
+		o.request.Options = &pb.RequestOptions{}
+	}
+	return o.request.Options
 }
 
 // Ending is an option of Hold.Release.

@@ -203,6 +203,7 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 			Labels:     c.Labels,
 			Warning:    c.Warning,
 			SkipsReset: c.SkipsReset,
+			Shared:     c.IsSharedMode,
 		},
 		State:  ownership.Uncertain,
 		Reason: ownership.Restarted,

@@ -86,7 +86,7 @@ func (n *sharing) findEnclosingHold(h *hold) *hold {
 
 // hasEnoughUnits reports whether a grant has the units that a nested request asks for.
 func hasEnoughUnits(g *ownership.Grant, units int) bool {
-	if g.Fence == ownership.FenceToken {
+	if g.Fence == ownership.FenceToken || g.Shared { // checkSharedOptions refuses an ordinary request inside a shared lease
 		return units <= 1
 	}
 	return g.Fence == ownership.FenceSlot && len(g.Slots.List()) >= units
@@ -237,9 +237,13 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 	}
 	want := h.requestedOptions()
 	has := outer.options
+	isUpgrade := outer.term.Grant.Shared && !want.Later.Shared
+	want.Later.Shared = has.Later.Shared // an ordinary lease serves a shared request too
 	// A nested request may repeat the keep of a detached hold only: a repeated acquire is released with the first.
 	honoursKeep := want.KeepFor == has.KeepFor && outer.request.Binding.Detach != 0
 	switch {
+	case isUpgrade:
+		return &optionConflict{ownership.Refused, "shared false", "is shared, and cannot become exclusive; add --shared, or release that lease first"}
 	case h.wanted.Expected != nil && *h.wanted.Expected != outer.term.Epoch:
 		return &optionConflict{
 			reason:  ownership.Reason(lease.VersionConflict),

@@ -128,6 +128,8 @@ type HoldRecord struct {
 	// Warning and SkipsReset are those of the lease's ownership.Grant.
 	Warning    string `json:"warning,omitempty"`
 	SkipsReset bool   `json:"skips_reset,omitempty"`
+	// IsSharedMode is Shared of that grant. Shares is about nested holds instead.
+	IsSharedMode bool `json:"shared_mode,omitempty"`
 
 	// Set is the same for all holds of one request. It is empty if the request has only one.
 	Set string `json:"set,omitempty"`
@@ -415,6 +417,7 @@ func (h *hold) toRecord() HoldRecord {
 		Labels:          t.Grant.Labels,
 		Warning:         t.Grant.Warning,
 		SkipsReset:      t.Grant.SkipsReset,
+		IsSharedMode:    t.Grant.Shared,
 		Shares:          h.shared,
 		Lineage:         r.Lineage,
 		Family:          r.Lineage,

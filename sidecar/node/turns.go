@@ -157,8 +157,11 @@ func (n *turns) isQueuedBehind(waiter, r *request) bool {
 	}
 	for _, key := range r.enclosing {
 		h := n.holds.byKey[key]
-		isExclusive := h != nil && h.stage.isHeld() && h.term.Grant.Fence == ownership.FenceToken
-		if isExclusive && slices.Contains(waiter.sentScopes(), h.term.Scope) {
+		if h == nil || !h.stage.isHeld() {
+			continue
+		}
+		excludesWaiter := h.term.Grant.Fence == ownership.FenceToken || h.term.Grant.Shared && !waiter.Options.Shared
+		if excludesWaiter && slices.Contains(waiter.sentScopes(), h.term.Scope) {
 			return true
 		}
 	}

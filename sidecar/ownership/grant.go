@@ -29,14 +29,15 @@ type Grant struct {
 
 	Warning    string // for the user: see lease.Lease.Warning
 	SkipsReset bool   // no reset hook runs at the release
+	Shared     bool   // as lease.Lease.IsShared: an ordinary lease can follow at once, however this one ends
 }
 
 func GrantOf(l lease.Lease) Grant {
-	g := Grant{Labels: l.Labels, Warning: l.Warning(), SkipsReset: l.SkipsReset()}
+	g := Grant{Labels: l.Labels, Warning: l.Warning(), SkipsReset: l.SkipsReset(), Shared: l.IsShared()}
 	switch {
 	case l.Exclusive:
 		g.Fence = FenceToken
-	case l.Units() == 0:
+	case l.Units() == 0, l.IsShared():
 		g.Fence = FenceNone
 	default:
 		g.Fence, g.Slots = FenceSlot, formatSlots(l.Slots)

@@ -196,6 +196,14 @@ func (t Term) ExpectsFence() bool {
 	return t.OnUncleanEnd == lease.ReconcileAfter && t.Purpose != lease.Reconcile && t.Scope.Kind() != scope.Device
 }
 
+// Token returns the epoch that the job may learn. It is 0 for a shared lease, because a guard would accept its epoch.
+func (t Term) Token() epoch.Epoch {
+	if t.Grant.Shared {
+		return 0
+	}
+	return t.Epoch
+}
+
 // Shown is the state in one word for users.
 func (t Term) Shown() string {
 	if t.State == Releasing && t.Cleaning {

@@ -10,9 +10,13 @@ import (
 // allowsHeldConnection reports whether a connection under these leases may stay open beyond the hard deadline
 // (DESIGN 4.9). A cut would block a scope under reconcile, and free accepts an overlap with the successor. But
 // under clean only the cut stops the provider before the reset, and a policy that is not known may be clean.
+// No connection may outlive a shared lease, because a deployment follows it without a check.
 func allowsHeldConnection(leases []ownership.Term) bool {
 	isReconciled := func(t ownership.Term) bool { return t.OnUncleanEnd == lease.ReconcileAfter }
-	needsCut := func(t ownership.Term) bool { return !isReconciled(t) && t.OnUncleanEnd != lease.FreeAfter }
+	needsCut := func(t ownership.Term) bool {
+		acceptsOverlap := t.OnUncleanEnd == lease.FreeAfter
+		return t.Grant.Shared || !(isReconciled(t) || acceptsOverlap)
+	}
 	return slices.ContainsFunc(leases, isReconciled) && !slices.ContainsFunc(leases, needsCut)
 }
 

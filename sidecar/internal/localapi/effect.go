@@ -70,7 +70,7 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 			return nil, toStatus(err)
 		}
 	}
-	return &pb.BeginEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node), Token: effect.Token(e.ID, effect.TokenLength), Pauses: command != ""}, nil
+	return &pb.BeginEffectResponse{Effect: v.toHolderEffect(e, held.Term), Token: effect.Token(e.ID, effect.TokenLength), Pauses: command != ""}, nil
 }
 
 // findPausedCommand returns the command of a hold if that is paused in an outage, and process is a part of it.
@@ -112,6 +112,14 @@ func (s *Server) untrackEffect(key ownership.Key, id string) error {
 	return err
 }
 
+// toHolderEffect converts an effect for the job that has the hold t. A shared holder learns no epoch.
+func (v *service) toHolderEffect(e effect.Effect, t ownership.Term) *pb.Effect {
+	if t.Grant.Shared {
+		e.Epoch = 0
+	}
+	return wire.ToEffect(e, v.s.cfg.Node)
+}
+
 // effectVariable returns the entry that `forgeyard effect` gives to its command.
 func effectVariable(id string) string { return "FORGEYARD_EFFECT=" + id }
 
@@ -125,7 +133,7 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 	if errors.Is(err, node.ErrNoHold) {
 		var ended *node.EndedHold
 		if ended, err = v.findEndedHold(ctx, key); err == nil {
-			held.Term.Lease = ended.Terms[0].Lease
+			held.Term = ended.Terms[0]
 		}
 	}
 	if err != nil && !errors.Is(err, node.ErrNoHold) {
@@ -144,12 +152,12 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return &pb.FinishEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node)}, nil
+	return &pb.FinishEffectResponse{Effect: v.toHolderEffect(e, held.Term)}, nil
 }
 
 // refusalToEvent converts a rejection by the gate to the last event of a request.
 func refusalToEvent(r *gate.Refusal) *pb.HoldEvent {
-	out := &pb.HoldEvent{Lease: r.Term.Lease, Epoch: uint64(r.Term.Epoch), State: string(r.Term.State), Reason: string(r.Code), Detail: r.Detail}
+	out := &pb.HoldEvent{Lease: r.Term.Lease, Epoch: uint64(r.Term.Token()), State: string(r.Term.State), Reason: string(r.Code), Detail: r.Detail}
 	out.Cause = r.Term.Cause
 	if !r.Term.Scope.IsZero() {
 		out.Scope = r.Term.Scope.String()

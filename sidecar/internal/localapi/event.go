@@ -54,7 +54,8 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	e := &pb.HoldEvent{
 		Scope:              t.Scope.String(),
 		Lease:              t.Lease,
-		Epoch:              uint64(t.Epoch),
+		Epoch:              uint64(t.Token()),
+		Shared:             t.Grant.Shared,
 		State:              string(t.State),
 		Reason:             string(t.Reason),
 		Detail:             t.Detail,

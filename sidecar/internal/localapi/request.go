@@ -61,6 +61,9 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if out.Manner, err = parseOptions(r); err != nil {
 		return out, err
 	}
+	if err := checkSharedRequest(out); err != nil {
+		return out, err
+	}
 	if out.CheckFor, err = parseCheckedJob(r); err != nil {
 		return out, err
 	}

@@ -214,6 +214,10 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 	w.Priority = found.Priority
 	w.Supersedable = found.Supersedable
 	w.Replaceable = found.Replaceable
+	if r.Options.Shared && w.Mode != lease.ModeRejectNew { // it replaces nobody, whatever the policy says
+		w.Mode = lease.ModeQueue
+		w.Replaceable = false
+	}
 	for _, d := range found.Scopes {
 		wantedScope := byScope[d.Scope]
 		w.Asks = append(w.Asks, waitqueue.Ask{

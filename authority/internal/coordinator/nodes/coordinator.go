@@ -118,7 +118,7 @@ func (c *Coordinator) addPolicy(p Plan, a lease.Answer) lease.Answer {
 	}
 	leases := append([]lease.Lease{*a.Lease}, a.More...) // the engine may still use the originals
 	for i := range leases {
-		leases[i].OnUncleanEnd = c.cfg.Policies.Find(leases[i].Scope).Policy.OnUncleanEnd
+		leases[i].OnUncleanEnd = c.cfg.Policies.Find(leases[i].Scope).Policy.ForLease(leases[i]).OnUncleanEnd
 	}
 	a.Lease = &leases[0]
 	if len(a.More) > 0 {

@@ -148,7 +148,7 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // of another node with the same name
 	for i, l := range got.Leases {
 		got.Leases[i].Labels = c.core.Inventory().LabelsOfLease(l)
-		got.Leases[i].OnUncleanEnd = c.cfg.Policies.Find(l.Scope).Policy.OnUncleanEnd
+		got.Leases[i].OnUncleanEnd = c.cfg.Policies.Find(l.Scope).Policy.ForLease(l).OnUncleanEnd
 	}
 	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s), History: historyToken(history)}, nil
 }

@@ -52,7 +52,9 @@ func checkConcurrentLeases(f *facts, v *verdict, s scope.Scope, leases []lease.L
 	}
 	units := 0
 	for _, l := range leases {
-		units += l.Units()
+		if !l.IsShared() {
+			units += l.Units()
+		}
 	}
 	if slots := f.policy(s).Slots(); slots > 0 && units > slots {
 		v.addFinding(Warning, "%s has a capacity of %d, and %s are held.", s, slots, formatCount(units, "unit")).withScope(s).

@@ -83,6 +83,9 @@ func (s *Sessions) Vouch(ctx context.Context, r *pb.VouchRequest) (*pb.VouchResp
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
+	if l.IsShared() {
+		return nil, status.Error(codes.FailedPrecondition, "a shared lease has no fencing token")
+	}
 	now := s.TokenSigner.Clock.Now()
 	g := toSignedGrant(l, s.AuthorityID, now.Add(s.TokenSigner.Life).Truncate(time.Second))
 	token, err := s.TokenSigner.Signer.Sign(g)

@@ -63,7 +63,8 @@ func toProblem(r *gate.Refusal) problem {
 		Effect: r.Effect,
 	}
 	if !t.Scope.IsZero() {
-		p.Scope, p.Epoch = t.Scope.String(), t.Epoch.String()
+		p.Scope = t.Scope.String()
+		p.Epoch = t.Token().String()
 	}
 	if s := t.Successor; s != nil {
 		p.Holder = &holder{Kind: string(s.Holder.Kind), ID: s.Holder.ID, Node: s.Node, Epoch: s.Epoch.String()}

@@ -388,7 +388,19 @@ type UnconfirmedError struct {
 }
 
 func (e *UnconfirmedError) Error() string {
-	return fmt.Sprintf("%s with epoch %s %s (%s): the command got TERM before the hard deadline, and has ended", e.scope, e.epoch, e.what, e.detail)
+	held := e.scope
+	if e.epoch != "" {
+		held += " with epoch " + e.epoch
+	}
+	return fmt.Sprintf("%s %s (%s): the command got TERM before the hard deadline, and has ended", held, e.what, e.detail)
+}
+
+// FormatToken returns the text of a fencing token. It is empty for a shared lease, which has none.
+func FormatToken(token epoch.Epoch) string {
+	if token == 0 {
+		return ""
+	}
+	return token.String()
 }
 
 // Verdict returns why the exit code of the command is not that of its work: the *client.LostError
@@ -402,7 +414,7 @@ func (w *Watcher) Verdict() error {
 	if !w.Termed {
 		return nil
 	}
-	e := &UnconfirmedError{scope: w.Hold.Scope, epoch: w.Hold.Epoch.String(), what: "could not be confirmed", detail: w.nonRenewalReason()}
+	e := &UnconfirmedError{scope: w.Hold.Scope, epoch: FormatToken(w.Hold.Epoch), what: "could not be confirmed", detail: w.nonRenewalReason()}
 	e.Reason = string(cmp.Or(w.Timeline.Hold.Reason, ownership.AuthorityUnreachable))
 	if w.overdue {
 		e.what, e.Reason = "came to its end", string(ownership.Expired)

@@ -274,5 +274,5 @@ func (u *effectRun) beginEffect(ctx context.Context, c *client.Client) (*client.
 func (u *effectRun) buildCommandEnv(e *client.Effect) []string {
 	const prefix = cli.OwnPrefix + "EFFECT"
 	return append(cli.Without(u.app.Environ, prefix), prefix+"="+e.ID, prefix+"_TOKEN="+e.Token,
-		prefix+"_SCOPE="+e.Scope.String(), prefix+"_EPOCH="+e.Epoch.String())
+		prefix+"_SCOPE="+e.Scope.String(), prefix+"_EPOCH="+wrap.FormatToken(e.Epoch))
 }

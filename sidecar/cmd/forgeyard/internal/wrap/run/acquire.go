@@ -238,7 +238,8 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 	if err != nil {
 		return err
 	}
-	if at := slices.IndexFunc(parts, func(p client.Part) bool { return p.Fence() == ownership.FenceNone }); at >= 0 {
+	hasNoUnit := func(p client.Part) bool { return p.Fence() == ownership.FenceNone && !p.IsShared() }
+	if at := slices.IndexFunc(parts, hasNoUnit); at >= 0 {
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}
 	limit, err := f.remainingTime(r, s.endsAt)
@@ -265,7 +266,7 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 		err = f.out.writeVariables(r.app, variables, parts)
 	}
 	if err == nil {
-		r.app.Say("%s is held with epoch %s until `forgeyard release`, for at most %s", r.request, r.status.Epoch, show.ShortDuration(lasts))
+		r.app.Say("%s is held %s until `forgeyard release`, for at most %s", r.request, r.status.describeMode(), show.ShortDuration(lasts))
 	}
 	return err
 }

@@ -138,7 +138,8 @@ func isSecretVariable(name string) bool {
 // isOptionalHoldVariable reports whether a variable describes a hold, and may be absent for another one.
 func isOptionalHoldVariable(name string) bool {
 	part := trimVariablePrefix(name)
-	return isSecretVariable(name) || part == "SLOTS" || isLabelVariable(name) || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
+	mayBeEmpty := part == "SLOTS" || part == "EPOCH"
+	return isSecretVariable(name) || mayBeEmpty || isLabelVariable(name) || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
 }
 
 func (f *exportFlags) writeVariables(a *cli.App, variables map[string]string, parts []client.Part) error {

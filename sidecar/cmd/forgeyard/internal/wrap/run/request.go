@@ -77,7 +77,7 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 	if a.lineage, err = f.chooseLineage(outer); err != nil {
 		return a, err
 	}
-	if err := cmp.Or(f.skip.check(a.wait > 0), f.checkWaitFlags()); err != nil {
+	if err := cmp.Or(f.skip.check(a.wait > 0), f.checkWaitFlags(), f.checkSharedFlags()); err != nil {
 		return a, err
 	}
 	a.options = append(a.options,
@@ -92,6 +92,9 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 	a.options = append(a.options, f.commandOptions()...)
 	if f.patient {
 		a.options = append(a.options, client.Patient())
+	}
+	if f.shared {
+		a.options = append(a.options, client.Shared())
 	}
 	if f.heir {
 		a.options = append(a.options, client.Heir())
@@ -191,6 +194,18 @@ func (f *runFlags) checkWaitFlags() error {
 		return errors.New("--heir: needs --wait, for example --wait 1h")
 	case f.patient:
 		return errors.New("--patient: needs --wait, for example --wait 1h")
+	}
+	return nil
+}
+
+// checkSharedFlags refuses the flags that are no part of the request. The sidecar refuses the others.
+func (f *runFlags) checkSharedFlags() error {
+	switch {
+	case !f.shared:
+	case f.check != "":
+		return errors.New("--shared: cannot be combined with --check, which needs the whole scope; give the check to the job that deploys")
+	case f.handOnTo != "":
+		return errors.New("--shared: cannot be combined with --hand-on-to, because other shared holders may remain; let the next job wait in the queue")
 	}
 	return nil
 }

@@ -309,7 +309,9 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 		parts = append(parts, part)
 		r.secrets.Mask(part.Key())
 		if i == 0 {
-			r.status.Lease, r.status.Epoch = part.Lease(), part.Token().String()
+			r.status.Lease = part.Lease()
+			r.status.Epoch = wrap.FormatToken(part.Token())
+			r.status.Shared = part.IsShared()
 		} else {
 			r.status.More = append(r.status.More, HeldScope{Scope: s.String(), Lease: part.Lease(), Epoch: part.Token().String()})
 		}
@@ -505,7 +507,7 @@ func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
 func addScopeVariables(own map[string]string, prefix string, p client.Part) {
 	own[prefix+"SCOPE"] = p.Scope().String()
 	own[prefix+"LEASE"] = p.Lease()
-	own[prefix+"EPOCH"] = p.Token().String()
+	own[prefix+"EPOCH"] = wrap.FormatToken(p.Token())
 	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
 	var slots []string
 	for _, slot := range p.Slots() {

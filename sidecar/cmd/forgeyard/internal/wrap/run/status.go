@@ -54,6 +54,16 @@ type Status struct {
 	Cgroup string `json:"cgroup,omitempty"`
 	// NoCgroup says why the command has no cgroup.
 	NoCgroup string `json:"no_cgroup,omitempty"`
+	// Shared is true if the lease is shared. Epoch is then empty.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// describeMode completes "the scope is held".
+func (s Status) describeMode() string {
+	if s.Shared {
+		return "in shared mode"
+	}
+	return "with epoch " + s.Epoch
 }
 
 // HeldScope is one more scope that a run has.
@@ -73,7 +83,7 @@ func (r *scopeRun) reportRunning(g *supervise.Group) {
 	}
 	r.writeStatusOrWarn()
 	if r.flags.verbose {
-		r.app.Say("%s is owned with epoch %s; %s runs in %s", r.request, r.status.Epoch, r.args[0],
+		r.app.Say("%s is owned %s; %s runs in %s", r.request, r.status.describeMode(), r.args[0],
 			cmp.Or(dir, "no cgroup ("+r.status.NoCgroup+"), and is kept together by its parent"))
 	}
 }

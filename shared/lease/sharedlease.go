@@ -1,0 +1,78 @@
+package lease
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Shared leases hold an exclusive scope together, and never beside another lease with a slot. Their jobs promise
+// not to change the scope. So a shared lease has no fencing token, and its end leaves nothing to check.
+
+// firstSharedSlot is above every capacity. A shared lease takes one slot from here on. Each rule that does not know
+// such leases, also in an older release, therefore counts it as a holder.
+const firstSharedSlot = 1 << 20
+
+// IsShared reports whether l holds its scope beside other shared leases.
+func (l Lease) IsShared() bool { return len(l.Slots) == 1 && l.Slots[0] >= firstSharedSlot }
+
+// hasOrdinarySlot reports whether l excludes shared leases.
+func (l Lease) hasOrdinarySlot() bool { return l.Units() > 0 && !l.IsShared() }
+
+// isShared ignores the option of a request to reconcile or to clean, which always needs the whole scope.
+func (r AcquireRequest) isShared() bool { return r.Options.Shared && r.Purpose == Work }
+
+// ForLease returns the policy that applies to l. A shared lease ends as under free, whatever its scope has.
+func (p Policy) ForLease(l Lease) Policy {
+	if l.IsShared() {
+		p.OnUncleanEnd = FreeAfter
+	}
+	return p
+}
+
+// pickSharedSlot is pickFreeSlots for a shared request.
+func (c Case) pickSharedSlot() (taken []int, ok bool) {
+	if slices.ContainsFunc(c.Leases, Lease.hasOrdinarySlot) {
+		return nil, false
+	}
+	slot := firstSharedSlot
+	for _, l := range filter(c.Leases, Lease.IsShared) {
+		slot = max(slot, l.Slots[0]+1)
+	}
+	return []int{slot}, true
+}
+
+// checkShared refuses a shared request that no wait can help.
+func (r AcquireRequest) checkShared(p Policy, c Case) *Answer {
+	if !r.isShared() {
+		return nil
+	}
+	problem := p.describeSharingObstacle(c.Scope.Scope)
+	if problem == "" && r.Beside {
+		problem = "the mode allow-parallel waits for no deployment; leave that mode out"
+	}
+	if _, isKept := c.findKeepFor(r); problem == "" && isKept {
+		problem = "the scope is kept for this pipeline; continue the keep without shared, or use `forgeyard give-back` first"
+	}
+	if problem == "" {
+		return nil
+	}
+	return new(newRejection(InvalidRequest, "shared: "+problem))
+}
+
+// describeSharingObstacle says why s admits no shared leases and what to do instead, or returns "".
+func (p Policy) describeSharingObstacle(s scope.Scope) string {
+	switch {
+	case s.Kind() == scope.Device:
+		return "a device has one user at a time; acquire it without shared"
+	case p.Requirement == Capacity:
+		return "the scope has a capacity; ask for units instead, or use a scope with `requirement: exclusive`"
+	case p.Requirement != Exclusive || p.Mode == ModeAllowParallel:
+		return "the policy lets all jobs run side by side, so no deployment would wait; use a scope with `requirement: exclusive` and `mode: queue`"
+	case p.OnUncleanEnd == CleanAfter:
+		return "the scope is reset after each job (`on_unclean_end: clean`); acquire it without shared"
+	case p.ConfirmEach:
+		return "the policy confirms each write (`confirm: per-effect`); acquire it without shared"
+	}
+	return ""
+}

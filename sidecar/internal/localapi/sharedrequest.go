@@ -1,0 +1,36 @@
+package localapi
+
+import (
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// checkSharedRequest refuses the options that make no sense for a job that does not change its scope. The authority
+// refuses the scopes that cannot be shared.
+func checkSharedRequest(r node.Request) error {
+	if !r.Options.Shared {
+		return nil
+	}
+	const isForOwners = "give it to the job that deploys"
+	replacesOthers := r.Mode != "" && r.Mode != lease.ModeQueue && r.Mode != lease.ModeRejectNew
+	for _, option := range []struct {
+		isGiven      bool
+		name, advice string
+	}{
+		{r.Labels != "", "any", "a device has one user at a time, so leave shared out"},
+		{len(r.More) > 0, "a second scope", "nest two runs, so that each says whether it is shared"},
+		{r.Purpose != lease.Work, "the purpose " + string(r.Purpose), "a check needs the whole scope, so leave shared out"},
+		{replacesOthers, "the mode " + string(r.Mode), "use the mode queue or reject-new"},
+		{r.Units > 1, "units", "ask for units without shared"},
+		{r.Ordinal != 0, "an ordinal", isForOwners},
+		{r.Expected != nil, "an expected version", isForOwners},
+		{r.Reservation != "", "a reservation", isForOwners},
+		{r.KeepFor > 0 || r.IfKept, "a keep", isForOwners},
+		{r.Heir, "heir", isForOwners},
+	} {
+		if option.isGiven {
+			return &inputError{"shared", "true", "cannot be combined with " + option.name + "; " + option.advice}
+		}
+	}
+	return nil
+}
