@@ -233,6 +233,7 @@ type EndedTerm struct {
 	Cause     string           `json:"cause,omitempty"`
 	Successor *lease.Summary   `json:"successor,omitempty"`
 	Labels    device.Labels    `json:"labels,omitempty"`
+	Shared    bool             `json:"shared,omitempty"`
 }
 
 func toEndedTerm(t ownership.Term) EndedTerm {
@@ -249,6 +250,7 @@ func toEndedTerm(t ownership.Term) EndedTerm {
 		Cause:     t.Cause,
 		Successor: t.Successor,
 		Labels:    t.Grant.Labels,
+		Shared:    t.Grant.Shared,
 	}
 }
 
@@ -267,7 +269,7 @@ func (t EndedTerm) toTerm(uid uint32) ownership.Term {
 		Detail:    t.Detail,
 		Cause:     t.Cause,
 		Successor: t.Successor,
-		Grant:     ownership.Grant{Labels: t.Labels},
+		Grant:     ownership.Grant{Labels: t.Labels, Shared: t.Shared},
 	}
 }
 

@@ -133,7 +133,8 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 	if errors.Is(err, node.ErrNoHold) {
 		var ended *node.EndedHold
 		if ended, err = v.findEndedHold(ctx, key); err == nil {
-			held.Term = ended.Terms[0]
+			held.Term.Lease = ended.Terms[0].Lease
+			held.Term.Grant.Shared = ended.Terms[0].Shared
 		}
 	}
 	if err != nil && !errors.Is(err, node.ErrNoHold) {
