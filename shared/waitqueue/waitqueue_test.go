@@ -286,3 +286,19 @@ func TestValidateNamesTheFieldAndWhatIsAllowed(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRing_SharedRequestWaitsOnlyForOrdinaryLeases(t *testing.T) {
+	held := append(leasesOf("one", "a"), leasesOf("two", "b")...)
+	waiting := []waitqueue.Waiter{
+		withLineage("one/test", newWaiter("w1", 0, 0, askForOneUnit("b"))),
+		withLineage("two/test", newWaiter("w2", 1, 0, askForOneUnit("a"))),
+	}
+	waiting[0].Options.Shared = true
+	expectCycle(t, waiting, held, capacityOfOne, "two", "one")
+
+	held[1].Slots = []int{1 << 20}
+	expectCycle(t, waiting, held, capacityOfOne)
+
+	waiting[0].Options.Shared = false
+	expectCycle(t, waiting, held, capacityOfOne, "two", "one")
+}
