@@ -140,6 +140,9 @@ func (x *Origin) GetBy() string {
 // ignore such an option, and the receiver passes it on.
 type RequestOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hold an exclusive scope beside other shared holders, and never beside an ordinary one. Such a lease has no
+	// fencing token, and its end never blocks the scope.
+	Shared bool `protobuf:"varint,1,opt,name=shared,proto3" json:"shared,omitempty"`
 	// The lease ends with its job. Under reopen_covers: interruptions, a lost runner then gets the timed block.
 	// A detached hold ends when nothing has renewed it for 40 s: see renews in WatchRequest. One that ends with a
 	// pid needs no renewals: that process is the job. A sidecar without the ability ends-with-job ends no hold for this.
@@ -176,6 +179,13 @@ func (x *RequestOptions) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RequestOptions.ProtoReflect.Descriptor instead.
 func (*RequestOptions) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RequestOptions) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 func (x *RequestOptions) GetEndsWithJob() bool {
@@ -284,6 +294,7 @@ type Lease struct {
 	// When it ends although its node renews it: at the end of a loan, or at max_until if that is earlier. Its
 	// holder can release it before, or extend a loan. Absent if no end is planned.
 	PlannedEnd    *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=planned_end,json=plannedEnd,proto3" json:"planned_end,omitempty"`
+	Shared        bool                   `protobuf:"varint,1001,opt,name=shared,proto3" json:"shared,omitempty"` // True if it holds its scope beside other shared leases. Its slot is then above every capacity.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -542,6 +553,13 @@ func (x *Lease) GetPlannedEnd() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Lease) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
 // Summary describes the present holder of a scope.
 type Summary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -556,6 +574,7 @@ type Summary struct {
 	ExpiresIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until its session expires if it is not renewed. A grace keeps the lease longer.
 	Origin        *Origin                `protobuf:"bytes,10,opt,name=origin,proto3" json:"origin,omitempty"`                       // The page of the job and the person who started it, if the job has told them.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                         // When the lease is due to end, as a loan, a keep or an operator's claim does. Absent if no end is planned.
+	Shared        bool                   `protobuf:"varint,12,opt,name=shared,proto3" json:"shared,omitempty"`                      // True if it holds the scope beside other shared holders.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +684,13 @@ func (x *Summary) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *Summary) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // Answer is the outcome of one command.
@@ -2154,15 +2180,16 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\",\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04link\x18\x01 \x01(\tR\x04link\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"5\n" +
-	"\x0eRequestOptions\x12#\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"M\n" +
+	"\x0eRequestOptions\x12\x16\n" +
+	"\x06shared\x18\x01 \x01(\bR\x06shared\x12#\n" +
 	"\rends_with_job\x18\xe8\a \x01(\bR\vendsWithJob\"F\n" +
 	"\n" +
 	"SetVersion\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xd6\v\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xef\v\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2200,7 +2227,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x12)\n" +
 	"\x0eon_unclean_end\x18\x1f \x01(\tH\x01R\fonUncleanEnd\x88\x01\x01\x12<\n" +
 	"\vplanned_end\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"plannedEnd\x1a9\n" +
+	"plannedEnd\x12\x17\n" +
+	"\x06shared\x18\xe9\a \x01(\bR\x06shared\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -2209,7 +2237,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\r_supersedableB\x11\n" +
-	"\x0f_on_unclean_end\"\x9d\x03\n" +
+	"\x0f_on_unclean_end\"\xb5\x03\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x128\n" +
@@ -2223,7 +2251,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"expires_in\x18\t \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x128\n" +
 	"\x06origin\x18\n" +
 	" \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x120\n" +
-	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xdd\x05\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x16\n" +
+	"\x06shared\x18\f \x01(\bR\x06shared\"\xdd\x05\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
