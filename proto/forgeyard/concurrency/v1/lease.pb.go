@@ -901,6 +901,7 @@ type Waiting struct {
 	// Opaque. It names the block that has parked the request, and stays the same when only the text in
 	// parked changes. Only the node of the request gets it.
 	BlockId       *string `protobuf:"bytes,1001,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
+	Shared        bool    `protobuf:"varint,1002,opt,name=shared,proto3" json:"shared,omitempty"` // True if it asks for a shared lease.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1087,6 +1088,13 @@ func (x *Waiting) GetBlockId() string {
 		return *x.BlockId
 	}
 	return ""
+}
+
+func (x *Waiting) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // Ahead is a request that is served before another one.
@@ -1511,6 +1519,8 @@ type Evidence struct {
 	Finished      []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
 	Verdict       *Verdict          `protobuf:"bytes,1001,opt,name=verdict,proto3" json:"verdict,omitempty"`                               // How a closed scope gets open again. Only the operator API sets it, since 0.7.
 	PolicyValues  []*PolicyValue    `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"` // The keys of the scope's policy that the configuration sets. Since 0.7.
+	Holders       []*Lease          `protobuf:"bytes,1011,rep,name=holders,proto3" json:"holders,omitempty"`                               // The present leases, the oldest first, at most 100. An authority of 0.7 sends none.
+	HolderCount   int32             `protobuf:"varint,1012,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"`   // The number of all present leases.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1613,6 +1623,20 @@ func (x *Evidence) GetPolicyValues() []*PolicyValue {
 		return x.PolicyValues
 	}
 	return nil
+}
+
+func (x *Evidence) GetHolders() []*Lease {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+func (x *Evidence) GetHolderCount() int32 {
+	if x != nil {
+		return x.HolderCount
+	}
+	return 0
 }
 
 // PolicyValue is one key of the policy of a scope, with the value that is in force.
@@ -2272,7 +2296,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\vreservation\x18\x14 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\x125\n" +
 	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x126\n" +
-	"\bdelegate\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\bdelegate\"\xaa\x06\n" +
+	"\bdelegate\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\bdelegate\"\xc3\x06\n" +
 	"\aWaiting\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x16\n" +
 	"\x06scopes\x18\x02 \x03(\tR\x06scopes\x12\x14\n" +
@@ -2296,7 +2320,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x12\x10\n" +
 	"\x03any\x18\x1f \x03(\tR\x03any\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x12\x1f\n" +
-	"\bblock_id\x18\xe9\a \x01(\tH\x00R\ablockId\x88\x01\x01B\v\n" +
+	"\bblock_id\x18\xe9\a \x01(\tH\x00R\ablockId\x88\x01\x01\x12\x17\n" +
+	"\x06shared\x18\xea\a \x01(\bR\x06sharedB\v\n" +
 	"\t_block_id\"\x8b\x02\n" +
 	"\x05Ahead\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x128\n" +
@@ -2340,7 +2365,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
-	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xb1\x04\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\"\x91\x05\n" +
 	"\bEvidence\x12;\n" +
 	"\x05scope\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ClosedStateR\x05scope\x127\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06holder\x12=\n" +
@@ -2351,7 +2376,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\tmay_check\x18\a \x01(\bR\bmayCheck\x12E\n" +
 	"\bfinished\x18\xe8\a \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\bfinished\x12<\n" +
 	"\averdict\x18\xe9\a \x01(\v2!.forgeyard.concurrency.v1.VerdictR\averdict\x12K\n" +
-	"\rpolicy_values\x18\xf2\a \x03(\v2%.forgeyard.concurrency.v1.PolicyValueR\fpolicyValues\"M\n" +
+	"\rpolicy_values\x18\xf2\a \x03(\v2%.forgeyard.concurrency.v1.PolicyValueR\fpolicyValues\x12:\n" +
+	"\aholders\x18\xf3\a \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\aholders\x12\"\n" +
+	"\fholder_count\x18\xf4\a \x01(\x05R\vholderCount\"M\n" +
 	"\vPolicyValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
@@ -2494,23 +2521,24 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	18, // 43: forgeyard.concurrency.v1.Evidence.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
 	17, // 44: forgeyard.concurrency.v1.Evidence.verdict:type_name -> forgeyard.concurrency.v1.Verdict
 	13, // 45: forgeyard.concurrency.v1.Evidence.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
-	16, // 46: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	15, // 47: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
-	22, // 48: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
-	21, // 49: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 50: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 51: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 52: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	17, // 53: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
-	10, // 54: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 55: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 56: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 57: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	4,  // 46: forgeyard.concurrency.v1.Evidence.holders:type_name -> forgeyard.concurrency.v1.Lease
+	16, // 47: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	15, // 48: forgeyard.concurrency.v1.ClosedState.checklist:type_name -> forgeyard.concurrency.v1.Checklist
+	22, // 49: forgeyard.concurrency.v1.ClosedState.reopens_in:type_name -> google.protobuf.Duration
+	21, // 50: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 51: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 52: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 53: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	17, // 54: forgeyard.concurrency.v1.Closure.verdict:type_name -> forgeyard.concurrency.v1.Verdict
+	10, // 55: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 56: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 57: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 58: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }

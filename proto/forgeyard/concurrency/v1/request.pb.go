@@ -207,7 +207,8 @@ type Job struct {
 	Origin        *Origin                `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
 	Node          string                 `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	Priority      int32                  `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
-	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"` // When it asked for the scope, or was granted it.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`       // When it asked for the scope, or was granted it.
+	Shared        bool                   `protobuf:"varint,1000,opt,name=shared,proto3" json:"shared,omitempty"` // True for a shared lease, and for a request for one.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -289,6 +290,13 @@ func (x *Job) GetSince() *timestamppb.Timestamp {
 		return x.Since
 	}
 	return nil
+}
+
+func (x *Job) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // Picture is what one job waits for, as a tree.
@@ -555,7 +563,7 @@ const file_forgeyard_concurrency_v1_request_proto_rawDesc = "" +
 	"wait_until\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\twaitUntil\x12;\n" +
 	"\apicture\x18\v \x01(\v2!.forgeyard.concurrency.v1.PictureR\apicture\x127\n" +
-	"\x06leases\x18\f \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\"\x8b\x02\n" +
+	"\x06leases\x18\f \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\"\xa4\x02\n" +
 	"\x03Job\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x128\n" +
@@ -563,7 +571,8 @@ const file_forgeyard_concurrency_v1_request_proto_rawDesc = "" +
 	"\x06origin\x18\x04 \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1a\n" +
 	"\bpriority\x18\x06 \x01(\x05R\bpriority\x120\n" +
-	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\\\n" +
+	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x17\n" +
+	"\x06shared\x18\xe8\a \x01(\bR\x06shared\"\\\n" +
 	"\aPicture\x12=\n" +
 	"\bblockers\x18\x01 \x03(\v2!.forgeyard.concurrency.v1.BlockerR\bblockers\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\x05R\x04more\"\xc2\x01\n" +

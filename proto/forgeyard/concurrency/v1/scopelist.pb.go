@@ -161,6 +161,7 @@ type ListedScope struct {
 	Waiting int32     `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"` // The number of requests that wait for it by name.
 	// When its newest lease was granted. Absent if that lease is older than retention.ended.
 	LastGrantedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_granted_at,json=lastGrantedAt,proto3" json:"last_granted_at,omitempty"`
+	Shared        bool                   `protobuf:"varint,1000,opt,name=shared,proto3" json:"shared,omitempty"` // True if it is held in shared mode.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +231,13 @@ func (x *ListedScope) GetLastGrantedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ListedScope) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
 var File_forgeyard_concurrency_v1_scopelist_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
@@ -245,13 +253,14 @@ const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\x12ListScopesResponse\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ListedScopeR\x06scopes\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xd3\x01\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xec\x01\n" +
 	"\vListedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12:\n" +
 	"\aholders\x18\x03 \x03(\v2 .forgeyard.concurrency.v1.HolderR\aholders\x12\x18\n" +
 	"\awaiting\x18\x04 \x01(\x05R\awaiting\x12B\n" +
-	"\x0flast_granted_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastGrantedAt2w\n" +
+	"\x0flast_granted_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastGrantedAt\x12\x17\n" +
+	"\x06shared\x18\xe8\a \x01(\bR\x06shared2w\n" +
 	"\fScopeService\x12g\n" +
 	"\n" +
 	"ListScopes\x12+.forgeyard.concurrency.v1.ListScopesRequest\x1a,.forgeyard.concurrency.v1.ListScopesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
