@@ -37,6 +37,15 @@ func Before(known []waitqueue.Waiter, s scope.Scope, w waitqueue.Waiter) []waitq
 	return out
 }
 
+// TrimSharedTail returns the requests that have to end before a shared request that follows all of them. That one
+// starts together with the shared requests right before it.
+func TrimSharedTail(before []waitqueue.Waiter) []waitqueue.Waiter {
+	for len(before) > 0 && before[len(before)-1].Options.Shared {
+		before = before[:len(before)-1]
+	}
+	return before
+}
+
 // Draw builds the tree of what w waits for. The jobs of a scope appear once, where they are met first.
 func Draw(w waitqueue.Waiter, v View) Picture {
 	d := pictureBuilder{root: w, view: v, drawn: map[scope.Scope]bool{}, left: MaxBlockers}
@@ -69,8 +78,9 @@ func (d *pictureBuilder) buildPicture(requests []waitqueue.Waiter) Picture {
 			if len(found) >= d.left { // the scope is not read, so it may be free
 				continue
 			}
-			holders, held := d.listHolders(a.Scope)
 			ahead, queued := d.listWaitersAhead(a.Scope, w)
+			mayJoinShared := w.Options.Shared && queued == 0
+			holders, held := d.listHolders(a.Scope, mayJoinShared)
 			found = slices.Concat(found, holders, ahead)
 			p.More += held + queued
 		}
@@ -88,10 +98,11 @@ func (d *pictureBuilder) buildPicture(requests []waitqueue.Waiter) Picture {
 }
 
 // listHolders returns some holders of a scope, and how many there are. Those that wait come first.
-func (d *pictureBuilder) listHolders(s scope.Scope) ([]candidate, int) {
+func (d *pictureBuilder) listHolders(s scope.Scope, skipsShared bool) ([]candidate, int) {
 	var stuck, running []candidate
 	for _, l := range d.view.Held(s) {
-		if l.Units() == 0 || l.KeptFor(d.root.Lineage) {
+		runsBeside := l.Units() == 0 || skipsShared && l.IsShared()
+		if runsBeside || l.KeptFor(d.root.Lineage) {
 			continue
 		}
 		own := lease.PartOf(d.root.Lineage, l.Lineage) // an heir waits for its own operation on purpose
@@ -112,6 +123,10 @@ func (d *pictureBuilder) listHolders(s scope.Scope) ([]candidate, int) {
 // listWaitersAhead returns some requests that are served before w, and how many there are.
 func (d *pictureBuilder) listWaitersAhead(s scope.Scope, w waitqueue.Waiter) ([]candidate, int) {
 	before, count := d.view.Before(s, w)
+	if hasAll := count <= len(before); w.Options.Shared && hasAll {
+		before = TrimSharedTail(before)
+		count = len(before)
+	}
 	var out []candidate
 	for _, other := range before[:min(len(before), MostOfScope)] {
 		out = append(out, candidate{

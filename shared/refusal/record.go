@@ -29,16 +29,17 @@ type Job struct {
 	Node     string       `json:"node,omitempty"`
 	Priority int          `json:"priority,omitempty"`
 	Since    time.Time    `json:"since"` // when it asked, or was granted the scope
+	Shared   bool         `json:"shared,omitempty"`
 }
 
 // Requester describes the job behind a request.
 func Requester(w waitqueue.Waiter) Job {
-	return Job{Request: w.ID, Holder: w.Holder, Origin: w.Origin, Node: w.Node, Priority: w.Priority, Since: w.EnqueuedAt}
+	return Job{Request: w.ID, Holder: w.Holder, Origin: w.Origin, Node: w.Node, Priority: w.Priority, Since: w.EnqueuedAt, Shared: w.Options.Shared}
 }
 
 // HolderOf describes the job behind a lease.
 func HolderOf(l lease.Lease) Job {
-	return Job{Lease: l.ID, Holder: l.Holder, Origin: l.Origin, Node: l.Node, Since: l.AcquiredAt}
+	return Job{Lease: l.ID, Holder: l.Holder, Origin: l.Origin, Node: l.Node, Since: l.AcquiredAt, Shared: l.IsShared()}
 }
 
 // Record is a request that ended without a grant. Its id is that of the request.

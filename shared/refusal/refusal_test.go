@@ -130,3 +130,37 @@ func TestARecordIsBounded(t *testing.T) {
 	require.NotEmpty(t, back.Picture.Blockers)
 	require.Equal(t, refusal.MaxBlockers, len(back.Picture.Blockers)+back.Picture.More)
 }
+
+func TestDraw_SharedRequestWaitsOnlyForOrdinaryJobsAndWhatTheyWaitFor(t *testing.T) {
+	t.Parallel()
+	const sharedSlot = 1 << 20
+	for _, c := range []struct {
+		name   string
+		holder string
+		queue  []string // the last one is drawn
+		want   string
+	}{
+		{"beside shared jobs", "test-1", []string{"test-2", "test-3"}, ""},
+		{"behind a holder", "deploy", []string{"test-1", "test-2"}, "deploy holds prod"},
+		{"behind a request", "test-1", []string{"deploy", "test-2", "test-3"}, "test-1 holds prod, deploy ahead prod"},
+		{"an ordinary request", "test-1", []string{"test-2", "deploy"}, "test-1 holds prod, test-2 ahead prod"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			v := &world{}
+			v.holds(c.holder, "prod")
+			if c.holder != "deploy" {
+				v.held[0].Slots = []int{sharedSlot}
+			}
+			for i, job := range c.queue {
+				v.waits(job, "prod")
+				v.waiting[i].Options.Shared = job != "deploy"
+			}
+			p := refusal.Draw(v.waiting[len(c.queue)-1], v)
+			require.Equal(t, c.want, text(p))
+			for _, b := range p.Blockers {
+				require.Equal(t, b.Job.Holder.ID != "deploy", b.Job.Shared)
+			}
+		})
+	}
+}
