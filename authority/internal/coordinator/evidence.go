@@ -42,6 +42,9 @@ func (c *Core) AddSilentNodes(ctx context.Context, s scope.Scope, r *lease.Resol
 	return err
 }
 
+// MaxNamedHolders is how many holders of one scope an explanation or the evidence names.
+const MaxNamedHolders = 100
+
 // Left is what a scope's former holders left behind.
 type Left struct {
 	Record    lease.Record
@@ -60,6 +63,10 @@ type Left struct {
 
 	// PolicyValues has the keys that the configuration sets for the scope.
 	PolicyValues []policy.Value
+
+	// Holders has the first MaxNamedHolders of the present leases. HolderCount counts all.
+	Holders     []lease.Lease
+	HolderCount int
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -72,6 +79,8 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	l := Left{Record: view.Record, PolicyValues: c.ListPolicyValues(view.Record)}
 	if len(view.Leases) > 0 {
 		l.Holder = &view.Leases[0]
+		l.HolderCount = len(view.Leases)
+		l.Holders = slices.Clone(view.Leases[:min(l.HolderCount, MaxNamedHolders)])
 	}
 	var err error
 	if l.Unsettled, err = c.cfg.Store.Unsettled(ctx, view.Record.Scope, MaxRows); err != nil {

@@ -55,12 +55,14 @@ type Usual struct {
 }
 
 // UsualDuration is computed from the latest leases of a scope, the newest first. It counts only work that its
-// holder has released, because every other end says nothing about how long the work takes.
+// holder has released, because every other end says nothing about how long the work takes. Shared and ordinary
+// leases are different work, so it counts only those with the mode of the newest.
 func UsualDuration(latest []lease.Lease) Usual {
 	var spans []time.Duration
 	for _, l := range latest {
 		released := l.EndReason == lease.Released || l.EndReason == lease.HandedOff
-		if l.State == lease.Ended && released && l.Purpose == lease.Work && !l.IsDelegation() && len(spans) < UsualOf {
+		isSameWork := l.Purpose == lease.Work && !l.IsDelegation() && l.IsShared() == latest[0].IsShared()
+		if l.State == lease.Ended && released && isSameWork && len(spans) < UsualOf {
 			spans = append(spans, max(l.EndedAt.Sub(l.AcquiredAt), 0))
 		}
 	}

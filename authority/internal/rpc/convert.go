@@ -35,6 +35,7 @@ func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
 		Origin:        wire.ToOrigin(w.Origin),
 		Site:          w.Site,
 		Any:           w.Selectors(),
+		Shared:        w.Options.Shared,
 	}
 	if p.Usual > 0 {
 		out.UsualDuration = durationpb.New(p.Usual)
@@ -62,6 +63,10 @@ func ToEvidence(l coordinator.Left, closure *operator.Closure, now time.Time) *p
 	}
 	if l.Holder != nil {
 		out.Holder = wire.ToLease(*l.Holder, now)
+	}
+	out.HolderCount = int32(l.HolderCount)
+	for _, h := range l.Holders {
+		out.Holders = append(out.Holders, wire.ToLease(h, now))
 	}
 	for _, u := range l.Unsettled {
 		out.Unsettled = append(out.Unsettled, wire.ToLease(u, now))

@@ -46,6 +46,7 @@ func toJob(j refusal.Job) *pb.Job {
 		Node:     j.Node,
 		Priority: int32(j.Priority),
 		Since:    wire.ToTime(j.Since),
+		Shared:   j.Shared,
 	}
 }
 

@@ -188,9 +188,10 @@ type usualDurationCache struct {
 }
 
 type cachedUsual struct {
-	median time.Duration // zero: too few leases were released
-	lease  string        // of the holder when it was read
-	readAt time.Time
+	median   time.Duration // zero: too few leases were released
+	lease    string        // of the holder when it was read
+	isShared bool
+	readAt   time.Time
 }
 
 // medianHoldTime returns how long the scope of a holder is usually held, or zero if that is not known. It reads
@@ -200,7 +201,8 @@ func (u *usualDurationCache) medianHoldTime(ctx context.Context, s store.Summari
 	u.mu.Lock()
 	known := u.byScope[holder.Scope]
 	u.mu.Unlock()
-	if known.lease == holder.ID || known.median > 0 && now.Sub(known.readAt) < usualCacheTTL {
+	isFresh := known.median > 0 && now.Sub(known.readAt) < usualCacheTTL
+	if known.lease == holder.ID || isFresh && known.isShared == holder.IsShared() {
 		return known.median, nil
 	}
 	latest, err := s.LastLeases(ctx, []scope.Scope{holder.Scope}, unended+2*coordinator.UsualOf)
@@ -213,6 +215,6 @@ func (u *usualDurationCache) medianHoldTime(ctx context.Context, s store.Summari
 	if u.byScope == nil || len(u.byScope) >= maxCachedUsuals {
 		u.byScope = map[scope.Scope]cachedUsual{}
 	}
-	u.byScope[holder.Scope] = cachedUsual{median: median, lease: holder.ID, readAt: now}
+	u.byScope[holder.Scope] = cachedUsual{median: median, lease: holder.ID, isShared: holder.IsShared(), readAt: now}
 	return median, nil
 }

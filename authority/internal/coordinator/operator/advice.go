@@ -21,7 +21,7 @@ func buildAdvice(x Explanation) advice {
 	return slices.Concat(
 		plainAdvice(adviseSiteState(x)...),
 		plainAdvice(adviseReservations(x)...),
-		adviseHolder(x),
+		adviseHolders(x),
 		plainAdvice(adviseSilence(x)...),
 		adviseClosed(x),
 		plainAdvice(adviseApproval(x)...),
@@ -88,7 +88,7 @@ func adviseManualReconcile(x Explanation) advice {
 	}
 	return advice{
 		{text: fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn))},
-		{text: "Wait until that operator has reopened the scope. To end the claim:", command: forceReleaseCommandLine(x)},
+		{text: "Wait until that operator has reopened the scope. To end the claim:", command: forceReleaseCommandLine(h)},
 	}
 }
 
@@ -98,10 +98,7 @@ func adviseOwned(x Explanation) advice {
 	if !x.PlannedEnd.Equal(x.HeldUntil) {
 		out = append(out, describePlannedEnd(x))
 	}
-	if u := x.Usual; u.Known() {
-		out = append(out, fmt.Sprintf("A holder usually keeps the scope for %s. The last %d took between %s and %s.",
-			coordinator.RoundForDisplay(u.Median), u.Of, coordinator.RoundForDisplay(u.Shortest), coordinator.RoundForDisplay(u.Longest)))
-	}
+	out = append(out, describeUsualDuration(x.Usual)...)
 	if !x.HeldUntil.IsZero() {
 		out = append(out, "The lease has a limit, and ends at "+formatTime(x.HeldUntil)+" at the latest.")
 	}
@@ -112,10 +109,22 @@ func adviseOwned(x Explanation) advice {
 	out = append(out, "Wait until the holder releases the scope.")
 	const ifStuck = "If the holder is stuck, a force-release ends its lease. " +
 		"The scope is then granted again when the holder's sidecar has stopped its requests, or when its session has expired."
+	toEnd := " To end the lease:"
+	if x.HolderCount > 1 {
+		toEnd = fmt.Sprintf(" To end the lease of %s:", h.Holder)
+	}
 	return append(plainAdvice(out...), sentence{
-		text:    ifStuck + mayBlockWarning(x) + " To end the lease:",
-		command: forceReleaseCommandLine(x),
+		text:    ifStuck + mayBlockWarning(x) + toEnd,
+		command: forceReleaseCommandLine(h),
 	})
+}
+
+func describeUsualDuration(u coordinator.Usual) []string {
+	if !u.Known() {
+		return nil
+	}
+	return []string{fmt.Sprintf("A holder usually keeps the scope for %s. The last %d took between %s and %s.",
+		coordinator.RoundForDisplay(u.Median), u.Of, coordinator.RoundForDisplay(u.Shortest), coordinator.RoundForDisplay(u.Longest))}
 }
 
 func describeRenewal(x Explanation) string {
@@ -254,8 +263,8 @@ func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
 	return text + ". Your request would wait behind it: " + run
 }
 
-func forceReleaseCommandLine(x Explanation) string {
-	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", x.Scope, x.Holder.Epoch)
+func forceReleaseCommandLine(h *lease.Summary) string {
+	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", h.Scope, h.Epoch)
 }
 
 func formatTime(t time.Time) string { return moment.Format(t.UTC()) }
@@ -269,7 +278,7 @@ func advisePipelineKeep(x Explanation) advice {
 		{
 			text: "If the pipeline will not continue, a force-release frees the scope at once. " +
 				"A job of that pipeline with --if-kept is then refused. To end the keep:",
-			command: forceReleaseCommandLine(x),
+			command: forceReleaseCommandLine(h),
 		},
 	}
 }

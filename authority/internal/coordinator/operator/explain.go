@@ -49,6 +49,9 @@ type Explanation struct {
 	// Silent names the nodes for whose reports the closed scope waits.
 	Silent []string
 	Holder *lease.Summary
+	// Holders has the first coordinator.MaxNamedHolders of all holders, the oldest first.
+	Holders     []*lease.Summary
+	HolderCount int
 	// HeldUntil is the limit of the holder's lease. It is zero if the lease has none.
 	HeldUntil time.Time
 	// PlannedEnd is that limit, or the end of a loan. It is zero if there is neither.
@@ -166,7 +169,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 		x.State = string(view.Record.State)
 	}
 	c.explainHolder(ctx, view, &x)
-	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, &x)); err != nil {
+	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, view.Leases, &x)); err != nil {
 		return Explanation{}, err
 	}
 	if x.Silence, err = c.ForecastSilence(ctx, p, view.Leases, view.Sessions); err != nil {
@@ -204,6 +207,10 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	l := view.Leases[max(slices.IndexFunc(view.Leases, func(l lease.Lease) bool { return l.Units() > 0 }), 0)] // the others run beside it
 	s := view.Sessions[l.Session]
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
+	x.HolderCount = len(view.Leases)
+	for _, held := range view.Leases[:min(x.HolderCount, coordinator.MaxNamedHolders)] {
+		x.Holders = append(x.Holders, f.Summarize(held, view.Sessions[held.Session]))
+	}
 	x.State = StateOwned
 	if l.Purpose == lease.Clean {
 		x.State = StateCleaning
@@ -240,13 +247,14 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 }
 
-func (c *Coordinator) explainHistory(ctx context.Context, x *Explanation) error {
+func (c *Coordinator) explainHistory(ctx context.Context, held []lease.Lease, x *Explanation) error {
 	past, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: x.Scope, Ended: true, State: lease.Ended, Limit: lastGranted})
 	if err != nil {
 		return err
 	}
 	slices.SortFunc(past, func(a, b lease.Lease) int { return b.EndedAt.Compare(a.EndedAt) })
-	x.Recent, x.Usual = past[:min(len(past), recentLeases)], coordinator.UsualDuration(past)
+	x.Recent = past[:min(len(past), recentLeases)]
+	x.Usual = coordinator.UsualDuration(slices.Concat(held, past))
 	if x.Unsettled, err = c.cfg.Store.Unsettled(ctx, x.Scope, coordinator.MaxRows); err != nil {
 		return err
 	}
@@ -317,7 +325,7 @@ func (c *Coordinator) addEndedLeases(ctx context.Context, v View, s *Situation) 
 			s.Past = append(s.Past, v.Lease(l))
 		}
 	}
-	s.Usual = coordinator.UsualDuration(s.Past)
+	s.Usual = coordinator.UsualDuration(slices.Concat(s.Held, s.Past))
 	return err
 }
 

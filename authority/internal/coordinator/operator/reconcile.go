@@ -46,6 +46,9 @@ func (v View) redactLeft(l coordinator.Left) coordinator.Left {
 	if l.Holder != nil {
 		l.Holder = new(v.Lease(*l.Holder))
 	}
+	for i, h := range l.Holders {
+		l.Holders[i] = v.Lease(h)
+	}
 	for i, u := range l.Unsettled {
 		l.Unsettled[i] = v.Lease(u)
 	}

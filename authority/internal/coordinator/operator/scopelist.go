@@ -30,6 +30,7 @@ type ListedScope struct {
 	Scope       scope.Scope
 	State       DeviceState // every scope has the states of a device
 	Holders     []lease.Holder
+	IsShared    bool // it is held in shared mode
 	Waiting     int
 	LastGranted time.Time // zero: before the retention
 }
@@ -157,6 +158,7 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 		if rows[i].State == DeviceFree && findBlockingSet(queues[s], s, f.Now) != nil {
 			rows[i].State = DeviceKept
 		}
+		rows[i].IsShared = slices.ContainsFunc(records.leases[s], lease.Lease.IsShared)
 		for _, l := range records.leases[s] {
 			rows[i].Holders = append(rows[i].Holders, l.Holder)
 		}

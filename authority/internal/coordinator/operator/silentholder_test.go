@@ -30,6 +30,7 @@ type silenceCase struct {
 	hasNoGrace   bool
 	isUnconfined bool
 	hasOpenWrite bool
+	isShared     bool
 	wait         time.Duration
 
 	want operator.Aftermath
@@ -45,6 +46,7 @@ func listSilenceCases() map[string]silenceCase {
 		"default":           {want: operator.AftermathBlocked, wantJobs: fails},
 		"no grace":          {hasNoGrace: true, want: operator.AftermathBlocked, wantJobs: fails},
 		"free":              {rule: policy.Rule{OnUncleanEnd: lease.FreeAfter}, want: operator.AftermathOpen, wantJobs: starts},
+		"shared":            {isShared: true, hasOpenWrite: true, want: operator.AftermathOpen, wantJobs: starts},
 		"reset":             {rule: policy.Rule{OnUncleanEnd: lease.CleanAfter}, want: operator.AftermathReset, wantJobs: "Jobs that keep waiting"},
 		"timed":             {rule: timed, want: operator.AftermathTimed, wantJobs: starts},
 		"timed, short wait": {rule: timed, wait: 150 * time.Second, want: operator.AftermathTimed, wantJobs: "Jobs that fail by TIME"},
@@ -80,6 +82,7 @@ func startSilenceBench(t *testing.T, c silenceCase) *silenceBench {
 	dying := b.RegisterWith("dying", nodes.Registration{Grace: grace})
 	request := dying.Acquisition(silentScope, "lost", 0)
 	request.Confined = !c.isUnconfined
+	request.Options.Shared = c.isShared
 	held := dying.Claim(*dying.Acquire(request, lease.Acquired).Lease)
 	if c.hasOpenWrite {
 		require.NoError(t, b.Nodes.Report(t.Context(), dying.Caller, []effect.Effect{newOpenWrite(held)}))

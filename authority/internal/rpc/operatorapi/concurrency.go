@@ -152,6 +152,11 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		Advice: x.Advice,
 		Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
+	out.Shared = out.GetHolder().GetShared()
+	out.HolderCount = int32(x.HolderCount)
+	for _, h := range x.Holders {
+		out.Holders = append(out.Holders, wire.ToSummary(h))
+	}
 	out.Queued = int32(x.Queued)
 	out.Queue = s.toWaitingList(x.Queue)
 	out.PendingForceReleases = toPendingForces(x.Forces)
@@ -351,7 +356,7 @@ func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) 
 	}
 	out := &pb.ListScopesResponse{NextPageToken: found.Next, Total: int32(found.Total)}
 	for _, listed := range found.Rows {
-		row := &pb.ListedScope{Scope: listed.Scope.String(), State: string(listed.State), Waiting: int32(listed.Waiting)}
+		row := &pb.ListedScope{Scope: listed.Scope.String(), State: string(listed.State), Waiting: int32(listed.Waiting), Shared: listed.IsShared}
 		for _, h := range listed.Holders {
 			row.Holders = append(row.Holders, wire.ToHolder(h))
 		}
