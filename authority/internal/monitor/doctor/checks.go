@@ -182,11 +182,14 @@ func formatHolders(leases []lease.Lease) string {
 	const most = 3
 	var out []string
 	for _, l := range leases[:min(len(leases), most)] {
-		if l.Node == "" {
-			out = append(out, l.Holder.String())
-		} else {
-			out = append(out, fmt.Sprintf("%s on %s", l.Holder, l.Node))
+		name := l.Holder.String()
+		if l.Node != "" {
+			name += " on " + l.Node
 		}
+		if l.IsShared() {
+			name += " (shared)"
+		}
+		out = append(out, name)
 	}
 	if len(leases) > most {
 		out = append(out, fmt.Sprintf("%d more", len(leases)-most))

@@ -8,9 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/textfile/savedtest"
 )
 
@@ -85,4 +89,20 @@ func TestAMistakeNamesItsKeyAndNoSecret(t *testing.T) {
 		require.NotContains(t, p.Err().Error(), "webhooks[0]")
 		require.NotContains(t, p.Err().Error(), "s3cret")
 	}
+}
+
+func TestMessage_SaysShared(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		request := f.node.Acquisition(staging, "test", 0)
+		request.Options.Shared = true
+		l := f.node.Claim(*f.node.Acquire(request, lease.Acquired).Lease)
+		release := operator.ForceRelease{CommandID: ulid.Make().String(), Scope: staging, Epoch: l.Epoch, Reason: "it hangs"}
+		_, _, err := f.Operator.ForceRelease(t.Context(), replicatest.Admin(), release)
+		require.NoError(t, err)
+
+		got := deliverAll[message](f)
+		require.Len(t, got, 1)
+		require.True(t, got[0].Holder.Shared)
+		require.Contains(t, got[0].toSlack().Text, "run:test (shared) on ")
+	})
 }

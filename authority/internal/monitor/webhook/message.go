@@ -61,10 +61,12 @@ type job struct {
 	Node string `json:"node,omitempty"`
 	By   string `json:"by,omitempty"`
 	Link string `json:"link,omitempty"`
+
+	Shared bool `json:"shared,omitempty"`
 }
 
-func newJob(h lease.Holder, node string, o lease.Origin) job {
-	return job{Name: h.String(), Node: node, By: o.By, Link: o.Link}
+func newJob(h lease.Holder, node string, o lease.Origin, isShared bool) job {
+	return job{Name: h.String(), Node: node, By: o.By, Link: o.Link, Shared: isShared}
 }
 
 // buildMessage adds the holder, the waiters and the present state of the scope to an event.
@@ -127,7 +129,7 @@ func (s *Sender) readHolder(ctx context.Context, ev *event) (*job, error) {
 	if l.ID != ev.line.Lease && (!wasHeld || ev.kind == eventReopened) {
 		return nil, nil
 	}
-	return new(newJob(l.Holder, l.Node, l.Origin)), nil
+	return new(newJob(l.Holder, l.Node, l.Origin, l.IsShared())), nil
 }
 
 // addWaiters lists the requests that waited for the scope at the time of the event, by its name or by its labels.
@@ -148,7 +150,7 @@ func (s *Sender) addWaiters(ctx context.Context, m *message, ev *event) error {
 	}
 	m.Waiting = min(len(waiters), maxCountedWaiters)
 	for _, w := range waiters[:min(len(waiters), maxListedWaiters)] {
-		m.Waiters = append(m.Waiters, newJob(w.Holder, w.Node, w.Origin))
+		m.Waiters = append(m.Waiters, newJob(w.Holder, w.Node, w.Origin, w.Options.Shared))
 	}
 	return nil
 }

@@ -91,8 +91,15 @@ func (m *message) formatHeadline() string {
 	return "was " + m.Type
 }
 
+func (j job) formatShortName() string {
+	if j.Shared {
+		return j.Name + " (shared)"
+	}
+	return j.Name
+}
+
 func (j job) formatName() string {
-	text := j.Name
+	text := j.formatShortName()
 	if j.Node != "" {
 		text += " on " + j.Node
 	}
@@ -105,7 +112,7 @@ func (j job) formatName() string {
 func (m *message) describeWaiters() string {
 	var names []string
 	for _, w := range m.Waiters {
-		names = append(names, w.Name)
+		names = append(names, w.formatShortName())
 	}
 	if len(names) == 0 {
 		return ""
