@@ -172,7 +172,7 @@ func buildForecastRows(f operator.Forecast) []forecastRow {
 // holderItems names a holder of several scopes once.
 func holderItems(leases []lease.Lease) (items []forecastItem) {
 	for _, l := range leases {
-		items = append(items, forecastItem{Name: formatShortHolder(l.Holder, l.Node), Origin: l.Origin})
+		items = append(items, forecastItem{Name: formatShortHolder(l.Holder, l.Node) + formatSharedMark(l.IsShared()), Origin: l.Origin})
 	}
 	slices.SortFunc(items, func(a, b forecastItem) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Origin.String(), b.Origin.String()))
@@ -189,7 +189,7 @@ func scopeItems(scopes []scope.Scope) (items []forecastItem) {
 
 func waiterItems(waiters []waitqueue.Waiter) (items []forecastItem) {
 	for _, w := range waiters {
-		items = append(items, forecastItem{Name: w.Holder.ID, Origin: w.Origin})
+		items = append(items, forecastItem{Name: w.Holder.ID + formatSharedMark(w.Options.Shared), Origin: w.Origin})
 	}
 	return items
 }

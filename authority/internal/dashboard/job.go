@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	waittree "github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -83,9 +84,23 @@ func (j jobData) Behind() []waitqueue.Waiter {
 	return firstN(j.Of.Queue[min(j.Index+1, len(j.Of.Queue)):], shownBehind)
 }
 
+// listEarlierTurns returns the requests that do not start together with the job, but before it.
+func (j jobData) listEarlierTurns() []waitqueue.Waiter {
+	if j.Job.Shared {
+		return waittree.TrimSharedTail(j.Of.Queue[:j.Index])
+	}
+	return j.Of.Queue[:j.Index]
+}
+
+// WaitsForBothModes reports whether shared and ordinary jobs go first. The usual time is that of one mode only.
+func (j jobData) WaitsForBothModes() bool {
+	hasOtherMode := func(w waitqueue.Waiter) bool { return w.Options.Shared != j.Of.IsShared() }
+	return len(j.Of.Held) > 0 && slices.ContainsFunc(j.listEarlierTurns(), hasOtherMode)
+}
+
 // Turns is how long those before the job usually take, after the present holder.
 func (j jobData) Turns() time.Duration {
-	return j.Of.Usual.Median * time.Duration(j.Index/max(j.Of.Policy.Slots(), 1))
+	return j.Of.Usual.Median * time.Duration(len(j.listEarlierTurns())/max(j.Of.Policy.Slots(), 1))
 }
 
 // Start returns when the job probably starts, or the zero time if nobody can say.
@@ -94,7 +109,11 @@ func (j jobData) Start() time.Time {
 	if !s.Usual.Known() || len(s.Held) == 0 || s.Held[0].IsKeep() {
 		return time.Time{}
 	}
-	free := s.Held[0].AcquiredAt.Add(s.Usual.Median)
+	awaited := s.Held[0]
+	if s.IsShared() { // all of them have to end
+		awaited = s.Held[len(s.Held)-1]
+	}
+	free := awaited.AcquiredAt.Add(s.Usual.Median)
 	if free.Before(s.Window.Now) {
 		return time.Time{}
 	}

@@ -276,6 +276,9 @@ func (s *scopeData) Only() *liveLease {
 	return &s.Holders[0]
 }
 
+// IsShared reports whether the scope is held in shared mode.
+func (s *scopeData) IsShared() bool { return slices.ContainsFunc(s.Held, lease.Lease.IsShared) }
+
 // NeedsSecondOperator reports whether a force release needs a second operator.
 func (s *scopeData) NeedsSecondOperator() bool { return s.Policy.ForceReleasePeople > 1 }
 

@@ -124,7 +124,7 @@ func (d *Dashboard) templateFuncs() template.FuncMap {
 		"add":   func(a, b int) int { return a + b },
 		"sub":   func(a, b int) int { return a - b },
 		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
-		"heldBy": formatLeaseHolder, "holderName": formatShortHolder, "label": formatLabel,
+		"heldBy": formatLeaseHolder, "holderName": formatShortHolder, "label": formatLabel, "shared": formatSharedMark,
 		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
 		"linkLease": leasePageURL, "forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
 	}
@@ -189,7 +189,15 @@ func formatLeaseHolder(l lease.Lease) string {
 	if l.IsDelegation() {
 		return "delegated to " + l.Node
 	}
-	return formatHolder(l.Holder)
+	return formatHolder(l.Holder) + formatSharedMark(l.IsShared())
+}
+
+// formatSharedMark returns what follows the name of a shared holder or request.
+func formatSharedMark(isShared bool) string {
+	if isShared {
+		return " (shared)"
+	}
+	return ""
 }
 
 // formatShortHolder reads "web-6". The holder of a delegation is its node.
