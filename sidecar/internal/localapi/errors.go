@@ -50,6 +50,9 @@ func (e *refusedError) Error() string {
 		} else {
 			text += "; its node is silent"
 		}
+		if h.GetShared() {
+			text += "; its lease is shared, so other jobs may hold the scope too"
+		}
 		if h.GetUntil() != nil {
 			text += "; its lease is due to end at " + moment.Format(h.GetUntil().AsTime())
 		}

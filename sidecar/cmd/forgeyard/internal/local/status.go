@@ -152,7 +152,12 @@ func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 			state = "suspended"
 			deadline = wrap.GraceLeft(h, clock.System().Boot()).Round(time.Second).String() + " (grace)"
 		}
-		g.Row(h.GetScope(), show.Holder(h.GetOwner()), epoch.Epoch(h.GetEpoch()), state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline, h.GetInFlight(), h.GetUnknownEffects())
+		var token any = epoch.Epoch(h.GetEpoch())
+		if h.GetShared() {
+			token = ""
+		}
+		state = show.MarkShared(state, h.GetShared())
+		g.Row(h.GetScope(), show.Holder(h.GetOwner()), token, state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline, h.GetInFlight(), h.GetUnknownEffects())
 		g.Job(originOf(h))
 	}
 }
@@ -188,7 +193,7 @@ func describeWaitReason(h *pb.HoldEvent) string {
 	case h.GetParked() != "":
 		return "parked: " + h.GetParked()
 	case other != nil:
-		return show.Holder(other.GetHolder()) + " on " + other.GetNode()
+		return show.MarkShared(show.Holder(other.GetHolder())+" on "+other.GetNode(), other.GetShared())
 	}
 	return h.GetDetail()
 }

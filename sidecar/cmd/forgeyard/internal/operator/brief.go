@@ -29,7 +29,11 @@ func printExplanation(a *cli.App, r *pb.ExplainScopeResponse) error {
 // writeBriefExplanation gives the state, the reason once, and the next command last.
 func writeBriefExplanation(g *show.Grid, r *pb.ExplainScopeResponse, brief *pb.Brief) {
 	g.Line("%s", formatScopeState(r))
-	writeReasonAndJob(g, r.GetReason(), r.GetHolder().GetOrigin())
+	origin := r.GetHolder().GetOrigin()
+	if r.GetShared() { // the advice names the job of each holder
+		origin = nil
+	}
+	writeReasonAndJob(g, r.GetReason(), origin)
 	if len(r.GetFinished()) > 0 {
 		g.Line("  finished steps: %d. List them: forgeyard evidence %s", len(r.GetFinished()), r.GetScope())
 	}
@@ -73,7 +77,7 @@ func writeBriefHistory(g *show.Grid, r *pb.ExplainScopeResponse) {
 	g.Line("")
 	g.Header("LAST HOLDERS", "ENDED", "WHY")
 	for _, l := range recent[:min(len(recent), maxBriefRows)] {
-		g.Row(show.Holder(l.GetHolder()), show.When(l.GetEndedAt()), formatEndWithDetail(l))
+		g.Row(show.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), show.When(l.GetEndedAt()), formatEndWithDetail(l))
 		g.Job(l.GetOrigin())
 	}
 }
@@ -87,7 +91,7 @@ func writeFirstWaiters(g *show.Grid, r *pb.ExplainScopeResponse) {
 	g.Header("POS", "HOLDER", "NODE", "SINCE", "STATE")
 	for _, w := range queue[:min(len(queue), maxBriefRows)] {
 		state := show.Yes(w.GetParked() != "", "parked", w.GetState())
-		g.Row(show.Number(w.GetPosition()), show.Holder(w.GetHolder()), w.GetNode(), show.When(w.GetSince()), state)
+		g.Row(show.Number(w.GetPosition()), show.Holder(w.GetHolder()), w.GetNode(), show.When(w.GetSince()), show.MarkShared(state, w.GetShared()))
 		g.Job(w.GetOrigin())
 	}
 }

@@ -70,7 +70,15 @@ func formatScopeState(r *pb.ExplainScopeResponse) string {
 	case r.GetState() == "free" && r.GetDeviceState() != "": // the scope can be free although no job gets the device
 		return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetDeviceState(), r.GetEpoch())
 	}
-	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch()) + show.Yes(r.GetShared(), ", in shared mode", "")
+}
+
+// listHolders falls back to the one holder that an authority of 0.7 sends.
+func listHolders[T any](all []*T, first *T) []*T {
+	if len(all) == 0 && first != nil {
+		return []*T{first}
+	}
+	return all
 }
 
 func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
@@ -78,12 +86,12 @@ func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
 	if r.GetReason() != "" {
 		g.Line("  because: %s", r.GetReason())
 	}
-	if h := r.GetHolder(); h != nil {
+	for _, h := range listHolders(r.GetHolders(), r.GetHolder()) {
 		g.Line("  held by %s", formatHolderSummary(h))
 		if origin := wire.FromOrigin(h.GetOrigin()).String(); origin != "" {
 			g.Line("  its job: %s", origin)
 		}
-		if r.GetDrainReason() != "" {
+		if r.GetDrainReason() != "" && h.GetEpoch() == r.GetHolder().GetEpoch() {
 			g.Line("  is being ended: %s", r.GetDrainReason())
 		}
 	}
@@ -118,7 +126,7 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 		g.Header(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
 			why := formatEndWithDetail(l)
-			cells := []any{show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
+			cells := []any{show.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
 			g.Row(withHistoryCells(l, cells...)...)
 		}
 	}
@@ -140,7 +148,8 @@ func formatHolderSummary(h *pb.Summary) string {
 		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
 	}
 	alive := show.Yes(h.GetAlive(), "alive: its node keeps renewing the lease", "its session has expired")
-	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", show.Holder(h.GetHolder()), h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
+	name := show.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
+	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", name, h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
 }
 
 func newForceReleaseCommand(a *cli.App) *cobra.Command {
@@ -149,7 +158,8 @@ func newForceReleaseCommand(a *cli.App) *cobra.Command {
 		Use:   "force-release <scope>",
 		Short: "End the current lease of a scope by force",
 		Args:  cobra.ExactArgs(1),
-		Long: "End the current lease of a scope by force.\n\n" +
+		Long: "End the current lease of a scope by force. Of several holders, it ends only the one with\n" +
+			"--epoch. `forgeyard explain` prints the command for each of them.\n\n" +
 			"If the policy requires two operators, the first call records a request, releases nothing\n" +
 			"and exits with 119. A second operator completes it with the same command.",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -103,7 +103,8 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, ori
 		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
-		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
+		state := show.MarkShared(l.GetState(), l.GetShared())
+		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), state, alive, expires, show.When(l.GetAcquiredAt())}
 		if columns.plannedEnd {
 			cells = append(cells, show.When(l.GetPlannedEnd()))
 		}
@@ -215,7 +216,7 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope, jobs *jobFinder) {
 	g.Header("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT")
 	for _, s := range scopes {
-		g.Row(s.GetScope(), s.GetState(), joinFirstHolders(s.GetHolders()), show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()))
+		g.Row(s.GetScope(), show.MarkShared(s.GetState(), s.GetShared()), joinFirstHolders(s.GetHolders()), show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()))
 		named := s.GetHolders()[:min(len(s.GetHolders()), maxNamedHolders)]
 		jobs.writeHolders(g, s.GetScope(), named)
 	}

@@ -179,8 +179,8 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 	if s.GetReason() != "" {
 		g.Paragraph("  because: ", s.GetReason())
 	}
-	if h := e.GetHolder(); h != nil {
-		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + show.Holder(h.GetHolder())
+	for _, h := range listHolders(e.GetHolders(), e.GetHolder()) {
+		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + show.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
 		if left := h.GetMaxRemaining(); left != nil {
 			text += ", for " + show.Span(left) + " more"
 		}

@@ -46,7 +46,7 @@ func (r *reopenRun) chooseEffects(a *cli.App, args []string) error {
 		a.Say("%s has %d effects that need an outcome, so nothing was changed: each needs --effect and --outcome", s.GetScope(), len(effects))
 	case len(r.outcomes) > 1:
 		a.Say("%s takes one outcome, but --outcome is given %d times, so nothing was changed", s.GetScope(), len(r.outcomes))
-	case isShared(s.GetClosure()):
+	case allowedOtherHolders(s.GetClosure()):
 		a.Say("%s needs --effect, so nothing was changed: another holder can have added an effect since you checked", s.GetScope())
 	case !isFinal && mayEffectsHaveChanged(s.GetClosure()):
 		a.Say("%s needs --effect, so nothing was changed: a node can report other effects than those that you have checked", s.GetScope())
@@ -79,8 +79,10 @@ func mayEffectsHaveChanged(c *pb.Closure) bool {
 	return !isOfLastLease || !hasAllReports
 }
 
-// isShared reports whether the last lease of c allowed other holders beside it.
-func isShared(c *pb.Closure) bool { return c.GetLast() != nil && !c.GetLast().GetExclusive() }
+// allowedOtherHolders reports whether the last lease of c allowed other holders beside it.
+func allowedOtherHolders(c *pb.Closure) bool {
+	return c.GetLast() != nil && !c.GetLast().GetExclusive()
+}
 
 // printEffectResult says which effects got which outcome, unless the operator has named them all.
 // If the scope stays closed for lack of an outcome, it prints the command that opens it.

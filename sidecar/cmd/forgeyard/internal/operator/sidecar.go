@@ -151,12 +151,17 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	s := e.GetScope()
 	x := &pb.ExplainScopeResponse{Scope: s.GetScope(), State: s.GetState(), Epoch: s.GetEpoch(), Reason: s.GetReason()}
 	holder := e.GetHolder()
+	for _, l := range listHolders(e.GetHolders(), holder) {
+		x.Advice = append(x.Advice, "It is held by "+describeLeaseHolder(l))
+		x.Shared = x.GetShared() || l.GetShared()
+	}
+	x.HolderCount = e.GetHolderCount()
+	if more := int(e.GetHolderCount()) - len(e.GetHolders()); more > 0 {
+		x.Advice = append(x.Advice, fmt.Sprintf("Further holders: %d.", more))
+	}
 	if !isClosed(e) {
 		x.State = formatOpenState(holder)
-		x.Advice = []string{"Only an operator sees its queue, its reservations and its history."}
-	}
-	if holder != nil {
-		x.Advice = slices.Insert(x.Advice, 0, "It is held by "+describeLeaseHolder(holder))
+		x.Advice = append(x.Advice, "Only an operator sees its queue, its reservations and its history.")
 	}
 	for _, l := range e.GetUnsettled() {
 		x.Advice = append(x.Advice, "It was left by "+describeLeaseHolder(l))
@@ -186,7 +191,7 @@ func formatOpenState(holder *pb.Lease) string {
 }
 
 func describeLeaseHolder(l *pb.Lease) string {
-	text := show.Holder(l.GetHolder()) + show.Yes(l.GetNode() != "", " on "+l.GetNode(), "") + " with lease " + l.GetId()
+	text := show.MarkShared(show.Holder(l.GetHolder()), l.GetShared()) + show.Yes(l.GetNode() != "", " on "+l.GetNode(), "") + " with lease " + l.GetId()
 	if origin := wire.FromOrigin(l.GetOrigin()).String(); origin != "" {
 		text += ", " + origin
 	}

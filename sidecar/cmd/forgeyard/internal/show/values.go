@@ -16,6 +16,9 @@ import (
 // Holder returns the holder as --holder takes it; nil is no text.
 func Holder(h *pb.Holder) string { return wire.FromHolder(h).String() }
 
+// MarkShared adds the mode to a text about a shared lease or request.
+func MarkShared(text string, isShared bool) string { return text + Yes(isShared, " (shared)", "") }
+
 // Span shows a duration to a tenth of a second; nil is no text.
 func Span(d *durationpb.Duration) string {
 	if d == nil {
