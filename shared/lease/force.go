@@ -79,12 +79,16 @@ func (c Case) leaseByEpochOrBlocker(e epoch.Epoch) Lease {
 }
 
 func (f Facts) wrongEpochAnswer(c Case, l Lease, s Session, r ForceReleaseRequest) Answer {
+	present := fmt.Sprintf("the present holder has epoch %d", l.Epoch)
+	if len(c.Leases) > 1 {
+		present = fmt.Sprintf("the scope has %d holders, and `forgeyard explain` lists their epochs", len(c.Leases))
+	}
 	return Answer{
 		Code:   Rejected,
 		Reason: WrongEpoch,
 		Epoch:  c.Scope.Epoch,
 		Holder: f.Summarize(l, s),
-		Detail: fmt.Sprintf("epoch %d %s; the present holder has epoch %d", r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), l.Epoch),
+		Detail: fmt.Sprintf("epoch %d %s; %s", r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), present),
 	}
 }
 

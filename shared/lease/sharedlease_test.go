@@ -215,3 +215,19 @@ func TestShared_LostGrantEndsAnOrdinaryPredecessor(t *testing.T) {
 	require.Equal(t, lease.Claimed, b.reclaimLost(lost).Code)
 	require.Equal(t, lease.Lost, b.reclaimLease("a", lost.Epoch-1).Code)
 }
+
+func TestShared_ForceReleaseEndsOnlyTheNamedHolder(t *testing.T) {
+	t.Parallel()
+	b, first := setupWithSharedHolder(t)
+	second := b.holdShared("b", "S2")
+
+	wrong := b.forceRelease(second.Epoch+9, false)
+	require.Equal(t, lease.WrongEpoch, wrong.Reason)
+	require.Contains(t, wrong.Detail, "the scope has 2 holders")
+
+	b.forceRelease(first.Epoch, false)
+	b.releaseLease("a", "S1", first.Epoch, lease.Released, 0)
+	require.Len(t, b.c.Leases, 1)
+	require.Equal(t, "S2", b.c.Leases[0].ID)
+	require.Equal(t, lease.Live, b.c.Leases[0].State)
+}
