@@ -270,9 +270,14 @@ def _describe_start_error(path: str) -> str:
     return f". Its last start failed: {text}"
 
 
+def _describe_mode(is_shared: bool, epoch: object) -> str:
+    return "in shared mode" if is_shared else f"with epoch {epoch}"
+
+
 def _describe_holder(summary: _Message) -> str:
     holder = summary.get("holder", {})
-    return f"{holder.get('kind')}:{holder.get('id')} on node {summary.get('node')} with epoch {summary.get('epoch')}"
+    mode = _describe_mode(summary.get("shared", False), summary.get("epoch"))
+    return f"{holder.get('kind')}:{holder.get('id')} on node {summary.get('node')} {mode}"
 
 
 def _describe_wait(scope: str, event: _Message) -> str:
@@ -599,11 +604,18 @@ class _Sidecar:
         raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason, cause)
 
 
-def _check_sidecar_release(status: _Message) -> None:
-    """Refuse a sidecar that is more than one release behind. It rejects each request, for a field that it lacks."""
+def _check_sidecar_release(status: _Message, request: _Message) -> None:
+    """Raise RefusedError if the sidecar is too old for the request. Its own refusal only names an unknown field."""
+    if not status:
+        return
+    abilities = status.get("abilities", [])
     # Peer 0.7: it is the first release that announces this ability.
-    if status and "silence-policy" not in status.get("abilities", []):
+    if "silence-policy" not in abilities:
         text = "this sidecar is older than 0.7, so this client does not use it; upgrade the sidecar"
+        raise RefusedError(text, "upgrade-needed") from None
+    # Peer 0.7: it lacks shared leases. An option has no ability, but this one is of the same release.
+    if request.get("options", {}).get("shared") and "ends-with-job" not in abilities:
+        text = "this sidecar is older than 0.8, so it has no shared leases; upgrade the sidecar"
         raise RefusedError(text, "upgrade-needed") from None
 
 
@@ -675,7 +687,8 @@ class Hold:
     """
 
     scope: str
-    epoch: int  # the fencing token
+    epoch: int  # the fencing token; 0 for a shared lease, which has none
+    shared: bool
     lease: str
     slots: list[int]  # of a scope with a capacity
     labels: dict[str, str]  # of a device in the inventory
@@ -686,10 +699,12 @@ class Hold:
     def __init__(self, acquisition: _Acquisition, scope: str) -> None:
         self.scope, self.epoch, self.lease, self.slots = scope, 0, "", []
         self.labels, self.base_urls, self.addresses, self.unknown_effects = {}, {}, {}, 0
+        self.shared = False
         self._acquisition = acquisition
 
     def __repr__(self) -> str:
-        return f"<forgeyard.Hold {self.scope!r} epoch={self.epoch}>"
+        mode = "shared" if self.shared else f"epoch={self.epoch}"
+        return f"<forgeyard.Hold {self.scope!r} {mode}>"
 
     @property
     def uncertain(self) -> bool:
@@ -715,7 +730,8 @@ class Hold:
         self._acquisition.cancelled_at.append(datetime.datetime.now(datetime.timezone.utc).isoformat())
 
     def _apply_grant(self, part: _Message) -> None:
-        self.scope, self.epoch, self.lease = part["scope"], int(part["epoch"]), part["lease"]
+        self.scope, self.epoch, self.lease = part["scope"], int(part.get("epoch", 0)), part["lease"]
+        self.shared = part.get("shared", False)
         self.slots, self.labels = part.get("slots", []), part.get("labels", {})
         self.base_urls, self.addresses = part.get("base_urls", {}), part.get("addresses", {})
 
@@ -859,7 +875,7 @@ class _Acquisition:
         except _UnknownHoldError:
             raise
         except RefusedError:
-            _check_sidecar_release(self._sidecar.read_status())
+            _check_sidecar_release(self._sidecar.read_status(), request)
             raise
         finally:
             self._keep_alive.remove(self)
@@ -1069,7 +1085,7 @@ class _Acquisition:
     def _describe_leases(self, scope: str | None = None) -> str:
         """Name the lease of this scope, or else all leases."""
         holds = [held for held in self.holds if held.scope == scope] or self.holds
-        return " and ".join(f"{held.scope} with epoch {held.epoch}" for held in holds)
+        return " and ".join(f"{held.scope} {_describe_mode(held.shared, held.epoch)}" for held in holds)
 
     def _end(self, error: Error) -> None:
         with self._changed:
@@ -1334,6 +1350,7 @@ def hold(
     priority: int = 0,
     patient: bool = False,
     mode: str | None = None,
+    shared: bool = False,
     grace: bool = False,
     keep_alive: bool | None = None,
     socket_path: str | None = None,
@@ -1351,6 +1368,7 @@ def hold(
     priority: int = 0,
     patient: bool = False,
     mode: str | None = None,
+    shared: bool = False,
     grace: bool = False,
     keep_alive: bool | None = None,
     socket_path: str | None = None,
@@ -1367,6 +1385,7 @@ def hold(
     priority: int = 0,
     patient: bool = False,
     mode: str | None = None,
+    shared: bool = False,
     grace: bool = False,
     keep_alive: bool | None = None,
     socket_path: str | None = None,
@@ -1391,6 +1410,9 @@ def hold(
 
     mode is queue, latest, cancel-previous, reject-new or allow-parallel. By default the scope's policy chooses it.
 
+    With shared, the block holds one scope beside other shared holders, and never beside an ordinary one. That is a
+    promise not to change the scope. Hold.epoch is then 0, and the end of the hold never blocks the scope.
+
     keep_alive says whether the hold ends when this process is frozen, so that a standby takes over. Native code
     that keeps the interpreter's lock looks the same. So by default the hold ends only if all its scopes have the
     policy free. With True it ends under every policy, and with False under none. A hold on a device always stays.
@@ -1411,6 +1433,8 @@ def hold(
         request["grace"] = grace
         if mode is not None:
             request["mode"] = mode
+        if shared:
+            request.setdefault("options", {})["shared"] = True
         request.update(_describe_job())
         if holder is not None:
             kind, _, name = holder.partition(":")

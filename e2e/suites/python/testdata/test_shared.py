@@ -1,0 +1,45 @@
+"""Shared holds, of blocks, tasks and fixtures."""
+
+import asyncio
+from typing import Any, Callable
+
+import pytest
+
+import forgeyard
+
+STAGING = "acme/environment:staging"
+
+
+def test_blocks_hold_together_and_have_no_token() -> None:
+    with forgeyard.hold(STAGING, shared=True) as first, forgeyard.hold(STAGING, shared=True) as second:
+        assert first.lease != second.lease
+        assert (first.shared, first.epoch, first.slots) == (True, 0, [])
+        assert repr(first) == f"<forgeyard.Hold '{STAGING}' shared>"
+        with pytest.raises(forgeyard.BusyError, match="in shared mode"), forgeyard.hold(STAGING):
+            pass
+    with pytest.raises(forgeyard.LostError, match=f"^{STAGING} in shared mode was released"):
+        first.check()
+
+
+def test_an_ordinary_hold_keeps_a_shared_one_out() -> None:
+    with forgeyard.hold(STAGING) as deployment:
+        assert not deployment.shared
+        with pytest.raises(forgeyard.BusyError, match=f"with epoch {deployment.epoch}"):
+            with forgeyard.hold(STAGING, shared=True):
+                pass
+
+
+def test_a_task_holds_beside_a_fixture(forgeyard_hold: Callable[..., Any]) -> None:
+    async def hold_in_task() -> forgeyard.Hold:
+        async with forgeyard.hold(STAGING, shared=True) as held:
+            return held
+
+    assert forgeyard_hold(STAGING, shared=True).shared
+    assert asyncio.run(hold_in_task()).shared
+
+
+def test_a_second_scope_is_refused() -> None:
+    with pytest.raises(forgeyard.RefusedError, match="a second scope") as refusal:
+        with forgeyard.hold([STAGING, "acme/environment:prod"], shared=True):
+            pass
+    assert refusal.value.reason == "refused"
