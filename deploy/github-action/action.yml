@@ -6,6 +6,9 @@ inputs:
     description: The scopes, as tenant/kind:name, between spaces or line breaks. Without this input and any, the action only starts a sidecar
   any:
     description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
+  shared:
+    description: If true, hold one scope beside other shared jobs, and never beside an ordinary one. For jobs that do not deploy. A forgeyard run of the job then needs --shared too
+    default: "false"
   wait:
     description: The longest wait for the scopes. A fenced step waits as long for another one, and at least a minute
     default: 1h

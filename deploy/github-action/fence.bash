@@ -3,14 +3,27 @@
 # of the step. fence.mjs does the same for Node.js, and gives the reasons.
 
 forgeyard_fence() {
-    local scopes=() variable=FORGEYARD_SCOPE step
+    local scopes=() variable=FORGEYARD_SCOPE shared scope step wrappers=()
+    local run=(forgeyard run --confine --wait="${FORGEYARD_FENCE_WAIT:-1m}")
     while [ -n "${!variable:-}" ]; do
-        scopes+=("--scope=${!variable}")
+        scopes+=("${!variable}")
         variable=FORGEYARD_$((${#scopes[@]} + 1))_SCOPE
     done
     if [ ${#scopes[@]} = 0 ]; then
         echo "::error::this step cannot be fenced, so it does not run: the job holds no scope. Give the Forgeyard action a scope, and check that its step has succeeded"
         exit 117
+    fi
+
+    read -ra shared <<<"${FORGEYARD_FENCE_SHARED_SCOPES:-}"
+    if [ "${FORGEYARD_FENCE:-}" = none ]; then # the last use of the action is shared
+        shared+=("${scopes[@]}")
+        read -ra scopes <<<"${FORGEYARD_FENCE_ORDINARY_SCOPES:-}"
+    fi
+    for scope in "${shared[@]}"; do
+        wrappers+=("${run[@]}" --shared "--scope=$scope" --)
+    done
+    if [ ${#scopes[@]} != 0 ]; then
+        wrappers+=("${run[@]}" "${scopes[@]/#/--scope=}" --)
     fi
 
     export FORGEYARD_FENCE_LOADED=true
@@ -20,7 +33,7 @@ forgeyard_fence() {
     fi
 
     mapfile -d '' step </proc/$$/cmdline || exit
-    exec forgeyard run --confine --wait="${FORGEYARD_FENCE_WAIT:-1m}" "${scopes[@]}" -- "${step[@]}"
+    exec "${wrappers[@]}" "${step[@]}"
 }
 
 if [ -z "${FORGEYARD_FENCE_LOADED:-}" ]; then

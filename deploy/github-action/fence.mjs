@@ -3,7 +3,7 @@
 
 import { spawn } from "node:child_process";
 
-import { nodeOption } from "./fencevariables.mjs";
+import { listFencedScopes, nodeOption } from "./fencevariables.mjs";
 import { awaitExitCode, startProgram } from "./processes.mjs";
 import { printCommand, readState, saveState, StepError } from "./step.mjs";
 
@@ -19,15 +19,15 @@ function removeFenceFromEnvironment() {
   if (env.BASH_ENV === env.FORGEYARD_BASH_ENV) delete env.BASH_ENV;
 }
 
-/** Returns the scopes of the last use of the action. Their order keeps the meaning of the step's variables. */
-function listScopeFlags() {
-  const flags = [];
-  let scope = env.FORGEYARD_SCOPE;
-  while (scope) {
-    flags.push(`--scope=${scope}`);
-    scope = env[`FORGEYARD_${flags.length + 1}_SCOPE`];
-  }
-  return flags;
+/**
+ * Returns the scope flags of each run around the step, from the outside in. A shared scope needs a run of its own.
+ * The ordinary scopes come last, so that the step gets their tokens in its variables.
+ */
+function listRuns() {
+  const { shared, ordinary } = listFencedScopes();
+  const runs = shared.map((scope) => ["--shared", `--scope=${scope}`]);
+  if (ordinary.length > 0) runs.push(ordinary.map((scope) => `--scope=${scope}`));
+  return runs;
 }
 
 /**
@@ -36,13 +36,14 @@ function listScopeFlags() {
  */
 async function runFenced() {
   saveState(mainStepState, "started");
-  const scopes = listScopeFlags();
-  if (scopes.length === 0) {
+  const runs = listRuns();
+  if (runs.length === 0) {
     throw new StepError("the job holds no scope. Give the Forgeyard action a scope, and check that its step has succeeded", 117);
   }
   const step = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const wait = `--wait=${env.FORGEYARD_FENCE_WAIT || "1m"}`; // steps that run side by side take turns
-  const run = await startProgram("forgeyard", ["run", "--confine", wait, ...scopes, "--", ...step], { stdio: "inherit" });
+  const wrappers = runs.flatMap((flags) => ["forgeyard", "run", "--confine", wait, ...flags, "--"]);
+  const run = await startProgram("forgeyard", [...wrappers.slice(1), ...step], { stdio: "inherit" });
   process.on("SIGINT", () => run.kill("SIGINT"));
   process.on("SIGTERM", () => run.kill("SIGTERM"));
   const killer = spawn("/bin/sh", ["-c", 'read -r _; kill -KILL "$0"', String(run.pid)], { stdio: ["pipe", "ignore", "ignore"] });

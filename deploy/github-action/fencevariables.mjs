@@ -41,6 +41,41 @@ function estimateSeconds(duration) {
   return seconds;
 }
 
+/**
+ * Returns the scopes of a fenced step: all shared ones, and those of the last ordinary use of the action.
+ * The lease decides which kind a use is, and not its input: a shared request inside an ordinary lease stays ordinary.
+ */
+export function listFencedScopes() {
+  const { env } = process;
+  const shared = splitWords(env.FORGEYARD_FENCE_SHARED_SCOPES);
+  const ordinary = splitWords(env.FORGEYARD_FENCE_ORDINARY_SCOPES);
+  const last = listScopesOfLastUse();
+  const isLastShared = env.FORGEYARD_FENCE === "none"; // acquire refuses any other lease without a fence
+  return isLastShared ? { shared: [...shared, ...last], ordinary } : { shared, ordinary: last };
+}
+
+/** Saves the scopes of a fenced step, before another use of the action replaces the variables of the last one. */
+export function saveFencedScopes() {
+  const { shared, ordinary } = listFencedScopes();
+  exportVariable("FORGEYARD_FENCE_SHARED_SCOPES", shared.join(" "));
+  exportVariable("FORGEYARD_FENCE_ORDINARY_SCOPES", ordinary.join(" "));
+}
+
+/** The order keeps the meaning of the step's variables. */
+function listScopesOfLastUse() {
+  const scopes = [];
+  let scope = process.env.FORGEYARD_SCOPE;
+  while (scope) {
+    scopes.push(scope);
+    scope = process.env[`FORGEYARD_${scopes.length + 1}_SCOPE`];
+  }
+  return scopes;
+}
+
+function splitWords(text = "") {
+  return text.split(" ").filter(Boolean);
+}
+
 export function withdrawFence() {
   exportVariable("FORGEYARD_NODE_OPTIONS", "");
   exportVariable("FORGEYARD_BASH_ENV", "");

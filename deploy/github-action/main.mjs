@@ -3,10 +3,18 @@
 import { randomUUID } from "node:crypto";
 
 import { loadAppArmorProfile } from "./apparmor.mjs";
-import { offerFence, setFenceWait } from "./fencevariables.mjs";
+import { offerFence, saveFencedScopes, setFenceWait } from "./fencevariables.mjs";
 import { findRunner, findSharedRunner, isInContainer, readForgeyardOutput, runForgeyard } from "./processes.mjs";
 import { startSidecar } from "./sidecar.mjs";
 import { exportVariable, printCommand, readBooleanInput, readInput, runStep, saveState, StepError } from "./step.mjs";
+
+const lineagePrefix = `github-job-${process.env.GITHUB_RUN_ID}-`;
+
+/** Returns the lineage that an earlier use of the action has made in this job, if there is one. */
+function findEarlierLineage() {
+  const lineage = process.env.FORGEYARD_LINEAGE;
+  return lineage?.startsWith(lineagePrefix) ? lineage : undefined;
+}
 
 /**
  * Returns the lineage of the job. The first use of the action makes it, and its post step, which is
@@ -14,10 +22,9 @@ import { exportVariable, printCommand, readBooleanInput, readInput, runStep, sav
  * cancelled while it waited releases nothing.
  */
 function chooseLineage() {
-  const prefix = `github-job-${process.env.GITHUB_RUN_ID}-`;
-  const earlier = process.env.FORGEYARD_LINEAGE;
-  if (earlier?.startsWith(prefix)) return earlier;
-  const lineage = prefix + randomUUID();
+  const earlier = findEarlierLineage();
+  if (earlier) return earlier;
+  const lineage = lineagePrefix + randomUUID();
   saveState("lineage", lineage); // before the request, because a cancel can come with the grant
   return lineage;
 }
@@ -29,6 +36,16 @@ async function shouldEndWithJob() {
   if (help.includes("--ends-with-job")) return true;
   printCommand("warning", "ends-with-job has no effect, because forgeyard is older than 0.8 on this runner. Upgrade it");
   return false;
+}
+
+/**
+ * Rejects the input shared if it does not fit the other inputs, or the installed command.
+ * @param {string[]} scopes
+ */
+async function checkShared(scopes) {
+  if (scopes.length !== 1) throw new StepError("shared: needs exactly one scope. For several, use the action once for each", 2);
+  const help = await readForgeyardOutput(["acquire", "--help"]);
+  if (!help.includes("--shared")) throw new StepError("shared: forgeyard is older than 0.8 on this runner. Upgrade it and its sidecar", 2);
 }
 
 /**
@@ -77,6 +94,10 @@ await runStep(async (cancel) => {
   if (wanted.length === 0 && !config) throw new StepError("scope or any: must be given, for example acme/environment:prod", 2);
   if (wanted.length === 0 && options.length > 0) throw new StepError("mode and ordinal: need scope or any. Without these, give them to forgeyard run", 2);
   if (audience && !config) throw new StepError(`audience ${JSON.stringify(audience)}: needs sidecar-config`, 2);
+  if (readBooleanInput("shared")) {
+    await checkShared(scopes);
+    options.push("--shared");
+  }
 
   const runner = findRunner();
   if (runner) loadAppArmorProfile(); // a job in a container cannot load one
@@ -87,6 +108,7 @@ await runStep(async (cancel) => {
   }
   if (wanted.length === 0) return;
 
+  if (findEarlierLineage()) saveFencedScopes();
   await acquire([...wanted, ...options], runner, cancel);
   setFenceWait(readInput("wait"));
   // The post step that releases the scopes can belong to another use of the action, which has other inputs.

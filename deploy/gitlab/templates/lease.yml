@@ -13,6 +13,10 @@ spec:
     any:
       description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
       default: ""
+    shared:
+      description: Hold one scope beside other shared jobs, and never beside an ordinary one. For jobs that do not deploy. A forgeyard run of the job then needs --shared too
+      type: boolean
+      default: false
     wait:
       description: The longest wait for the scopes
       default: 1h
@@ -38,6 +42,7 @@ spec:
     FORGEYARD_JOB_WAIT: "$[[ inputs.wait ]]"
     FORGEYARD_JOB_FOR: "$[[ inputs.for ]]"
     FORGEYARD_JOB_ENDS_WITH_JOB: "is $[[ inputs.ends-with-job ]]" # GitLab rejects a variable that is only a boolean
+    FORGEYARD_JOB_SHARED: "is $[[ inputs.shared ]]"
     FORGEYARD_JOB_MODE: "$[[ inputs.mode ]]"
     FORGEYARD_JOB_ORDINAL: "$[[ inputs.ordinal ]]"
   before_script:
@@ -58,6 +63,12 @@ spec:
         esac
         echo "forgeyard: ends-with-job has no effect, because forgeyard or its sidecar is older than 0.8 on this runner. Upgrade both" >&2
       }
+      forgeyard_check_shared() {
+        help=$(forgeyard acquire --help) || return
+        case "$help" in *--shared*) return 0 ;; esac
+        echo "forgeyard: shared: forgeyard is older than 0.8 on this runner. Upgrade it and its sidecar" >&2
+        return 2
+      }
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
         set -f --
         limit=${FORGEYARD_JOB_FOR:-${CI_JOB_TIMEOUT:-21600}s}
@@ -67,6 +78,10 @@ spec:
           # GitLab counts the timeout from the start of the job. An older forgeyard can only count from the grant.
           case $(forgeyard acquire --help) in *--since*) set -- "--since=$CI_JOB_STARTED_AT" ;; esac
         fi
+        case "${FORGEYARD_JOB_SHARED:-false}" in *[Tt]rue)
+          forgeyard_check_shared || exit
+          set -- "$@" --shared
+        esac
         if [ -n "$FORGEYARD_JOB_MODE" ]; then set -- "$@" "--mode=$FORGEYARD_JOB_MODE"; fi
         if [ -n "$FORGEYARD_JOB_ORDINAL" ]; then set -- "$@" "--ordinal=$FORGEYARD_JOB_ORDINAL"; fi
         for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done

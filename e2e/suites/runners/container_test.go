@@ -29,18 +29,23 @@ await() { while [ ! -s "$CODE" ]; do sleep 0.1; done; }
 export -f put talk await
 `
 
-// newSiteWithProviders gives the runner the providers plans, which says whether a write has a token, and echo.
 func newSiteWithProviders(t *testing.T, more ...cluster.Provider) *site {
+	t.Helper()
+	s := newSite(t)
+	s.addProviders(t, more...)
+	return s
+}
+
+// addProviders gives the runner the providers plans, which says whether a write has a token, and echo.
+func (s *site) addProviders(t *testing.T, more ...cluster.Provider) {
 	t.Helper()
 	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // the test sees a part that is missing
 		fmt.Fprintf(w, "%s has a token: %t\n", body, r.Header.Get("Fencing-Token") != "")
 	}))
 	t.Cleanup(plans.Close)
-	s := newSite(t)
 	providers := append(more, cluster.Provider{Name: "plans", URL: plans.URL}, cluster.Provider{Name: "echo", URL: "tcp://" + startEchoServer(t)})
 	s.runner = s.startNode(t, cluster.SidecarConfig{Node: "with-providers", Providers: providers})
-	return s
 }
 
 // startEchoServer returns the address of a server that responds to each line.
