@@ -9,8 +9,9 @@ import (
 // Shared leases hold an exclusive scope together, and never beside another lease with a slot. Their jobs promise
 // not to change the scope. So a shared lease has no fencing token, and its end leaves nothing to check.
 
-// firstSharedSlot is above every capacity. A shared lease takes one slot from here on. Each rule that does not know
-// such leases, also in an older release, therefore counts it as a holder.
+// firstSharedSlot is above every capacity. A shared lease takes one slot from here on, so each rule that does not
+// know such leases counts it as a holder.
+// Data 0.7: that release therefore grants no ordinary lease beside a stored shared one.
 const firstSharedSlot = 1 << 20
 
 // IsShared reports whether l holds its scope beside other shared leases.

@@ -139,7 +139,8 @@ func EndsWithJob() Option {
 // to change the scope. The hold has no fencing token, and its end never blocks the scope.
 func Shared() Option { return func(o *options) { o.laterOptions().Shared = true } }
 
-// laterOptions adds that message only when it is needed, because an older sidecar refuses it.
+// laterOptions adds that message only when it is needed.
+// Peer 0.7: its sidecar refuses the options that it does not know.
 func (o *options) laterOptions() *pb.RequestOptions {
 	if o.request.Options == nil {
 		o.request.Options = &pb.RequestOptions{}

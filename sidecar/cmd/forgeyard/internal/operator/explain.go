@@ -73,7 +73,8 @@ func formatScopeState(r *pb.ExplainScopeResponse) string {
 	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch()) + show.Yes(r.GetShared(), ", in shared mode", "")
 }
 
-// listHolders falls back to the one holder that an authority of 0.7 sends.
+// listHolders returns all holders of a response.
+// Peer 0.7: its authority sends only the first.
 func listHolders[T any](all []*T, first *T) []*T {
 	if len(all) == 0 && first != nil {
 		return []*T{first}
