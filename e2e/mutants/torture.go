@@ -14,6 +14,7 @@ func Torture() []Guard {
 		{"drain-wait", "shared/lease/settle.go", "return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)", "return wait >= 0"},
 		{"unclean-close", "shared/lease/settle.go", "l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter", "l.Unsettled = false"},
 		{"epoch-rise", "shared/epoch/epoch.go", "return e + 1, nil", "return e, nil"},
+		{"shared-slot", "shared/lease/sharedlease.go", "return []int{slot}, true", "return []int{}, true"},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // TestTheGuardsOfTheTortureSuiteCanBeRemoved finds each text once. The long form builds the
 // programs without it, too.
 func TestTheGuardsOfTheTortureSuiteCanBeRemoved(t *testing.T) {
-	require.Len(t, mutants.Torture(), 6)
+	require.Len(t, mutants.Torture(), 7)
 	for _, g := range mutants.Torture() {
 		t.Run(g.Name, func(t *testing.T) {
 			named, err := mutants.Named(g.Name)
@@ -31,5 +31,5 @@ func TestTheGuardsOfTheTortureSuiteCanBeRemoved(t *testing.T) {
 func TestAnUnknownGuardIsRefusedWithTheNames(t *testing.T) {
 	t.Parallel()
 	_, err := mutants.Named("gate")
-	require.EqualError(t, err, `guard "gate": must be one of gate-check, cut-pause, lock-delay, drain-wait, unclean-close, epoch-rise`)
+	require.EqualError(t, err, `guard "gate": must be one of gate-check, cut-pause, lock-delay, drain-wait, unclean-close, epoch-rise, shared-slot`)
 }

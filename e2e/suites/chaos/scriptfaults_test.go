@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
 // reach says which jobs a fault may affect.
@@ -100,8 +101,31 @@ func (in *injection) letLast() {
 
 // forceRelease is rejected if the lease has ended meanwhile, or the authority is down.
 func (in *injection) forceRelease() {
-	out, err := in.team.run("forgeyard", "force-release", in.victim.scope, "--epoch", fmt.Sprint(in.start.epoch), "--reason", "a test")
+	epoch, err := in.findVictimEpoch()
+	if err != nil {
+		in.team.events.Printf("no force release of %s: %v", in.victim.name, err)
+		return
+	}
+	out, err := in.team.run("forgeyard", "force-release", in.victim.scope, "--epoch", fmt.Sprint(epoch), "--reason", "a test")
 	in.team.events.Printf("force release of %s: %q, error: %v", in.victim.name, out, err)
+}
+
+// findVictimEpoch asks the authority for the epoch of a test, because its script does not learn it.
+func (in *injection) findVictimEpoch() (uint64, error) {
+	if !in.victim.isTest {
+		return in.start.epoch, nil
+	}
+	list := &pb.ListLeasesResponse{}
+	if err := in.team.query("leases", list); err != nil {
+		return 0, err
+	}
+	for _, row := range list.GetLeases() {
+		l := row.GetLease()
+		if l.GetScope() == in.victim.scope && l.GetOrigin().GetBy() == in.victim.name {
+			return l.GetEpoch(), nil
+		}
+	}
+	return 0, errors.New("its lease has ended")
 }
 
 // changeNothing is for a force release without another fault.

@@ -26,6 +26,8 @@ const (
 	freeScope    = "acme/workflow-group:docs"
 )
 
+var loadedScopes = []string{prodScope, stagingScope, freeScope}
+
 // jobShape says how a job holds its scope.
 type jobShape string
 
@@ -49,6 +51,12 @@ var (
 
 const exitBlocked = 118
 
+const (
+	testsPerBatch = 2
+	// pauseAfterFailure is needed because the next job may fail at once.
+	pauseAfterFailure = 2 * time.Second
+)
+
 // jobSpec is what a job is asked to do.
 type jobSpec struct {
 	name    string
@@ -57,6 +65,7 @@ type jobSpec struct {
 	shape   jobShape
 	way     string
 	records int
+	isTest  bool // it holds its scope with --shared; any other job is a deployment
 }
 
 // drawJob gives a free scope no remote work, because that policy accepts it beside the next job.
@@ -79,6 +88,19 @@ func (s scriptSettings) drawJob(rng *rand.Rand, name, runner, scope string) jobS
 	return spec
 }
 
+// drawTest gives a test no remote work, because that can outlast a shared lease.
+func drawTest(rng *rand.Rand, name, runner, scope string) jobSpec {
+	return jobSpec{
+		name:    name,
+		runner:  runner,
+		scope:   scope,
+		shape:   pick(rng, []jobShape{plainJob, nestedJob}),
+		way:     pick(rng, directWays),
+		records: 4 + rng.IntN(9),
+		isTest:  true,
+	}
+}
+
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
 func (s jobSpec) commandLine(isConfined bool) []string {
@@ -92,6 +114,9 @@ func (s jobSpec) commandLine(isConfined bool) []string {
 		line = append(line, run...)
 	}
 	line = append(line, "--scope", s.scope)
+	if s.isTest {
+		line = append(line, "--shared")
+	}
 	if s.shape == twoScopesJob {
 		line = append(line, "--scope", "acme/workflow-group:staging")
 	}
@@ -108,7 +133,7 @@ type runningJob struct {
 // scriptStart is what a script prints first.
 type scriptStart struct {
 	pid   int
-	epoch uint64
+	epoch uint64 // 0 for a test
 	at    time.Time
 }
 
@@ -124,7 +149,7 @@ func (j *runningJob) readStart() (start scriptStart, hasStarted bool) {
 	return scriptStart{}, false
 }
 
-// scriptLoad keeps one job of each runner at each scope.
+// scriptLoad keeps one deployment of each runner at each scope, and one batch of tests.
 type scriptLoad struct {
 	team    *team
 	workers sync.WaitGroup
@@ -140,9 +165,15 @@ func (tm *team) startLoad(ctx context.Context) *scriptLoad {
 	l := &scriptLoad{team: tm}
 	seeds := rand.New(rand.NewPCG(tm.settings.seed, 2))
 	for _, r := range tm.runners {
-		for _, scope := range []string{prodScope, stagingScope, freeScope} {
+		for _, scope := range loadedScopes {
 			rng := rand.New(rand.NewPCG(seeds.Uint64(), 0))
 			l.workers.Go(func() { l.runJobs(ctx, rng, r, scope) })
+		}
+	}
+	if tm.settings.hasTests() {
+		for _, scope := range loadedScopes {
+			rng := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+			l.workers.Go(func() { l.runTests(ctx, rng, scope) })
 		}
 	}
 	return l
@@ -150,21 +181,40 @@ func (tm *team) startLoad(ctx context.Context) *scriptLoad {
 
 func (l *scriptLoad) runJobs(ctx context.Context, rng *rand.Rand, r *runner, scope string) {
 	for ctx.Err() == nil {
-		exitCode, err := l.runJob(r, l.team.settings.drawJob(rng, l.newJobName(), r.name, scope))
+		exitCode, err := l.runJob(r, l.team.settings.drawJob(rng, l.newJobName("job"), r.name, scope))
 		if !assert.NoError(l.team.t, err) {
 			return
 		}
 		if exitCode != 0 {
-			sleep(ctx, 2*time.Second) // the next one may fail at once
+			sleep(ctx, pauseAfterFailure)
 		}
 	}
 }
 
-func (l *scriptLoad) newJobName() string {
+// runTests starts the tests of a batch at once, so that no deployment comes between them in the queue.
+func (l *scriptLoad) runTests(ctx context.Context, rng *rand.Rand, scope string) {
+	for ctx.Err() == nil {
+		var batch sync.WaitGroup
+		for range testsPerBatch {
+			r := pick(rng, l.team.runners)
+			spec := drawTest(rng, l.newJobName("test"), r.name, scope)
+			batch.Go(func() {
+				exitCode, err := l.runJob(r, spec)
+				hasStarted := assert.NoError(l.team.t, err)
+				if !hasStarted || exitCode != 0 {
+					sleep(ctx, pauseAfterFailure)
+				}
+			})
+		}
+		batch.Wait()
+	}
+}
+
+func (l *scriptLoad) newJobName(prefix string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.count++
-	return fmt.Sprint("job-", l.count)
+	return fmt.Sprintf("%s-%d", prefix, l.count)
 }
 
 func (l *scriptLoad) runJob(r *runner, spec jobSpec) (exitCode int, _ error) {

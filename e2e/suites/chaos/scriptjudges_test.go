@@ -39,11 +39,16 @@ type scriptHistory struct {
 }
 
 // findStaleRecords returns the records that have arrived after one of a later holder of their scope, and those
-// under the epoch of another job. It also counts the epochs that have written in time.
+// under the epoch of another job. It also counts the epochs that have written in time. Tests have no epoch, so
+// findOverlaps judges their records.
 func (h scriptHistory) findStaleRecords() (stale []record, holders int) {
 	byArrival := func(a, b record) int { return a.arrived.Compare(b.arrived) }
 	newest := map[string]record{} // by scope
+	tests := h.listTestsByName()
 	for _, r := range slices.SortedStableFunc(slices.Values(h.records), byArrival) {
+		if _, isOfTest := tests[r.job]; isOfTest {
+			continue
+		}
 		holder := newest[r.scope]
 		switch {
 		case r.epoch > holder.epoch:

@@ -26,6 +26,13 @@ const (
 // defaultReopenAfter is well above the longest remote work, a rollout of 5.5 s.
 const defaultReopenAfter = "12s"
 
+const (
+	// shortestRunWithTests keeps the sample of the gate quick: each batch of tests makes its queue longer.
+	shortestRunWithTests = 30 * time.Second
+	// meetingRun is the length from which on tests must have met each other, and deployments.
+	meetingRun = 3 * time.Minute
+)
+
 // scriptSettings come from the variables of `make chaos`.
 type scriptSettings struct {
 	seed        uint64
@@ -46,6 +53,9 @@ func (s scriptSettings) coversInterruptions() bool { return s.reopenAfter > 0 &&
 func (s scriptSettings) hasRollouts() bool {
 	return s.coversInterruptions() || s.without == withoutCovers
 }
+
+// hasTests is false in the controls, which are about the records of deployments.
+func (s scriptSettings) hasTests() bool { return s.length >= shortestRunWithTests && !s.isControl() }
 
 func readScriptSettings(t *testing.T) scriptSettings {
 	s := scriptSettings{without: os.Getenv("WITHOUT")}
@@ -89,8 +99,19 @@ func TestTortureOfScripts(t *testing.T) {
 	if settings.coversInterruptions() {
 		assert.Empty(t, h.findNeedlessChecks(), "blocks have needed an operator without a data loss")
 	}
+	assert.Empty(t, h.findBlocksOfTests(), "tests have blocked their scope without a data loss")
+	if settings.length >= meetingRun {
+		met := h.countMeetings()
+		assert.NotZero(t, met.testsTogether, "no two tests have run together")
+		assert.NotZero(t, met.deploymentsBehindTest, "no deployment has waited for a test")
+		assert.NotZero(t, met.testsBehindDeployment, "no test has waited for a deployment")
+	}
 	if settings.length >= longRun {
 		assert.Empty(t, h.listMissingKinds(plan.kinds), "kinds of faults that did not occur")
+	}
+	if overlaps := h.findOverlaps(); len(overlaps) > 0 {
+		t.Fail() // keeps the logs
+		promise.Kept(t, fmt.Errorf("a test and a deployment have used a scope together %d times", len(overlaps)))
 	}
 	if len(stale) > 0 {
 		t.Fail() // keeps the logs
@@ -142,7 +163,7 @@ func (h scriptHistory) listMissingKinds(kinds []faultKind) (missing []string) {
 }
 
 func (h scriptHistory) summarize() string {
-	lines := slices.Concat(h.summarizeLoad(), h.summarizeRecords(), h.summarizeHarm(), h.summarizeBlocks())
+	lines := slices.Concat(h.summarizeLoad(), h.summarizeRecords(), h.summarizeTests(), h.summarizeHarm(), h.summarizeBlocks())
 	return strings.Join(lines, "\n")
 }
 
@@ -174,6 +195,32 @@ func (h scriptHistory) summarizeRecords() []string {
 	lost := h.findJobsWithLostRecords()
 	lines = append(lines, fmt.Sprintf("jobs that exited with 0 and lost a record %d", len(lost)))
 	return append(lines, h.describeJobs(lost)...)
+}
+
+func (h scriptHistory) summarizeTests() []string {
+	victims := 0
+	for _, f := range h.faults {
+		if f.victim.isTest && f.kind.reach != everyJob {
+			victims++
+		}
+	}
+	met := h.countMeetings()
+	overlaps := h.findOverlaps()
+	lines := []string{
+		fmt.Sprintf("tests %d, faults aimed at a test %d", len(h.listTestsByName()), victims),
+		fmt.Sprintf("tests beside another test %d, tests that waited for a deployment %d, deployments that waited for a test %d",
+			met.testsTogether, met.testsBehindDeployment, met.deploymentsBehindTest),
+		fmt.Sprintf("overlaps of a test and a deployment %d", len(overlaps)),
+	}
+	for _, o := range overlaps {
+		lines = append(lines, fmt.Sprintf("  on %s, %s beside %s", o.test.scope, h.describeUse(o.test), h.describeUse(o.deployment)))
+	}
+	return lines
+}
+
+func (h scriptHistory) describeUse(u scopeUse) string {
+	const format = "15:04:05.000"
+	return fmt.Sprintf("%s from %s to %s", h.describeJob(u.name), u.from.Format(format), u.until.Format(format))
 }
 
 func (h scriptHistory) summarizeHarm() (lines []string) {

@@ -1,13 +1,13 @@
 #!/bin/bash
 # deploy.sh JOB WAY COUNT [SCOPE EPOCH]: writes COUNT numbered records to web1. The epoch is only a label, and no
-# server checks it.
+# server checks it. A shared lease has none, and its records say 0.
 set -euo pipefail
 
 job=$1
 way=$2
 count=$3
 scope=${4:-$FORGEYARD_SCOPE}
-epoch=${5:-$FORGEYARD_EPOCH}
+epoch=${5:-${FORGEYARD_EPOCH:-0}}
 server=web1.shop.test
 
 # for_each_record COMMAND... gives each record to the command, as its last argument.
