@@ -108,17 +108,17 @@ func compareHolders(a, b lease.Holder) int {
 	return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.ID, b.ID))
 }
 
-// listLeaseColumns returns the columns of the export of held leases.
+// listLeaseColumns returns the first columns of both exports of leases.
 func listLeaseColumns() []string {
 	return []string{"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link"}
 }
 
 func toHeldLeasesExport(rows []*overview.Held) export {
-	e := export{Name: "leases", Columns: listLeaseColumns()}
+	e := export{Name: "leases", Columns: append(listLeaseColumns(), "shared")}
 	for _, h := range rows {
 		l := h.Lease
 		row := []any{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
-			l.AcquiredAt.UTC().Format(time.RFC3339), len(h.Of.Queue), l.Origin.By, l.Origin.Link}
+			l.AcquiredAt.UTC().Format(time.RFC3339), len(h.Of.Queue), l.Origin.By, l.Origin.Link, l.IsShared()}
 		e.Rows = append(e.Rows, row)
 	}
 	return e
@@ -130,7 +130,7 @@ const endedBatchRows = 2000
 // exportEndedLeases returns all ended leases that match the filter, newest first. The first columns are
 // those of the export of held leases, but the epoch is in full.
 func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
-	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes")
+	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes", "shared")
 	q := r.endedLeasesQuery()
 	q.Page = page.Request{Limit: endedBatchRows, Count: page.CountNone}
 	isDone := false
@@ -156,10 +156,10 @@ func toEndedExportRow(l lease.Lease) []any {
 	for _, cell := range formatJobCells(l) {
 		row = append(row, cell)
 	}
-	return row
+	return append(row, l.IsShared())
 }
 
-// formatJobCells returns the last five cells of a record. A number that is unknown stays empty, so that
+// formatJobCells returns the five cells that describe the job. A number that is unknown stays empty, so that
 // no sum takes it for 0.
 func formatJobCells(l lease.Lease) []string {
 	if !l.HasJob() {

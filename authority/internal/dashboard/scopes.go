@@ -68,7 +68,7 @@ func (d *Dashboard) exportScopes(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at"}}
+	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at", "shared"}}
 	return r.streamExport(e, func(ctx context.Context) (rows [][]any, _ error) {
 		scopes, err := all.Next(ctx)
 		for _, s := range scopes {
@@ -87,7 +87,7 @@ func toScopeExportRow(s operator.ListedScope) []any {
 	if !s.LastGranted.IsZero() {
 		lastGranted = s.LastGranted.UTC().Format(time.RFC3339)
 	}
-	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted}
+	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared}
 }
 
 // How many rows of each kind the page of a scope shows.
