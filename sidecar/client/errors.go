@@ -65,7 +65,7 @@ func (e *BusyError) Error() string {
 	text := fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; its node is %s",
 		e.Scope, h.Holder, h.Node, h.Epoch, moment.Format(h.Since), alive)
 	if h.Shared {
-		text += "; its lease is shared, so other jobs may hold the scope too"
+		text += "; its lease is shared, so it may be one of several holders"
 	}
 	if !h.Until.IsZero() {
 		text += "; its lease is due to end at " + moment.Format(h.Until)

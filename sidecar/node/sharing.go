@@ -243,7 +243,7 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 	honoursKeep := want.KeepFor == has.KeepFor && outer.request.Binding.Detach != 0
 	switch {
 	case isUpgrade:
-		return &optionConflict{ownership.Refused, "shared false", "is shared, and cannot become exclusive; add --shared, or release that lease first"}
+		return &optionConflict{ownership.Refused, "shared false", "was acquired with --shared, and cannot become an ordinary lease; add --shared, or release that lease first"}
 	case h.wanted.Expected != nil && *h.wanted.Expected != outer.term.Epoch:
 		return &optionConflict{
 			reason:  ownership.Reason(lease.VersionConflict),

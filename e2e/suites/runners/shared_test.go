@@ -206,7 +206,7 @@ func TestAction_RejectsWhatCannotBeShared(t *testing.T) {
 		"two-scopes": {[]inputs{{"scope": staging + " " + prod, "shared": "true"}}, "use the action once for each"},
 		"no-scope":   {[]inputs{{"sidecar-config": "sidecar.yaml", "shared": "true"}}, "needs exactly one scope"},
 		"no-boolean": {[]inputs{{"scope": staging, "shared": "yes"}}, "must be true or false"},
-		"upgrade":    {[]inputs{sharedUse, {"scope": staging}}, "cannot become exclusive"},
+		"upgrade":    {[]inputs{sharedUse, {"scope": staging}}, "cannot become an ordinary lease"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -280,7 +280,7 @@ func TestShared_LeavesAnOrdinaryLeaseOfItsJobTokenAndBlock(t *testing.T) {
 func TestShared_RefusesAnOrdinaryRunOfItsScopeAtOnce(t *testing.T) {
 	t.Parallel()
 	b := startSharedBench(t)
-	require.Contains(t, b.runScript(117, runTest+runDeployment+"true"), "cannot become exclusive")
+	require.Contains(t, b.runScript(117, runTest+runDeployment+"true"), "cannot become an ordinary lease")
 }
 
 func TestShared_StaysSharedThroughARestartOfItsSidecar(t *testing.T) {
@@ -306,7 +306,7 @@ func TestShared_StaysSharedThroughARestartOfItsSidecar(t *testing.T) {
 			require.Contains(t, headers, "Fencing-Lease: "+hold.GetLease())
 			require.NotContains(t, headers, "Fencing-Token")
 			nested := b.startRun(b.node, inTest, "", "--scope", testedScope, "--wait", "5m")
-			require.Contains(t, nested.requireExit(117), "cannot become exclusive")
+			require.Contains(t, nested.requireExit(117), "cannot become an ordinary lease")
 			b.runScript(0, runTest+"true")
 			test.requireExit(0)
 		})

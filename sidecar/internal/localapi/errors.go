@@ -51,7 +51,7 @@ func (e *refusedError) Error() string {
 			text += "; its node is silent"
 		}
 		if h.GetShared() {
-			text += "; its lease is shared, so other jobs may hold the scope too"
+			text += "; its lease is shared, so it may be one of several holders"
 		}
 		if h.GetUntil() != nil {
 			text += "; its lease is due to end at " + moment.Format(h.GetUntil().AsTime())

@@ -18,7 +18,7 @@ func checkSharedRequest(r node.Request) error {
 		name, advice string
 	}{
 		{r.Labels != "", "any", "a device has one user at a time, so leave shared out"},
-		{len(r.More) > 0, "a second scope", "nest two runs, so that each says whether it is shared"},
+		{len(r.More) > 0, "a second scope", "ask for each scope by itself, as with two nested runs or two acquires"},
 		{r.Purpose != lease.Work, "the purpose " + string(r.Purpose), "a check needs the whole scope, so leave shared out"},
 		{replacesOthers, "the mode " + string(r.Mode), "use the mode queue or reject-new"},
 		{r.Units > 1, "units", "ask for units without shared"},

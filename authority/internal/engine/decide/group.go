@@ -194,12 +194,16 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 				if l.EndReason == lease.HistoryWasCut && l.Holder == w.Holder { // the job has given it up, and asks again
 					continue
 				}
+				detail := fmt.Sprintf("%s would wait for its own operation %s: %s holds %s", w.Holder, l.Lineage, l.Holder, a.Scope)
+				if w.Options.Shared && l.IsShared() {
+					detail += "; give each shared job a lineage of its own"
+				}
 				return &lease.Answer{
 					Code:   lease.Rejected,
 					Reason: lease.SelfDeadlock,
 					Epoch:  l.Epoch,
 					Holder: f.Summarize(l, v),
-					Detail: fmt.Sprintf("%s would wait for its own operation %s: %s holds %s", w.Holder, l.Lineage, l.Holder, a.Scope),
+					Detail: detail,
 				}
 			}
 		}

@@ -33,7 +33,7 @@ func ReadUnknownEffects(ctx context.Context, c pb.LocalServiceClient, scope, lea
 // DescribeUnknownOutcomes is the last line of a job whose sidecar has not reported a block. The scope can
 // still be blocked: the sidecar may have had no response to the release. It names the
 // oldest effect of left, which may lack some of those that are counted.
-func DescribeUnknownOutcomes(scopes string, count int, left []effect.Effect) string {
+func DescribeUnknownOutcomes(scopes string, count int, left []effect.Effect, isShared bool) string {
 	if len(left) == 0 {
 		return fmt.Sprintf("%s: unknown outcomes: %d. Check at the provider whether these writes were applied", scopes, count)
 	}
@@ -41,6 +41,9 @@ func DescribeUnknownOutcomes(scopes string, count int, left []effect.Effect) str
 	text := scopes + ": " + oldest.DescribeUnknown()
 	if count > 1 {
 		text += fmt.Sprintf(" (1 of %d unknown outcomes)", count)
+	}
+	if isShared {
+		return text + ". The lease was shared, so this does not block the scope"
 	}
 	return text + ". Check what was applied. `forgeyard explain SCOPE` shows whether this blocks the scope, and until when"
 }

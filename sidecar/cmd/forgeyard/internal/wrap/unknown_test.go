@@ -25,7 +25,8 @@ func TestDescribeUnknownOutcomes_NamesTheWriteOfTheLease(t *testing.T) {
 	const prod = "acme/environment:prod"
 	left := ReadUnknownEffects(t.Context(), twoLeases{}, prod, "L2")
 	const want = prod + ": POST /rollouts at plans got 202, so it may still be running. Check what was applied. `forgeyard explain SCOPE` shows whether this blocks the scope, and until when"
-	require.Equal(t, want, DescribeUnknownOutcomes(prod, 1, left))
-	require.Contains(t, DescribeUnknownOutcomes(prod, 3, left), "(1 of 3 unknown outcomes)")
-	require.Contains(t, DescribeUnknownOutcomes(prod, 1, nil), "unknown outcomes: 1")
+	require.Equal(t, want, DescribeUnknownOutcomes(prod, 1, left, false))
+	require.Contains(t, DescribeUnknownOutcomes(prod, 3, left, false), "(1 of 3 unknown outcomes)")
+	require.Contains(t, DescribeUnknownOutcomes(prod, 1, left, true), "does not block the scope")
+	require.Contains(t, DescribeUnknownOutcomes(prod, 1, nil, false), "unknown outcomes: 1")
 }

@@ -312,7 +312,7 @@ func (r *releaseRun) reportResult(ctx context.Context, c *client.Client, last *p
 		r.app.Say("%s", last.GetBlockNotice())
 	case last.GetUnknownEffects() > 0:
 		left := wrap.ReadUnknownEffects(ctx, c.API(), last.GetScope(), last.GetLease())
-		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects()), left))
+		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects()), left, last.GetShared()))
 	}
 }
 

@@ -101,6 +101,9 @@ func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) er
 func (f *exportFlags) variablesToExport(r *scopeRun, parts []client.Part, before map[string]string) map[string]string {
 	own := r.holdVariables(parts)
 	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || isSecretVariable(name) && !f.withKey })
+	if parts[0].IsShared() { // empty, as under run, so that a script with `set -u` can read it
+		own[cli.OwnPrefix+"EPOCH"] = ""
+	}
 	for _, line := range r.app.Environ {
 		if name, _, _ := strings.Cut(line, "="); own[name] == "" && isOptionalHoldVariable(name) {
 			own[name] = ""
@@ -138,8 +141,7 @@ func isSecretVariable(name string) bool {
 // isOptionalHoldVariable reports whether a variable describes a hold, and may be absent for another one.
 func isOptionalHoldVariable(name string) bool {
 	part := trimVariablePrefix(name)
-	mayBeEmpty := part == "SLOTS" || part == "EPOCH"
-	return isSecretVariable(name) || mayBeEmpty || isLabelVariable(name) || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
+	return isSecretVariable(name) || part == "SLOTS" || isLabelVariable(name) || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
 }
 
 func (f *exportFlags) writeVariables(a *cli.App, variables map[string]string, parts []client.Part) error {

@@ -32,6 +32,7 @@ Lock and fence:
 
 The command's environment:
   FORGEYARD_SCOPE, FORGEYARD_LEASE and FORGEYARD_EPOCH have the scope, its lease and its epoch.
+  The epoch is empty under a shared lease.
 
 The manual has all variables, signals, nested runs and the loss of a lease in docs/reference/runs.md.
 

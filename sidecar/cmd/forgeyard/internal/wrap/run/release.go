@@ -162,7 +162,7 @@ func (r *scopeRun) reportUnknownOutcomes(ctx context.Context, h *client.Hold) {
 		left = wrap.ReadUnknownEffects(ctx, c, h.Scope().String(), h.Lease())
 		return nil
 	})
-	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left))
+	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left, r.status.Shared))
 }
 
 // maxKeep bounds the flag. The policy of each scope allows less.
