@@ -30,7 +30,7 @@ func (w Waiter) In(cycle []string) bool {
 	return slices.ContainsFunc(w.partyAndAncestors(), func(party string) bool { return slices.Contains(cycle, party) })
 }
 
-// AsksForSeveral reports whether w asks for several scopes or several units. Only such a waiter can
+// AsksForSeveral reports whether w asks for several scopes or several units. Such a waiter can
 // be blocked by a holder that does not also block the waiters behind it.
 func (w Waiter) AsksForSeveral() bool {
 	return len(w.Asks) > 1 || slices.ContainsFunc(w.Asks, func(a Ask) bool { return a.Units > 1 })
@@ -45,7 +45,8 @@ func (w Waiter) AsksForSeveral() bool {
 // holds when neither it nor one of its parts waits. The parties that are left are stuck. An
 // operation that waits for what it holds itself is a cycle of one.
 //
-// A waiter whose operation holds nothing can be left out, unless it [Waiter.AsksForSeveral].
+// A waiter whose operation holds nothing can be left out, unless it [Waiter.AsksForSeveral], or
+// it is the first ordinary one before a shared waiter.
 func Ring(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, of string) []string {
 	return FindDeadlock(waiters, held, units, nil, of)
 }
