@@ -5,14 +5,15 @@ import "testing"
 // sharedGuards keep shared leases apart from ordinary ones, and let them end without a trace.
 func sharedGuards() []mutant {
 	const (
-		rule    = "shared/lease/sharedlease.go"
-		acquire = "shared/lease/acquire.go"
-		sharing = "sidecar/node/sharing.go"
-		grant   = "sidecar/ownership/grant.go"
-		unit    = rules + " -run=TestShared_"
-		nodes   = "./authority/internal/coordinator/nodes -run=TestShared_"
-		turns   = "shared-holders-take-turns-with-a-deployment"
-		nested  = "runs-inside-a-shared-lease"
+		rule     = "shared/lease/sharedlease.go"
+		acquire  = "shared/lease/acquire.go"
+		sharing  = "sidecar/node/sharing.go"
+		grant    = "sidecar/ownership/grant.go"
+		unit     = rules + " -run=TestShared_"
+		nodes    = "./authority/internal/coordinator/nodes -run=TestShared_"
+		turns    = "shared-holders-take-turns-with-a-deployment"
+		deadlock = "deadlock-through-a-deployment-that-waits-for-shared-holders"
+		nested   = "runs-inside-a-shared-lease"
 	)
 	return []mutant{
 		{"a shared request waits for an ordinary lease", rule, "if slices.ContainsFunc(c.Leases, Lease.hasOrdinarySlot) {", "if false {", unit},
@@ -22,6 +23,9 @@ func sharedGuards() []mutant {
 		{"a lost shared grant ends its ordinary predecessor", "shared/lease/reclaim.go", " || isOnlyOneShared\n", " || isOnlyOneShared && false\n", unit + "LostGrantEnds"},
 		{"a process of a shared lease blocks nothing", "shared/lease/settle.go", "if l.IsShared() {", "if false {", unit + "EndBlocksNothing"},
 		{"a shared lease ends as under free", rule, "p.OnUncleanEnd = FreeAfter", "_ = p", nodes + "NodeLearns"},
+		{"the end of a shared lease makes no reset due", rule, "p.ResetHook = NoResetHook", "", unit + "EndBlocksNothing"},
+		{"a deadlock through a waiting deployment ends", "authority/internal/replica/sweeper/deadlock.go", "slices.Concat(waiting, between)", "slices.Concat(waiting, between[:0])", storyBreaks(deadlock, "deadlock")},
+		{"a shared lease is not handed on", "authority/internal/engine/decide/swap.go", "if slices.ContainsFunc(s.leasesOf(s.scopeID(sc)), lease.Lease.IsShared) {", "if false {", nodes + "IsNotHandedOn"},
 		{"a shared lease records no ordinal", acquire, "l.Ordinal = 0\n", "\n", unit + "RecordsNoOrdinal"},
 		{"a shared lease runs no hook", "shared/lease/reset.go", " || l.IsShared() }", " }", unit + "RecordsNoOrdinal"},
 		{"a shared lease takes no warning", "shared/lease/timedblock.go", " && !l.IsShared()", "", unit + "LeavesTheWarning"},

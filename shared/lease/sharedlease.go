@@ -27,6 +27,7 @@ func (r AcquireRequest) isShared() bool { return r.Options.Shared && r.Purpose =
 func (p Policy) ForLease(l Lease) Policy {
 	if l.IsShared() {
 		p.OnUncleanEnd = FreeAfter
+		p.ResetHook = NoResetHook
 	}
 	return p
 }

@@ -96,6 +96,7 @@ func TestShared_EndBlocksNothing(t *testing.T) {
 		},
 		"a new policy with a reset": func(b *testbed, _ lease.Lease) {
 			b.policy.OnUncleanEnd = lease.CleanAfter
+			b.policy.ResetHook = lease.PlainHook
 			loseRunner(b)
 		},
 	} {

@@ -54,6 +54,23 @@ func TestShared_MakesNoKeep(t *testing.T) {
 	b.holds("other", "staging")
 }
 
+func TestShared_IsNotHandedOn(t *testing.T) {
+	t.Parallel()
+	b := newLimited(t)
+	held := b.acquires(b.sharedRequestOf("test", "staging"), lease.Acquired, lease.NoReason).Lease
+	ref := nodes.Ref{Request: b.command(), Scope: held.Scope.String(), Lease: held.ID, Epoch: held.Epoch}
+	_, _, err := b.Claim(t.Context(), b.caller, ref)
+	require.NoError(t, err)
+	b.acquires(b.requestOf("deployment", "staging"), lease.Queued, lease.NoReason)
+
+	ref.Request = b.command()
+	a, _, err := b.Release(t.Context(), b.caller, ref, nodes.Ending{Why: lease.Released, HandOnTo: b.fetchSet().Waiters[0].ID})
+
+	require.NoError(t, err)
+	require.Equal(t, lease.NoSuccessor, a.Reason, a.Detail)
+	require.Contains(t, a.Detail, "held in shared mode")
+}
+
 func TestShared_NodeLearnsThePolicyFree(t *testing.T) {
 	t.Parallel()
 	b := newLimited(t)

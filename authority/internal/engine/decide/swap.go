@@ -110,6 +110,9 @@ func (s *txState) firstWaiter(sc scope.Scope) *waitqueue.Waiter {
 // the request that was chosen for it, even when others wait. Nothing changes when that
 // request cannot be granted everything that it asks for.
 func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.ReleaseRequest, to string) lease.Answer {
+	if slices.ContainsFunc(s.leasesOf(s.scopeID(sc)), lease.Lease.IsShared) {
+		return noSuccessorRefusal("%s is held in shared mode, so request %s has to wait in the queue", sc, to)
+	}
 	w, ok := s.lookupWaiter(to)
 	if !ok || w.State != waitqueue.Waiting || !slices.Contains(w.Scopes(), sc) {
 		return noSuccessorRefusal("request %s is not in the queue of %s", to, sc)

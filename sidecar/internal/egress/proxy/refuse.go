@@ -64,7 +64,9 @@ func toProblem(r *gate.Refusal) problem {
 	}
 	if !t.Scope.IsZero() {
 		p.Scope = t.Scope.String()
-		p.Epoch = t.Token().String()
+	}
+	if !t.Scope.IsZero() && !t.Grant.Shared {
+		p.Epoch = t.Epoch.String()
 	}
 	if s := t.Successor; s != nil {
 		p.Holder = &holder{Kind: string(s.Holder.Kind), ID: s.Holder.ID, Node: s.Node, Epoch: s.Epoch.String()}
