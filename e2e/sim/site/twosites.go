@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -39,6 +40,7 @@ type takeOver struct {
 func (s *Site) becomeSite() {
 	s.Judge.Site, s.taken = s.Name, map[domain.Pattern]*takeOver{}
 	s.askedAt = map[int64]time.Duration{}
+	s.policy.Rules = append(s.policy.Rules, policy.Rule{Match: "acme/device:*"}) // for a device that is listed later
 	for i := range s.policy.Rules {
 		s.policy.Rules[i].MaxTTL = s.timing.MaxTTL
 	}
