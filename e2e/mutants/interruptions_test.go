@@ -105,6 +105,8 @@ func erasedInterruptionGuards() []mutant {
 		{"an erased job gets no time after its successor", loss, " || hasSuccessor || ", " || hasSuccessor && false || ", unit + "ChangesNothing"},
 		{"a claim is no successor of an erased job", loss, " && f.predatesDataLoss(c.Scope)", "", unit + "GetsTheTime"},
 		{"only a lease from before the data loss is erased", loss, " || !mayBeErased || ", " || !mayBeErased && false || ", unit + "ChangesNothing"},
+		{"a lease after an erased handover is erased too", loss, " || f.isOfFormerDomainGeneration(l)", "",
+			storyBreaks("restore-erases-a-handover-and-an-interrupted-lease", "I6")},
 		{"an interruption replaces no stored effect", loss, "if isKnown || ", "if isKnown && false || ", unit + "HidesNoEffect"},
 		{"an interruption hides no later effect", loss, " && lacksEffects:", " && lacksEffects && false:", unit + "HidesNoEffect"},
 		{"a report adds its effects to an interruption", "authority/internal/replica/sweeper/reports.go", " && !l.IsOnlyInterrupted() }", " }",

@@ -57,13 +57,22 @@ func (f Facts) restoreInterruptedLease(p Policy, c Case, r LostLease) (Change, A
 	l.noteInterruption(p, Quiescence{Interrupted: true})
 	isSame := func(known Lease) bool { return known.ID == l.ID || known.Epoch == l.Epoch }
 	isKnown := slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame)
-	mayBeErased := f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch})
+	mayBeErased := f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch}) || f.isOfFormerDomainGeneration(l)
 	// A later epoch from before the data loss shows that the scope had been granted again.
 	hasSuccessor := c.Scope.Epoch > l.Epoch && f.predatesDataLoss(c.Scope)
 	if isKnown || !mayBeErased || hasSuccessor || !f.needsTime(p, c.Scope, l) {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the interruption of lease " + l.ID + " changes nothing"}
 	}
 	return f.storeRestoredLease(c, l, nil)
+}
+
+// isOfFormerDomainGeneration reports whether the domain of l no longer grants in the generation of l. A handover that
+// a data loss has erased can have put that generation above the one of the loss.
+func (f Facts) isOfFormerDomainGeneration(l Lease) bool {
+	if f.Domains == nil {
+		return false
+	}
+	return !f.Serves(l.Scope) || l.Epoch.Generation() < f.GenerationOf(l.Scope)
 }
 
 func (f Facts) newRestoredLease(c Case, r LostLease) Lease {
