@@ -28,6 +28,7 @@ leases:
         purpose: hold
         scope: acme/environment:prod
         session: 01JF8Z6M00000000000SESSION
+        shared: false
         slots:
             - 0
         state: live
