@@ -97,6 +97,11 @@ func (j *Judge) checkAllScopesGranted(g *Grant, with []lease.Lease) {
 // AllowsCleanup reports whether the policy of a scope lets a superseded holder call until it releases.
 func (j *Judge) AllowsCleanup(s scope.Scope) bool { return j.policy(s).SupersedeCleanup }
 
+// Reconciles reports whether an unclean end of an ordinary lease blocks s until somebody has checked it.
+func (j *Judge) Reconciles(s scope.Scope) bool {
+	return j.policy(s).OnUncleanEnd == lease.ReconcileAfter
+}
+
 // Frees reports whether s is granted again at once after an unclean end.
 func (j *Judge) Frees(s scope.Scope) bool { return j.policy(s).OnUncleanEnd == lease.FreeAfter }
 

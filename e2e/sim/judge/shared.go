@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // The judge takes a lease for shared if its node has asked for that. It does not read the slot of the lease.
@@ -20,7 +19,7 @@ func (g *Grant) IsShared() bool { return g.isShared }
 
 // IsReconciled reports whether an unclean end of g blocks its scope until somebody has checked it.
 func (g *Grant) IsReconciled() bool {
-	return !g.isShared && g.ledger.policy.OnUncleanEnd == lease.ReconcileAfter
+	return !g.isShared && g.judge.Reconciles(g.lease.Scope)
 }
 
 // isOfOtherMode reports whether one of two holders is shared, and the other is not.
