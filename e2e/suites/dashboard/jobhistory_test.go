@@ -33,6 +33,6 @@ func TestEndedLease_ShowsItsResultInPagesAndCSV(t *testing.T) {
 		require.Contains(t, v.waitForText(path, "failed (exit 3)").Text(), "0 sent", path)
 	}
 	exported := v.open("/leases?state=ended&as=csv").HTML
-	require.Regexp(t, `,released,failed,3,\d+\.\d{3},0,0\n`, exported) // a slow machine makes the job wait
+	require.Regexp(t, `,released,failed,3,\d+\.\d{3},0,0,false\n`, exported) // a slow machine makes the job wait
 	require.Contains(t, exported, fmt.Sprintf(",node-a,%d,", h.GetEpoch()))
 }
