@@ -24,7 +24,7 @@ func sharedGuards() []mutant {
 		{"a process of a shared lease blocks nothing", "shared/lease/settle.go", "if l.IsShared() {", "if false {", unit + "EndBlocksNothing"},
 		{"a shared lease ends as under free", rule, "p.OnUncleanEnd = FreeAfter", "_ = p", nodes + "NodeLearns"},
 		{"the end of a shared lease makes no reset due", rule, "p.ResetHook = NoResetHook", "", unit + "EndBlocksNothing"},
-		{"a deadlock through a waiting deployment ends", "authority/internal/replica/sweeper/deadlock.go", "slices.Concat(waiting, between)", "slices.Concat(waiting, between[:0])", storyBreaks(deadlock, "deadlock")},
+		{"a deadlock through a waiting deployment ends", "authority/internal/replica/sweeper/deadlock.go", "slices.Concat(waiting, between)", "slices.Concat(waiting, between[:0])", storyBreaks(deadlock, "expect")},
 		{"a shared lease is not handed on", "authority/internal/engine/decide/swap.go", "if slices.ContainsFunc(s.leasesOf(s.scopeID(sc)), lease.Lease.IsShared) {", "if false {", nodes + "IsNotHandedOn"},
 		{"a shared lease records no ordinal", acquire, "l.Ordinal = 0\n", "\n", unit + "RecordsNoOrdinal"},
 		{"a shared lease runs no hook", "shared/lease/reset.go", " || l.IsShared() }", " }", unit + "RecordsNoOrdinal"},
