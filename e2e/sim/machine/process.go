@@ -115,6 +115,9 @@ func (p *process) startServing(err error) {
 	p.uplink.start()
 	p.After(p.dice.UpTo(cleanEvery), p.pollDirtyDevices)
 	for _, j := range p.jobs {
+		if j.State == Waiting { // a client sends its request again, and gives out no key of the former one
+			j.keys = nil
+		}
 		j.actor.After(p.dice.UpTo(200*time.Millisecond), j.connect)
 	}
 	for _, j := range p.idleCallers {
