@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -20,6 +21,7 @@ type command struct {
 	under         []*judge.Grant // while it runs
 	names         []string       // of its effects: the ids of those leases
 	limit         boottime.Instant
+	limitBudget   lease.Budget // of the process whose heartbeat has given the limit
 	startedAt     time.Duration
 	isTerminating bool // it has got TERM
 	forgotten     bool // its sidecar has lost the record of its hold
@@ -115,7 +117,7 @@ func (j *Job) killCommand(gone func()) {
 // processes, and has not ended or been paused too. A paused command does nothing. After a pause of the
 // whole machine, both kill it late.
 func (j *Job) isCommandJudged() bool {
-	if j.pause.active || j.host.isOverdueByPause(j.command.limit) {
+	if j.pause.active || j.host.isOverdueByPause(j.command.limit, j.command.limitBudget) {
 		return false
 	}
 	sidecar := j.command.stream.process

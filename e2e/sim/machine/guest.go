@@ -5,6 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -54,9 +55,10 @@ func (m *Machine) setHardwareClock(v story.SetHardwareClock) {
 }
 
 // isOverdueByPause reports whether a hard deadline has passed by the true time, because the machine was paused after
-// the heartbeat that gave it. Work that no gate stops can then be late.
-func (m *Machine) isOverdueByPause(deadline boottime.Instant) bool {
-	confirmedAt := deadline.Add(-m.budget().HardDeadline())
+// the heartbeat that gave it. Work that no gate stops can then be late. budget is that of the process that has
+// sent that heartbeat.
+func (m *Machine) isOverdueByPause(deadline boottime.Instant, budget lease.Budget) bool {
+	confirmedAt := deadline.Add(-budget.HardDeadline())
 	var missed time.Duration
 	for _, pause := range m.pauses {
 		if pause.at >= confirmedAt {

@@ -70,6 +70,9 @@ func (s *stream) sendNotice(n *node.Notice) {
 	s.checkSilentLoss(n)
 	s.checkSilenceNotice(n)
 	s.lost = n.Lost()
+	if heard.deadline > s.job.command.limit { // an earlier one can be from the cache of a former process
+		s.job.command.limitBudget = s.budget
+	}
 	s.job.command.limit = cmp.Or(heard.deadline, s.job.command.limit)
 	s.job.actor.After(0, func() { s.job.onHoldStatus(s, heard) })
 	if n.Final && !s.job.plan.Bound {

@@ -75,7 +75,7 @@ func (w *watch) checkSilent() {
 
 // isHookOverdueByPause is true only for a hook that had started before the pause.
 func (w *watch) isHookOverdueByPause(r *reset) bool {
-	return r.pausesBefore < len(w.pauses) && w.isOverdueByPause(w.gate.Term(r.key).Deadline)
+	return r.pausesBefore < len(w.pauses) && w.isOverdueByPause(w.gate.Term(r.key).Deadline, w.budget)
 }
 
 func (w *watch) admits(key ownership.Key) bool {
