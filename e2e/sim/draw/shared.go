@@ -30,7 +30,8 @@ func mayBeShared(v story.Run) bool {
 	replacesOthers := v.Supersede || v.Latest
 	continuesPipeline := v.KeepFor > 0 || v.IfKept || v.After != ""
 	isOwner := v.Ordinal > 0 || v.Reservation != "" || v.Check || v.Resets
-	return namesOneScope && !replacesOthers && !continuesPipeline && !isOwner
+	needsOrdinaryLease := replacesOthers || continuesPipeline || isOwner
+	return namesOneScope && !needsOrdinaryLease
 }
 
 // rarityOfSharing is high for a scope that the authority does not share, because such a job is only refused.

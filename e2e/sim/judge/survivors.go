@@ -52,7 +52,10 @@ func (s *Survivor) NoteContact() {
 func (s *Survivor) CheckAlone(who string) {
 	g := s.Grant
 	next := g.findSuccessor()
-	if next == nil || !s.reportable || !s.isAwaited() || g.isExcused() {
+	if next == nil || g.isExcused() {
+		return
+	}
+	if !s.reportable || !s.isAwaited() {
 		return
 	}
 	if next.judge == g.judge && next.lease.Epoch.Generation() == g.lease.Epoch.Generation() {
