@@ -20,7 +20,7 @@ func sharedGuards() []mutant {
 		{"a capacity admits nobody beside a shared lease", acquire, "l.Exclusive || l.IsShared()", "l.Exclusive", unit + "NewCapacity"},
 		{"shared leases run together", acquire, "r.Beside || r.isShared()", "r.Beside", unit + "HoldersRunTogether"},
 		{"no change puts a shared lease beside an ordinary one", "shared/lease/validate.go", "if shared >= 0 && ordinary >= 0 {", "if shared >= 0 && ordinary >= 0 && false {", unit + "BesideAnOrdinary"},
-		{"a lost shared grant ends its ordinary predecessor", "shared/lease/reclaim.go", " || isOnlyOneShared\n", " || isOnlyOneShared && false\n", unit + "LostGrantEnds"},
+		{"a lost shared grant ends its ordinary predecessor", "shared/lease/reclaim.go", "if l.IsShared() && other.hasOrdinarySlot() {", "if false {", unit + "LostGrantEnds"},
 		{"a process of a shared lease blocks nothing", "shared/lease/settle.go", "if l.IsShared() {", "if false {", unit + "EndBlocksNothing"},
 		{"a shared lease ends as under free", rule, "p.OnUncleanEnd = FreeAfter", "_ = p", nodes + "NodeLearns"},
 		{"the end of a shared lease makes no reset due", rule, "p.ResetHook = NoResetHook", "", unit + "EndBlocksNothing"},

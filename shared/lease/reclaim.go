@@ -148,10 +148,15 @@ func (f Facts) describeReclaimObstacle(p Policy, c Case, held Lease) string {
 // conflictsWith reports whether the two leases cannot exist together.
 func (l Lease) conflictsWith(other Lease) bool {
 	sharesSlot := slices.ContainsFunc(l.Slots, func(slot int) bool { return slices.Contains(other.Slots, slot) })
-	excludesOther := l.Exclusive && other.Units() > 0
-	isExcluded := other.Exclusive && l.Units() > 0
-	isOnlyOneShared := l.IsShared() && other.hasOrdinarySlot() || other.IsShared() && l.hasOrdinarySlot()
-	return sharesSlot || excludesOther || isExcluded || isOnlyOneShared
+	return sharesSlot || l.excludes(other) || other.excludes(l)
+}
+
+// excludes reports whether the mode of l keeps other out, whichever slots they have.
+func (l Lease) excludes(other Lease) bool {
+	if l.IsShared() && other.hasOrdinarySlot() {
+		return true
+	}
+	return l.Exclusive && other.Units() > 0
 }
 
 // fitsPolicy reports whether p could have given l its slots. The receipt does not cover them.
