@@ -33,7 +33,12 @@ func (e *SlowSearchError) Problem() string {
 
 // LimitSearch returns the result of read, or tooSlow if read does not end in time.
 func LimitSearch[T any](ctx context.Context, tooSlow *SlowSearchError, read func(context.Context) (T, error)) (T, error) {
-	limited, cancel := context.WithTimeout(ctx, searchTimeout)
+	return readWithin(ctx, searchTimeout, tooSlow, read)
+}
+
+// readWithin returns the result of read, or tooSlow if the timeout has ended it.
+func readWithin[T any](ctx context.Context, timeout time.Duration, tooSlow error, read func(context.Context) (T, error)) (T, error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	result, err := read(limited)
 	hasTimedOut := limited.Err() != nil && ctx.Err() == nil

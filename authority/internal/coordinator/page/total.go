@@ -2,6 +2,7 @@ package page
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -42,12 +43,13 @@ func WithTotal[T any](ctx context.Context, p Of[T], r Request, count CountFunc) 
 	return p, err
 }
 
+var errSlowCount = errors.New("the count has timed out")
+
 func withBriefTotal[T any](ctx context.Context, p Of[T], count CountFunc) (Of[T], error) {
-	limited, cancel := context.WithTimeout(ctx, briefCountTimeout)
-	defer cancel()
-	counted, err := count(limited, MaxBriefTotal+1)
-	hasTimedOut := limited.Err() != nil && ctx.Err() == nil
-	if err != nil && hasTimedOut {
+	counted, err := readWithin(ctx, briefCountTimeout, errSlowCount, func(ctx context.Context) (int, error) {
+		return count(ctx, MaxBriefTotal+1)
+	})
+	if errors.Is(err, errSlowCount) {
 		p.Total = len(p.Rows)
 		p.MoreThanTotal = true
 		return p, nil
