@@ -59,9 +59,18 @@ func (n unwellNode) compareUrgency(o unwellNode) int {
 // findUnwellNodes finds none if the records were not read. A replica that is cut off from the store would
 // otherwise go on naming a node that has recovered.
 func findUnwellNodes(f *facts) (found unwellNodes) {
-	leasesOf := map[string][]*lease.Lease{} // by session, only of unwell nodes
-	sessions := listUnwellSessions(f)
-	found.lastOutageEnd = findLastOutageEnd(f)
+	leasesOf := map[string][]*lease.Lease{}    // by session, only of unwell nodes
+	sessions := map[string]nodehealth.Status{} // of unwell nodes
+	for _, s := range f.Sessions {
+		status := f.assessNode(s)
+		for _, o := range status.Outages {
+			found.lastOutageEnd = timeorder.PickLater(found.lastOutageEnd, o.End)
+		}
+		isExcused := isNotRenewing(status) && !f.hadTimeToRenew(status)
+		if status.Condition.Unwell() && !isExcused {
+			sessions[s.ID] = status
+		}
+	}
 	for i, l := range f.Leases {
 		if _, isUnwell := sessions[l.Session]; isUnwell {
 			leasesOf[l.Session] = append(leasesOf[l.Session], &f.Leases[i])
@@ -76,28 +85,6 @@ func findUnwellNodes(f *facts) (found unwellNodes) {
 		found.addNode(n)
 	}
 	return found
-}
-
-// listUnwellSessions returns the status of each node that is not well, by its session.
-func listUnwellSessions(f *facts) map[string]nodehealth.Status {
-	sessions := map[string]nodehealth.Status{}
-	for _, s := range f.Sessions {
-		status := f.assessNode(s)
-		isExcused := isNotRenewing(status) && !f.hadTimeToRenew(status)
-		if status.Condition.Unwell() && !isExcused {
-			sessions[s.ID] = status
-		}
-	}
-	return sessions
-}
-
-func findLastOutageEnd(f *facts) (end time.Time) {
-	for _, s := range f.Sessions {
-		for _, o := range f.assessNode(s).Outages {
-			end = timeorder.PickLater(end, o.End)
-		}
-	}
-	return end
 }
 
 func describeUnwellNode(f *facts, s lease.Session, status nodehealth.Status, leases []*lease.Lease) unwellNode {
