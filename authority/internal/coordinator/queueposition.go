@@ -60,9 +60,8 @@ type Usual struct {
 func UsualDuration(latest []lease.Lease) Usual {
 	var spans []time.Duration
 	for _, l := range latest {
-		released := l.EndReason == lease.Released || l.EndReason == lease.HandedOff
-		isSameWork := l.Purpose == lease.Work && !l.IsDelegation() && l.IsShared() == latest[0].IsShared()
-		if l.State == lease.Ended && released && isSameWork && len(spans) < UsualOf {
+		hasSameMode := l.IsShared() == latest[0].IsShared()
+		if isReleasedWork(l) && hasSameMode && len(spans) < UsualOf {
 			spans = append(spans, max(l.EndedAt.Sub(l.AcquiredAt), 0))
 		}
 	}
@@ -71,6 +70,12 @@ func UsualDuration(latest []lease.Lease) Usual {
 	}
 	slices.Sort(spans)
 	return Usual{Median: spans[len(spans)/2], Shortest: spans[0], Longest: spans[len(spans)-1], Of: len(spans)}
+}
+
+func isReleasedWork(l lease.Lease) bool {
+	isWork := l.Purpose == lease.Work && !l.IsDelegation()
+	wasReleased := l.EndReason == lease.Released || l.EndReason == lease.HandedOff
+	return isWork && l.State == lease.Ended && wasReleased
 }
 
 // Known reports whether enough leases were released to say anything.

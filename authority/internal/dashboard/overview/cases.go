@@ -170,8 +170,10 @@ func (b *Board) deviceCases(listed []Case) []Case {
 
 func (b *Board) slowHolderCases() []Case {
 	var slow []*Scope
+	oldestWaits := map[*Scope]time.Time{}
 	for _, s := range b.Queues {
 		since := newBusyScope(s).oldestWait
+		oldestWaits[s] = since
 		isOpenAndHeld := len(s.Held) > 0 && s.Closure == nil && s.Shut == nil
 		if !isOpenAndHeld || since.IsZero() {
 			continue
@@ -184,7 +186,7 @@ func (b *Board) slowHolderCases() []Case {
 	for _, group := range splitUnlessMany(slow) {
 		c := Case{Kind: SlowHolders, State: Overdue, Scopes: group, Since: b.Now, Waiting: WaitingFor(group)}
 		for _, s := range group {
-			c.Since = timeorder.PickEarlier(c.Since, newBusyScope(s).oldestWait)
+			c.Since = timeorder.PickEarlier(c.Since, oldestWaits[s])
 		}
 		out = append(out, c)
 	}
