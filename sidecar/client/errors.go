@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -149,10 +150,7 @@ type LostError struct {
 }
 
 func (e *LostError) Error() string {
-	text := fmt.Sprintf("%s with epoch %d was lost: %s", e.Scope, e.Epoch, e.Reason)
-	if e.Epoch == 0 { // a shared lease has none
-		text = fmt.Sprintf("%s was lost: %s", e.Scope, e.Reason)
-	}
+	text := ownership.FormatHeldScope(fmt.Sprint(e.Scope), epoch.Epoch(e.Epoch)) + " was lost: " + e.Reason
 	if e.Reason == string(ownership.Moved) { // the detail is "to site west"
 		text += " " + e.Detail
 	} else if e.Detail != "" {

@@ -134,8 +134,7 @@ func (n *sharing) findPeerHold(h *hold) *hold {
 		if !r.isPeerOf(other) || other.reliance == orphaned {
 			return false
 		}
-		excludes := other.term.Grant.Fence != ownership.FenceNone || other.term.Grant.Shared
-		return excludes && (r.Wait > 0 || other.isGranted())
+		return other.term.Grant.HasUnit() && (r.Wait > 0 || other.isGranted())
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -30,6 +31,17 @@ type Grant struct {
 	Warning    string // for the user: see lease.Lease.Warning
 	SkipsReset bool   // no reset hook runs at the release
 	Shared     bool   // as lease.Lease.IsShared: an ordinary lease can follow at once, however this one ends
+}
+
+// HasUnit reports whether the lease occupies a part of its scope, and so can keep other requests waiting.
+func (g Grant) HasUnit() bool { return g.Fence != FenceNone || g.Shared }
+
+// FormatHeldScope names a lease in a message to its holder. The token of a shared lease is 0, and is left out.
+func FormatHeldScope(name string, token epoch.Epoch) string {
+	if token == 0 {
+		return name
+	}
+	return name + " with epoch " + token.String()
 }
 
 func GrantOf(l lease.Lease) Grant {

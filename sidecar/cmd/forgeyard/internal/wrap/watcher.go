@@ -384,15 +384,11 @@ func KeepLatestEvent(events chan client.Event) func(client.Event) {
 
 // UnconfirmedError says that the command was told to end in time, and did.
 type UnconfirmedError struct {
-	scope, epoch, Reason, what, detail string
+	held, Reason, what, detail string
 }
 
 func (e *UnconfirmedError) Error() string {
-	held := e.scope
-	if e.epoch != "" {
-		held += " with epoch " + e.epoch
-	}
-	return fmt.Sprintf("%s %s (%s): the command got TERM before the hard deadline, and has ended", held, e.what, e.detail)
+	return fmt.Sprintf("%s %s (%s): the command got TERM before the hard deadline, and has ended", e.held, e.what, e.detail)
 }
 
 // FormatToken returns the text of a fencing token. It is empty for a shared lease, which has none.
@@ -414,7 +410,8 @@ func (w *Watcher) Verdict() error {
 	if !w.Termed {
 		return nil
 	}
-	e := &UnconfirmedError{scope: w.Hold.Scope, epoch: FormatToken(w.Hold.Epoch), what: "could not be confirmed", detail: w.nonRenewalReason()}
+	held := ownership.FormatHeldScope(w.Hold.Scope, w.Hold.Epoch)
+	e := &UnconfirmedError{held: held, what: "could not be confirmed", detail: w.nonRenewalReason()}
 	e.Reason = string(cmp.Or(w.Timeline.Hold.Reason, ownership.AuthorityUnreachable))
 	if w.overdue {
 		e.what, e.Reason = "came to its end", string(ownership.Expired)

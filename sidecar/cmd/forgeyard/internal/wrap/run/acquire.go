@@ -238,7 +238,7 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 	if err != nil {
 		return err
 	}
-	hasNoUnit := func(p client.Part) bool { return p.Fence() == ownership.FenceNone && !p.IsShared() }
+	hasNoUnit := func(p client.Part) bool { return !ownership.Grant{Fence: p.Fence(), Shared: p.IsShared()}.HasUnit() }
 	if at := slices.IndexFunc(parts, hasNoUnit); at >= 0 {
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}

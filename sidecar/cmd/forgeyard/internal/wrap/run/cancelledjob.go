@@ -73,8 +73,8 @@ func (r *scopeRun) selectShareableHolds(holds []*pb.HoldEvent, parent string) (s
 	for _, h := range holds {
 		isAround := lease.PartOf(r.request.lineage, h.GetLineage()) || lease.PartOf(parentLineage, h.GetLineage())
 		isWorking := wrap.IsHeld(h) && h.GetSupersededBy() == ""
-		hasUnit := h.GetFence() != string(ownership.FenceNone) || h.GetShared()
-		isUsable := isWorking && hasUnit
+		grant := ownership.Grant{Fence: ownership.Fence(h.GetFence()), Shared: h.GetShared()}
+		isUsable := isWorking && grant.HasUnit()
 		if isAround && isUsable && r.isOfSameJob(h, parent) {
 			shareable = append(shareable, h)
 		}
