@@ -17,6 +17,14 @@ const firstSharedSlot = 1 << 20
 // IsShared reports whether l holds its scope beside other shared leases.
 func (l Lease) IsShared() bool { return len(l.Slots) == 1 && l.Slots[0] >= firstSharedSlot }
 
+// MarkShared adds the mode to the name of a holder, if its lease or request is shared.
+func MarkShared(name string, isShared bool) string {
+	if isShared {
+		return name + " (shared)"
+	}
+	return name
+}
+
 // hasOrdinarySlot reports whether l excludes shared leases.
 func (l Lease) hasOrdinarySlot() bool { return l.Units() > 0 && !l.IsShared() }
 

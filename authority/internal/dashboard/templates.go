@@ -189,16 +189,11 @@ func formatLeaseHolder(l lease.Lease) string {
 	if l.IsDelegation() {
 		return "delegated to " + l.Node
 	}
-	return formatHolder(l.Holder) + formatSharedMark(l.IsShared())
+	return lease.MarkShared(formatHolder(l.Holder), l.IsShared())
 }
 
 // formatSharedMark returns what follows the name of a shared holder or request.
-func formatSharedMark(isShared bool) string {
-	if isShared {
-		return " (shared)"
-	}
-	return ""
-}
+func formatSharedMark(isShared bool) string { return lease.MarkShared("", isShared) }
 
 // formatShortHolder reads "web-6". The holder of a delegation is its node.
 func formatShortHolder(h lease.Holder, node string) string {

@@ -186,10 +186,7 @@ func formatHolders(leases []lease.Lease) string {
 		if l.Node != "" {
 			name += " on " + l.Node
 		}
-		if l.IsShared() {
-			name += " (shared)"
-		}
-		out = append(out, name)
+		out = append(out, lease.MarkShared(name, l.IsShared()))
 	}
 	if len(leases) > most {
 		out = append(out, fmt.Sprintf("%d more", len(leases)-most))

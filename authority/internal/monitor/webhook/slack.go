@@ -91,12 +91,7 @@ func (m *message) formatHeadline() string {
 	return "was " + m.Type
 }
 
-func (j job) formatShortName() string {
-	if j.Shared {
-		return j.Name + " (shared)"
-	}
-	return j.Name
-}
+func (j job) formatShortName() string { return lease.MarkShared(j.Name, j.Shared) }
 
 func (j job) formatName() string {
 	text := j.formatShortName()

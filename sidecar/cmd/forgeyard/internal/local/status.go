@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -141,7 +142,7 @@ func describeWitness(condition witness.Condition) string {
 
 func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 	g.Line("")
-	g.Header("SCOPE", "HOLDER", "EPOCH", "STATE", "WHY", "CERTAIN FOR", "DEADLINE IN", "IN FLIGHT", "UNKNOWN")
+	g.Header("SCOPE", "HOLDER", "EPOCH", "STATE", "WHY", "CERTAIN FOR", "DEADLINE IN", "IN FLIGHT", "UNKNOWN", show.SharedTitle)
 	for _, h := range held {
 		state := h.GetState()
 		if h.GetCleaning() {
@@ -156,8 +157,8 @@ func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 		if h.GetShared() {
 			token = ""
 		}
-		state = show.MarkShared(state, h.GetShared())
-		g.Row(h.GetScope(), show.Holder(h.GetOwner()), token, state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline, h.GetInFlight(), h.GetUnknownEffects())
+		g.Row(h.GetScope(), show.Holder(h.GetOwner()), token, state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline,
+			h.GetInFlight(), h.GetUnknownEffects(), show.Shared(h.GetShared()))
 		g.Job(originOf(h))
 	}
 }
@@ -193,7 +194,7 @@ func describeWaitReason(h *pb.HoldEvent) string {
 	case h.GetParked() != "":
 		return "parked: " + h.GetParked()
 	case other != nil:
-		return show.MarkShared(show.Holder(other.GetHolder())+" on "+other.GetNode(), other.GetShared())
+		return lease.MarkShared(show.Holder(other.GetHolder())+" on "+other.GetNode(), other.GetShared())
 	}
 	return h.GetDetail()
 }

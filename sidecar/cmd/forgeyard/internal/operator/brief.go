@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -77,7 +78,7 @@ func writeBriefHistory(g *show.Grid, r *pb.ExplainScopeResponse) {
 	g.Line("")
 	g.Header("LAST HOLDERS", "ENDED", "WHY")
 	for _, l := range recent[:min(len(recent), maxBriefRows)] {
-		g.Row(show.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), show.When(l.GetEndedAt()), formatEndWithDetail(l))
+		g.Row(lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), show.When(l.GetEndedAt()), formatEndWithDetail(l))
 		g.Job(l.GetOrigin())
 	}
 }
@@ -88,10 +89,10 @@ func writeFirstWaiters(g *show.Grid, r *pb.ExplainScopeResponse) {
 		return
 	}
 	g.Line("\nwaiting: %d. Details: forgeyard waiters --scope %s", r.GetQueued()+r.GetQueuedByLabel(), r.GetScope())
-	g.Header("POS", "HOLDER", "NODE", "SINCE", "STATE")
+	g.Header("POS", "HOLDER", "NODE", "SINCE", "STATE", show.SharedTitle)
 	for _, w := range queue[:min(len(queue), maxBriefRows)] {
 		state := show.Yes(w.GetParked() != "", "parked", w.GetState())
-		g.Row(show.Number(w.GetPosition()), show.Holder(w.GetHolder()), w.GetNode(), show.When(w.GetSince()), show.MarkShared(state, w.GetShared()))
+		g.Row(show.Number(w.GetPosition()), show.Holder(w.GetHolder()), w.GetNode(), show.When(w.GetSince()), state, show.Shared(w.GetShared()))
 		g.Job(w.GetOrigin())
 	}
 }

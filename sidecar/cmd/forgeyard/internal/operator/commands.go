@@ -287,15 +287,15 @@ func (w originColumns) writeHeader(g *show.Grid, titles ...any) {
 	if w {
 		titles = append(titles, "BY", "LINK")
 	}
-	g.Header(titles...)
+	g.Header(append(titles, show.SharedTitle)...)
 }
 
 // writeRow writes the cells of a holder with this origin.
-func (w originColumns) writeRow(g *show.Grid, o *pb.Origin, cells ...any) {
+func (w originColumns) writeRow(g *show.Grid, o *pb.Origin, isShared bool, cells ...any) {
 	if w {
 		cells = append(cells, o.GetBy(), o.GetLink())
 	}
-	g.Row(cells...)
+	g.Row(append(cells, show.Shared(isShared))...)
 	if !w {
 		g.Job(o)
 	}

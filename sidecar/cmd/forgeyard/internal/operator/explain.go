@@ -127,7 +127,7 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 		g.Header(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
 			why := formatEndWithDetail(l)
-			cells := []any{show.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
+			cells := []any{lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
 			g.Row(withHistoryCells(l, cells...)...)
 		}
 	}
@@ -149,7 +149,7 @@ func formatHolderSummary(h *pb.Summary) string {
 		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
 	}
 	alive := show.Yes(h.GetAlive(), "alive: its node keeps renewing the lease", "its session has expired")
-	name := show.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
+	name := lease.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
 	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", name, h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
 }
 

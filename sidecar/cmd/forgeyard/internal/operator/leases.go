@@ -103,8 +103,7 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, ori
 		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
-		state := show.MarkShared(l.GetState(), l.GetShared())
-		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), state, alive, expires, show.When(l.GetAcquiredAt())}
+		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
 		if columns.plannedEnd {
 			cells = append(cells, show.When(l.GetPlannedEnd()))
 		}
@@ -112,7 +111,7 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, ori
 			cells = append(cells, show.When(l.GetEndedAt()), formatEndAndBlock(l))
 			cells = withHistoryCells(l, cells...)
 		}
-		origins.writeRow(g, l.GetOrigin(), cells...)
+		origins.writeRow(g, l.GetOrigin(), l.GetShared(), cells...)
 	}
 }
 
@@ -214,9 +213,10 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 }
 
 func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope, jobs *jobFinder) {
-	g.Header("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT")
+	g.Header("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT", show.SharedTitle)
 	for _, s := range scopes {
-		g.Row(s.GetScope(), show.MarkShared(s.GetState(), s.GetShared()), joinFirstHolders(s.GetHolders()), show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()))
+		holders := joinFirstHolders(s.GetHolders())
+		g.Row(s.GetScope(), s.GetState(), holders, show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()), show.Shared(s.GetShared()))
 		named := s.GetHolders()[:min(len(s.GetHolders()), maxNamedHolders)]
 		jobs.writeHolders(g, s.GetScope(), named)
 	}

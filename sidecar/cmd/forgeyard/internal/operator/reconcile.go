@@ -180,7 +180,7 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 		g.Paragraph("  because: ", s.GetReason())
 	}
 	for _, h := range listHolders(e.GetHolders(), e.GetHolder()) {
-		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + show.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
+		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + lease.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
 		if left := h.GetMaxRemaining(); left != nil {
 			text += ", for " + show.Span(left) + " more"
 		}

@@ -115,7 +115,7 @@ func formatLeaseState(l *pb.Lease) string {
 }
 
 func formatJob(j *pb.Job) string {
-	text := show.MarkShared(show.Holder(j.GetHolder()), j.GetShared())
+	text := lease.MarkShared(show.Holder(j.GetHolder()), j.GetShared())
 	if j.GetNode() != "" {
 		text += " on " + j.GetNode()
 	}
@@ -212,9 +212,11 @@ func writeWaiterRows(g *show.Grid, waiters []*pb.Waiting, origins originColumns)
 	origins.writeHeader(g, "POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST")
 	for _, w := range waiters {
 		givesUp := show.Yes(w.GetState() == string(waitqueue.Waiting), show.Span(w.GetWaitRemaining()), "")
-		mode := show.MarkShared(w.GetMode(), w.GetShared())
-		origins.writeRow(g, w.GetOrigin(), show.Number(w.GetPosition()), formatWanted(w), show.Holder(w.GetHolder()), w.GetNode(), mode, w.GetPriority(),
-			show.When(w.GetSince()), givesUp, formatWaiterState(w), w.GetRequest())
+		cells := []any{
+			show.Number(w.GetPosition()), formatWanted(w), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
+			show.When(w.GetSince()), givesUp, formatWaiterState(w), w.GetRequest(),
+		}
+		origins.writeRow(g, w.GetOrigin(), w.GetShared(), cells...)
 	}
 }
 

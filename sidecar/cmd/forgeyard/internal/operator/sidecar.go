@@ -191,7 +191,7 @@ func formatOpenState(holder *pb.Lease) string {
 }
 
 func describeLeaseHolder(l *pb.Lease) string {
-	text := show.MarkShared(show.Holder(l.GetHolder()), l.GetShared()) + show.Yes(l.GetNode() != "", " on "+l.GetNode(), "") + " with lease " + l.GetId()
+	text := lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()) + show.Yes(l.GetNode() != "", " on "+l.GetNode(), "") + " with lease " + l.GetId()
 	if origin := wire.FromOrigin(l.GetOrigin()).String(); origin != "" {
 		text += ", " + origin
 	}

@@ -16,8 +16,11 @@ import (
 // Holder returns the holder as --holder takes it; nil is no text.
 func Holder(h *pb.Holder) string { return wire.FromHolder(h).String() }
 
-// MarkShared adds the mode to a text about a shared lease or request.
-func MarkShared(text string, isShared bool) string { return text + Yes(isShared, " (shared)", "") }
+// SharedTitle is the title of the last column in a table of leases or requests.
+const SharedTitle = "SHARED"
+
+// Shared returns the cell below SharedTitle. A terminal leaves the column out if no row is shared.
+func Shared(isShared bool) string { return Yes(isShared, "shared", "") }
 
 // Span shows a duration to a tenth of a second; nil is no text.
 func Span(d *durationpb.Duration) string {
