@@ -26,7 +26,7 @@ func TestAPersonsClaimIsShownWithItsEnd(t *testing.T) {
 	l := &pb.Lease{Scope: prod, Holder: ann, Epoch: 8, State: "live", AcquiredAt: at(4), MaxUntil: at(46)}
 	g := &show.Grid{}
 	writeLeaseRows(g, []*pb.LeaseRow{{Lease: l, Alive: true, ExpiresIn: left}, {Lease: l}}, leaseColumns{}, false)
-	require.Equal(t, []string{prod, "person:ann", "-", "8", "live", "claimed", "42m0s, at " + show.When(at(46)), show.When(at(4))}, strings.Split(g.Lines()[1], "\t"))
+	require.Equal(t, []string{prod, "person:ann", "-", "8", "live", "claimed", "42m0s, at " + show.When(at(46)), show.When(at(4)), "-"}, strings.Split(g.Lines()[1], "\t"))
 	require.Equal(t, "no", strings.Split(g.Lines()[2], "\t")[5], "its time is over")
 	text := formatHolderSummary(&pb.Summary{Holder: ann, Epoch: 8, Since: at(4), Alive: true, ExpiresIn: left})
 	require.Equal(t, "person:ann with epoch 8 since "+show.When(at(4))+" (claimed for another 42m0s)", text)
