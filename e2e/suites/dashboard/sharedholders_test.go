@@ -22,7 +22,7 @@ func TestSharedHolders_EveryViewNamesTheModeAndPromisesNoBlock(t *testing.T) {
 	require.Regexp(t, `held by run:test-1 .*its lease is shared`, refusal)
 	s.startJob(node, "run:deploy", prod)
 	s.startJob(node, "run:test-3", prod, "--shared")
-	request := regexp.MustCompile(`run:test-3 .* (\w{26})\n`).FindStringSubmatch(s.mustRun("waiters"))[1]
+	request := regexp.MustCompile(`run:test-3 .* (\w{26}) +shared\n`).FindStringSubmatch(s.mustRun("waiters"))[1]
 
 	for _, c := range []struct{ command, want string }{
 		{"explain " + prod, `(?s)is owned \(epoch \d+\), in shared mode.*held by run:test-1 \(shared\).*held by run:test-2 \(shared\).*force-release.*force-release`},

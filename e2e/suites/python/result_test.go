@@ -16,12 +16,12 @@ func TestHold_ReportsHowItsBlockEnded(t *testing.T) {
 	failing.waitForLine("held")
 	failing.sendCommand("raise")
 	failing.finish()
-	require.Regexp(t, ` failed +- +0 +0\n`, s.MustRun("leases", "--ended"))
+	require.Regexp(t, ` failed +- +0 +0 +-\n`, s.MustRun("leases", "--ended"))
 
 	succeeding := s.startHolder(node.Socket, arguments{"scope": board})
 	succeeding.waitForLine("held")
 	succeeding.finish()
-	require.Regexp(t, ` succeeded +- +0 +0\n`, s.MustRun("leases", "--ended"))
+	require.Regexp(t, ` succeeded +- +0 +0 +-\n`, s.MustRun("leases", "--ended"))
 }
 
 func TestHold_ReportsACancelForItsExceptions(t *testing.T) {
@@ -51,7 +51,7 @@ func TestPytest_CountsAFailedTestForItsDevices(t *testing.T) {
 		"succeeded": {"unrelated"},
 	} {
 		for _, name := range names {
-			require.Regexp(t, " "+result+` +- +0 +0\n`, s.MustRun("leases", "--ended", "--scope", "acme/device:"+name))
+			require.Regexp(t, " "+result+` +- +0 +0 +-\n`, s.MustRun("leases", "--ended", "--scope", "acme/device:"+name))
 		}
 	}
 	require.NotContains(t, s.MustRun("blocked", "-o", "json"), "acme/device:")

@@ -32,7 +32,7 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 	} {
 		s := "acme/environment:" + name
 		q.b.runScriptAsJob(q.nodes[0], c.code, "S="+s+"; "+c.script)
-		q.b.waitForOutput([]string{"leases", "--ended", "--scope", s}, " "+c.cells+`\n`)
+		q.b.waitForOutput([]string{"leases", "--ended", "--scope", s}, " "+c.cells+` +-\n`)
 		require.Regexp(t, " "+c.cells+`\n`, q.b.MustRun("concurrency", "explain", s), name)
 	}
 }

@@ -44,13 +44,13 @@ func TestPeopleSeeTheJobOfEachHolderAndWaiter(t *testing.T) {
 			status, err := q.clients[1].API().Status(t.Context(), &pb.StatusRequest{})
 			return err == nil && len(status.GetHolds()) == 1 && status.GetHolds()[0].GetState() == "waiting"
 		}, waitTimeout, 10*time.Millisecond, "the heir is back at the next sidecar")
-		q.b.waitForOutput([]string{"waiters", "--wide"}, heir.waitUntilQueued()+` +dev-2 +https://ci.example.com/7\n`)
+		q.b.waitForOutput([]string{"waiters", "--wide"}, heir.waitUntilQueued()+` +dev-2 +https://ci.example.com/7 +-\n`)
 		q.b.waitForOutput([]string{"explain", prod}, "its job: started by dev-1, https://ci.example.com/6\n", "the job of deployment:web-7: started by dev-2, https://ci.example.com/7\n")
 
 		require.NoError(t, os.WriteFile(heirFile, []byte(heir.waitUntilQueued()), 0o600))
 		holder.requireExit(0)
 		heir.waitUntilStarted()
-		q.b.waitForOutput([]string{"leases", "--wide", "--ended"}, `deployment:web-7 .* live .* dev-2 +https://ci.example.com/7\n`, ` ended .* dev-1 +https://ci.example.com/6\n`)
+		q.b.waitForOutput([]string{"leases", "--wide", "--ended"}, `deployment:web-7 .* live .* dev-2 +https://ci.example.com/7 +-\n`, ` ended .* dev-1 +https://ci.example.com/6 +-\n`)
 		heir.requireExit(0)
 	})
 }
