@@ -29,9 +29,9 @@ func TestSharedHolders_EveryViewNamesTheModeAndPromisesNoBlock(t *testing.T) {
 		{"explain " + prod + " -o json", `(?s)"holders".*"test-1".*"test-2".*"holder_count": 2`},
 		{"explain " + request, `(?s)^run:test-3 \(shared\).*run:test-1 \(shared\).*run:test-2 \(shared\).*run:deploy on`},
 		{"evidence " + prod, `(?s)held by run:test-1 \(shared\).*held by run:test-2 \(shared\)`},
-		{"leases", `run:test-2 .* live \(shared\)`},
-		{"waiters", `run:test-3 .* queue \(shared\)`},
-		{"scopes", `held \(shared\) +run:test-\d, run:test-\d`},
+		{"leases", `run:test-2 .* live .* shared\n`},
+		{"waiters", `run:test-3 .* queue .* shared\n`},
+		{"scopes", `held +run:test-\d, run:test-\d .* shared\n`},
 	} {
 		t.Run(c.command, func(t *testing.T) {
 			_, out := s.RunAsOperator(strings.Fields(c.command)...)
@@ -42,7 +42,7 @@ func TestSharedHolders_EveryViewNamesTheModeAndPromisesNoBlock(t *testing.T) {
 	s.Env = slices.DeleteFunc(s.Env, func(entry string) bool { return strings.HasPrefix(entry, "FORGEYARD_CONFIG=") })
 	for _, c := range []struct{ command, want string }{
 		{"explain " + prod, `(?s)in shared mode.*held by run:test-1 \(shared\).*held by run:test-2 \(shared\)`},
-		{"sidecar status", `(?s)run:test-\d +- +owned \(shared\).*run:deploy +run:test-1 on node-a \(shared\)`},
+		{"sidecar status", `(?s)run:test-\d +- +owned [^\n]* shared\n.*run:deploy +run:test-1 on node-a \(shared\)`},
 	} {
 		t.Run("as a job: "+c.command, func(t *testing.T) {
 			_, out := s.RunAsJob(node, strings.Fields(c.command)...)

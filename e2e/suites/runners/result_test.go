@@ -11,7 +11,7 @@ func (s *site) requireResult(t *testing.T, scope, want string) {
 	t.Helper()
 	code, out := s.RunAsOperator("leases", "--ended", "--scope", scope)
 	require.Zero(t, code, out)
-	require.Regexp(t, " "+want+` +\S+ +0 +0\n`, out, "result, wait, sent and rejected writes")
+	require.Regexp(t, " "+want+` +\S+ +0 +0 +-\n`, out, "result, wait, sent and rejected writes")
 }
 
 func TestJob_RecordsItsStatusAsTheResult(t *testing.T) {
