@@ -129,9 +129,12 @@ func (w *world) doToJob(verb story.Verb) {
 	}
 	switch v := verb.(type) {
 	case story.Kill:
-		if v.Term {
+		switch {
+		case v.Term:
 			j.Term()
-		} else if j.Kill() {
+		case v.Release:
+			j.ReleaseByOther()
+		case j.Kill():
 			w.notes.Struck(v)
 		}
 	case story.Pause:

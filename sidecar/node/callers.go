@@ -120,6 +120,9 @@ type Binding struct {
 	Until boottime.Instant `json:"until,omitempty"`
 	// Work names work that bypasses the proxy. Its outcome is unknown if the caller dies.
 	Work string `json:"work,omitempty"`
+	// Remote says that Work runs on another machine, and ends by its own clock at the last deadline that the caller has
+	// read while the hold was owned. The hold then ends only after that time, or after RemoteWorkEnded.
+	Remote bool `json:"remote,omitempty"`
 	// Supervised says that the descendants of the process do the work, and may be killed. Spared names
 	// the children that it had before.
 	Supervised bool   `json:"supervised,omitempty"`
@@ -163,6 +166,8 @@ type Ending struct {
 	Crashed bool `json:",omitempty"`
 	// Bypassed says that a confined job has used a socket that the sidecar does not see.
 	Bypassed bool `json:",omitempty"`
+	// RemoteEnded stands for a RemoteWorkEnded before the release.
+	RemoteEnded bool `json:",omitempty"`
 }
 
 // Held is one hold with what belongs to its caller.
@@ -281,7 +286,8 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 	n.startDetachTimer(r)
 }
 
-// isTooLateToAttach reports whether b names new work for a lost hold, or detaches a request that is not fully held.
+// isTooLateToAttach reports whether b names new work for a lost hold. Only a request that is fully held can be
+// detached, or get remote work.
 func (n *callers) isTooLateToAttach(named *hold, b Binding) bool {
 	r := named.request
 	// The loss of a hold may be reported as applied already, so nobody would wait for new work (FC-90).
@@ -290,7 +296,8 @@ func (n *callers) isTooLateToAttach(named *hold, b Binding) bool {
 		return true
 	}
 	isNotHeld := func(h *hold) bool { return !h.stage.isHeld() }
-	return b.Detach > 0 && slices.ContainsFunc(r.holds, isNotHeld)
+	becomesRemote := b.Remote && !r.Binding.Remote
+	return (b.Detach > 0 || becomesRemote) && slices.ContainsFunc(r.holds, isNotHeld)
 }
 
 // startSettling closes the gate and keeps the lease. The gate stays closed, also after a restart.
@@ -307,6 +314,13 @@ func (n *callers) startSettling(named *hold) {
 }
 
 func (n *callers) handleRelease(named *hold, e Ending) {
+	if e.RemoteEnded {
+		n.remoteWork.onEndReported(named)
+	}
+	if named.request.Binding.Remote { // somebody else has sent the release, and the work is cut off
+		n.handleAbandon(named)
+		return
+	}
 	if named.request.isGated() && slices.ContainsFunc(named.holdsForKey(), (*hold).isSuspended) {
 		n.suspension.deferRelease(named, e)
 		return

@@ -26,6 +26,7 @@
 //	suspension.go               a hold with paused work outlasts its hard deadline
 //	delegations.go, uses.go     a scope stays on this node, which grants it and reports that
 //	releases.go, quiescence.go  a lease is released when nothing acts under it
+//	remotework.go               the same for a command on another machine
 //	survivors.go                and when a search has found none of its processes
 //	interruptions.go            its release says whether its job has ended by itself
 //	ports.go                    and when none of them has a port of its device open

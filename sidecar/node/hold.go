@@ -205,9 +205,9 @@ func (h *hold) gateEntry() Entry {
 }
 
 // holdsForKey lists the holds that the key of h stands for. The key of the first hold stands for
-// the whole request, and so does any key while the request waits.
+// the whole request, and so does any key while the request waits. Remote work has one permit for all its scopes.
 func (h *hold) holdsForKey() []*hold {
-	if h == h.request.holds[0] || h.stage.isUnopened() {
+	if h == h.request.holds[0] || h.stage.isUnopened() || h.request.Binding.Remote {
 		return h.request.holds
 	}
 	return []*hold{h}

@@ -86,6 +86,7 @@ type Node struct {
 	ties          ties
 	jobs          jobs
 	quiescence    quiescence
+	remoteWork    remoteWork
 	survivors     survivors
 	interruptions interruptions
 	releases      releases
@@ -137,6 +138,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.suspension = suspension{Node: n, suspended: holdSet{}, waitingReleases: holdSet{}}
 	n.ties = ties{Node: n, byProcess: map[string]holdSet{}, byJob: map[ownership.Job]holdSet{}}
 	n.jobs = jobs{Node: n, runs: map[Binding]holdSet{}, all: map[jobKey]holdSet{}, detached: map[jobKey]holdSet{}}
+	n.remoteWork = remoteWork{Node: n}
 	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
 	n.interruptions = interruptions{n}
 	n.survivors = survivors{Node: n, byHold: map[*hold]*holdProcesses{}, reporting: map[string]bool{}}

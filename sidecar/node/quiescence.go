@@ -81,7 +81,6 @@ func (n *quiescence) awaitWorkEnd(h *hold) {
 		h.graceUntil = n.fromNow(pauseGrace)
 	}
 	n.pinAppliedVersion(h)
-	slack := n.cfg.Budget.Margin + max(n.session.lockDelay, n.cfg.Budget.LockDelay)
 	if h.request.Binding.Supervised { // the caller kills at the deadline, unless it is paused
 		n.timers.set(h, killWork, t.Deadline.Add(n.cfg.Budget.Margin/2))
 	}
@@ -91,7 +90,12 @@ func (n *quiescence) awaitWorkEnd(h *hold) {
 	if h.isSuspended() { // its kill begins only now
 		t.Deadline = n.now.Boot
 	}
-	n.timers.set(h, workTimeout, max(t.Deadline.Add(slack), h.graceUntil))
+	n.timers.set(h, workTimeout, max(t.Deadline.Add(n.killTime()), h.graceUntil))
+}
+
+// killTime returns how long after a hard deadline the authority can grant the scope to others.
+func (n *quiescence) killTime() time.Duration {
+	return n.cfg.Budget.Margin + max(n.session.lockDelay, n.cfg.Budget.LockDelay)
 }
 
 // requestKill asks to kill the caller's command and the commands of its effects, before the authority can
@@ -147,6 +151,9 @@ func (n *quiescence) onWorkTimeout(h *hold) {
 // releaseIfWorkStopped continues the release of a hold if nothing works under it any more.
 func (n *quiescence) releaseIfWorkStopped(h *hold) {
 	if h.stage != draining && h.stage != silencing {
+		return
+	}
+	if n.remoteWork.mayHavePermit(h) {
 		return
 	}
 	if _, awaited := n.active[h]; awaited && h.mayStillWork() {

@@ -44,6 +44,7 @@ func (n *releases) startRelease(h *hold, shown ownership.State, why ownership.Re
 	n.survivors.onHoldClosed(h)
 	n.records.putHold(h) // a restart must not take it up again
 	n.timers.set(h, cutCalls, n.fromNow(n.cfg.SettleTimeout))
+	n.remoteWork.awaitLastPermit(h)
 	n.quiescence.awaitWorkEnd(h)
 	n.quiescence.releaseIfWorkStopped(h)
 }

@@ -87,6 +87,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("interruptions", 50, a.coverInterruptions)
 	a.drawFeature("leases that end with their job", 50, a.tieLeasesToJobs)
 	a.drawFeature("shared holders", 50, a.useSharedLeases)
+	a.drawFeature("remote commands", 50, a.useRemoteCommands)
 	a.completeInventory()
 }
 

@@ -20,6 +20,7 @@ type command struct {
 	stream        *stream        // that it was started with; nil: it has not started
 	under         []*judge.Grant // while it runs
 	names         []string       // of its effects: the ids of those leases
+	remote        *remoteCommand // nil: it runs on the machine of its sidecar
 	limit         boottime.Instant
 	limitBudget   lease.Budget // of the process whose heartbeat has given the limit
 	startedAt     time.Duration
@@ -41,16 +42,23 @@ func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
 	if j.State != Working || j.command.stream != nil {
 		return
 	}
-	if err != nil || j.host.clocks.hasPassed(j.holdStatus.deadline) {
+	lacksPermit := j.plan.Via && !j.holdStatus.owned
+	if err != nil || lacksPermit || j.host.clocks.hasPassed(j.holdStatus.deadline) {
 		j.finishWork()
 		return
 	}
 	j.host.notes.Say("%s starts its command", j)
 	j.command.stream, j.command.startedAt = s, j.host.agenda.Now()
 	for _, t := range under {
-		g := j.host.judge.Grant(t.Lease, t.Epoch)
-		g.BeganCommand(t.Lease, func() bool { return j.host.commandRuns(node.Binding{PID: -j.pid}) })
-		j.command.under, j.command.names = append(j.command.under, g), append(j.command.names, t.Lease)
+		j.command.under = append(j.command.under, j.host.judge.Grant(t.Lease, t.Epoch))
+		j.command.names = append(j.command.names, t.Lease)
+	}
+	isRunning := func() bool { return j.host.commandRuns(node.Binding{PID: -j.pid}) }
+	if j.plan.Via {
+		isRunning = j.startRemoteCommand(j.command.under)
+	}
+	for i, g := range j.command.under {
+		g.BeganCommand(j.command.names[i], isRunning)
 	}
 	j.doNextStep()
 }
@@ -64,6 +72,9 @@ func (j *Job) endCommand() {
 		j.leaveCommandSurvivor(func() {})
 	}
 	j.command.under = nil
+	if j.command.remote != nil {
+		j.command.remote.end()
+	}
 }
 
 // terminateCommand lets the command of a lease that has ended early tidy up, for its kill grace and until
@@ -84,7 +95,8 @@ func (j *Job) terminateCommand() bool {
 		}
 		j.host.notes.Count(story.CommandTidied)
 		j.endCommand()
-		j.callSidecar(func(s *stream) { s.handleEvent(node.Release{Hold: s.key}) })
+		ending := node.Ending{RemoteEnded: j.plan.Via}
+		j.callSidecar(func(s *stream) { s.handleEvent(node.Release{Hold: s.key, Ending: ending}) })
 		j.actor.After(10*time.Millisecond, j.giveUp)
 	})
 	return true
@@ -94,6 +106,10 @@ func (j *Job) terminateCommand() bool {
 func (j *Job) killCommand(gone func()) {
 	if j.command.under == nil {
 		gone()
+		return
+	}
+	if j.plan.Via {
+		j.killRemoteCommand(gone)
 		return
 	}
 	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
@@ -130,7 +146,7 @@ func (j *Job) isCommandJudged() bool {
 
 // listChildren lists the processes that a job has started. Its command has the negative of its pid.
 func (j *Job) listChildren() []node.Binding {
-	if j.command.under == nil {
+	if j.command.under == nil || j.plan.Via {
 		return nil
 	}
 	return []node.Binding{{PID: -j.pid}}
@@ -253,6 +269,7 @@ func (w *watch) checkSilenceClaim(c *node.Command) {
 	case c.Result != nil && c.Result.Survivors != "":
 		w.notes.Count(story.SurvivorReported)
 	}
+	w.checkNoRemoteCommand(id, claim)
 	w.eachJudgedSurvivor(func(_ *survivor, judged *judge.Survivor) {
 		if judged.Grant.LeaseID() == id {
 			judged.CheckSilenceClaim(w.name, claim)
@@ -261,6 +278,7 @@ func (w *watch) checkSilenceClaim(c *node.Command) {
 }
 
 func (w *watch) checkNoSurvivorIsReset(under *judge.Grant) {
+	w.checkNoRemoteCommand(under.LeaseID(), "starts a reset hook")
 	w.eachJudgedSurvivor(func(_ *survivor, judged *judge.Survivor) {
 		if judged.IsResetBy(under) {
 			judged.CheckSilenceClaim(w.name, "starts a reset hook")

@@ -71,6 +71,10 @@ type Job struct {
 // Run starts a job. related is the job that it runs inside or after, or nil.
 func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	plan.Bound = plan.Bound || plan.Acquire > 0 // it has no stream either
+	if plan.Via {                               // its sidecar sees no process of the command
+		plan.Unkillable = true
+		plan.Outlives = 0
+	}
 	j := &Job{
 		State:     Waiting,
 		host:      m,
@@ -187,6 +191,9 @@ func (j *Job) callSidecar(do func(*stream)) {
 
 func (j *Job) onHoldStatus(from *stream, n holdStatus) {
 	if from != j.stream || j.command.isTerminating {
+		return
+	}
+	if !j.passOnStatus(n) {
 		return
 	}
 	if n.endedEarly && j.terminateCommand() {
@@ -314,7 +321,8 @@ func (j *Job) buildRequest() node.Start {
 	r.Options.Shared = plan.Shared
 	r.Ordinal = uint64(plan.Ordinal)
 	r.CheckFor = j.checkedRequest()
-	r.Grace = j.isGated() || plan.Command && !plan.Bound
+	hasLocalCommand := plan.Command && !plan.Bound && !plan.Via
+	r.Grace = j.isGated() || hasLocalCommand
 	if plan.Rollback {
 		r.Operation = lease.OpRollback
 	}
@@ -378,7 +386,8 @@ func (j *Job) binding(work string) node.Binding {
 	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != "" && !j.plan.Unkillable}
 	b.Client = j.clientID()
 	b.SilenceNeedsFree = j.plan.NeedsFree
-	b.Pausable = work != "" && j.host.settings.Grace > 0
+	b.Pausable = work != "" && j.host.settings.Grace > 0 && !j.plan.Via
+	b.Remote = work != "" && j.plan.Via
 	if j.plan.Bound || work != "" {
 		b.PID = j.pid
 	}
@@ -481,7 +490,7 @@ func (j *Job) release() {
 	if j.isAcquire() {
 		j.callSidecar(j.releaseOtherHolds)
 	}
-	ending := node.Ending{Succeeded: !j.plan.Fails}
+	ending := node.Ending{Succeeded: !j.plan.Fails, RemoteEnded: j.plan.Via}
 	switch {
 	case j.isCancelled:
 		ending.Result.Interruption = lease.JobCancelled

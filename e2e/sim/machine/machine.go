@@ -46,6 +46,8 @@ type Machine struct {
 	allowedUntil boottime.Instant // the latest deadline that answers of this boot allow
 	retired      bool             // it does not boot again
 
+	remoteCommands []*remoteCommand // that still run
+
 	idleCallers []*Job // have ended, and their processes live on
 }
 
@@ -115,6 +117,8 @@ func (m *Machine) Unfinished() string {
 		return ""
 	case len(m.jobs) > 0:
 		return m.jobs[0].plan.Job + " is still " + string(m.jobs[0].State)
+	case len(m.remoteCommands) > 0:
+		return "the command of " + m.remoteCommands[0].job.plan.Job + " still runs"
 	case len(m.survivors) > 0:
 		return "a process of " + m.survivors[0].of + " still lives"
 	case p.Dead() || !p.uplink.isUsable():

@@ -34,7 +34,9 @@ func (s *stream) open() {
 	default:
 		s.key = j.keys[0]
 		held, _ := s.node.Held(s.key)
-		a = s.handleEvent(node.Attach{Hold: s.key, Binding: j.binding(held.Binding.Work)})
+		binding := j.binding(held.Binding.Work)
+		binding.Remote = held.Binding.Remote
+		a = s.handleEvent(node.Attach{Hold: s.key, Binding: binding})
 	}
 	n, known := s.node.Notice(s.key)
 	switch {
@@ -111,6 +113,7 @@ type holdStatus struct {
 	superseded  bool
 	anyEnded    bool // any of its holds
 	lost        bool // the same
+	isReleasing bool // the same
 	allReleased bool // all of them
 	unstored    bool // the keeper acknowledges its success only after the write
 	endedEarly  bool // by the authority
@@ -150,6 +153,7 @@ func (n *holdStatus) addTerm(t *ownership.Term) {
 		n.offered += t.Lease
 	}
 	n.owned = n.owned && t.State == ownership.Owned
+	n.isReleasing = n.isReleasing || t.State == ownership.Releasing
 	n.superseded = n.superseded || t.SupersededBy != ""
 	byAuthority := t.Reason == ownership.Revoked || t.Reason == ownership.SiteUnconfirmed
 	n.endedEarly = n.endedEarly || t.State == ownership.Lost && byAuthority

@@ -35,6 +35,7 @@ type gateEntry struct {
 
 // Watch judges I5 and I11: it shows everything that acts on the machine, or could. A sleeping one does nothing.
 func (m *Machine) Watch() {
+	m.checkRemoteCommands()
 	if m.kernel.Still() > 0 {
 		return
 	}

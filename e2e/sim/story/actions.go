@@ -73,6 +73,9 @@ const (
 	SharedTogether = "shared holders together"
 	ModeChanged    = "shared and ordinary in turn"
 
+	PermitEnded       = "last permit ended"
+	RemoteEndReported = "remote end reported"
+
 	CheckStarted      = "check started"
 	CheckPassed       = "check passed"
 	CheckFoundOrdinal = "check found ordinal"
@@ -94,7 +97,7 @@ func Actions() []string {
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, RefusalJudged, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
-		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged,
+		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged, PermitEnded, RemoteEndReported,
 		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, LostRunnerTimed,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)

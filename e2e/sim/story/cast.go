@@ -85,6 +85,8 @@ type (
 		Unkillable  bool          // it does not say which processes are that command, as an earlier release
 		Outlives    time.Duration // a process of that command lives on for this long after its kill, and with Early after the release
 		TidiesFor   time.Duration // that command takes to end after TERM, when its lease is ended early; zero: it is killed at once
+		Via         bool          // that command runs on another machine, as with `forgeyard run --via`
+		CutOff      bool          // with Via: its ssh ends just when the command is to be told to end
 		Bound       bool          // its hold is bound to its process, not to a stream
 		Acquire     time.Duration // it holds as `forgeyard acquire` does, for at most this long; jobs inside it are its steps
 		EndsWithJob bool          // with Acquire: it says so, and its sidecar ends the hold some time after its death

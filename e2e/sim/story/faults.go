@@ -128,8 +128,9 @@ func GuestFaults() []Verb { return []Verb{PauseMachine{}, SetHardwareClock{}} }
 type (
 	// Kill kills a job.
 	Kill struct {
-		Job  string
-		Term bool // it is cancelled, and releases first, also if it still waits
+		Job     string
+		Term    bool // it is cancelled, and releases first, also if it still waits
+		Release bool // it lives on, and somebody else releases its hold
 	}
 	// Pause stops a job. Its command continues.
 	Pause struct {
