@@ -63,6 +63,9 @@ const (
 	// JobFence: a connection belongs to every lease of its job. A sidecar without it would grant a lease inside a
 	// confined job that fences none of its connections.
 	JobFence Name = "job-fence"
+	// RemoteWork: the work of a hold runs on another machine. A sidecar without it would free the scope when the
+	// caller dies, while that work goes on.
+	RemoteWork Name = "remote-work"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -108,7 +111,7 @@ func List() []string {
 	var out []string
 	all := []Name{
 		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
-		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence,
+		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence, RemoteWork,
 		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace, RecentWrites, Interruptions, SilencePolicy,
 		EndsWithJob,
 	}
@@ -160,6 +163,9 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "Acquire.options":     RequestOptions,
 
 	protoPackagePrefix + "HoldRequest.confined_by": JobFence,
+
+	protoPackagePrefix + "WorkRequest.remote":       RemoteWork,
+	protoPackagePrefix + "WorkRequest.remote_ended": RemoteWork,
 
 	protoPackagePrefix + "HoldRequest.any":      Devices,
 	protoPackagePrefix + "Acquire.any":          Devices,

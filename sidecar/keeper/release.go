@@ -134,6 +134,9 @@ func (k *Keeper) Abandon(key ownership.Key) { k.postEvent(node.Abandon{Hold: key
 // end counts as applied from then on (DESIGN 3, Session 7).
 func (k *Keeper) Silence(key ownership.Key) { k.postEvent(node.Silent{Hold: key}) }
 
+// ReportRemoteEnd reports that work on another machine has ended, as node.RemoteWorkEnded does.
+func (k *Keeper) ReportRemoteEnd(key ownership.Key) { k.postEvent(node.RemoteWorkEnded{Hold: key}) }
+
 // ReportCancel reports that the work under a hold was told to end, as node.Cancelled does.
 func (k *Keeper) ReportCancel(key ownership.Key) { k.postEvent(node.Cancelled{Hold: key}) }
 

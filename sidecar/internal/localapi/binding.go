@@ -28,6 +28,10 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 		v.s.cfg.Keeper.ReportPaused(key, boottime.Instant(period))
 		return &pb.WorkResponse{}, nil
 	}
+	if r.GetRemoteEnded() {
+		v.s.cfg.Keeper.ReportRemoteEnd(key)
+		return &pb.WorkResponse{}, nil
+	}
 	if text := r.GetWork(); len(text) > lease.MaxName || !utf8.ValidString(text) {
 		return nil, toStatus(&inputError{"work", text, fmt.Sprintf("must be a text of at most %d bytes", lease.MaxName)})
 	}
@@ -53,6 +57,7 @@ func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Bind
 		return b, err
 	}
 	b.Work = r.GetWork()
+	b.Remote = b.Work != "" && (b.Remote || r.GetRemote())
 	if b.Stream {
 		b = newStreamBinding(peer, b)
 	}
@@ -65,7 +70,7 @@ func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Bind
 		b = withSupervision(b)
 	}
 	b.Ancestors = ""
-	b.Pausable = b.Supervised && r.GetPausable()
+	b.Pausable = b.Supervised && r.GetPausable() && !b.Remote
 	if b.Pausable {
 		b.Ancestors = formatAncestors(ancestryFromContext(ctx))
 	}
@@ -95,6 +100,7 @@ func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 	b := node.Binding{
 		Stream:           true,
 		Work:             before.Work,
+		Remote:           before.Remote,
 		Client:           before.Client,
 		SilenceNeedsFree: before.SilenceNeedsFree,
 	}

@@ -105,12 +105,13 @@ func parseEnding(r *pb.LocalReleaseRequest) (node.Ending, error) {
 	}
 	result, err := parseJobResult(r)
 	return node.Ending{
-		Succeeded: r.GetSucceeded(),
-		HandOnTo:  r.GetHandOnTo(),
-		NoWait:    r.GetNoWait(),
-		Result:    result,
-		Crashed:   r.GetCrashed(),
-		Bypassed:  r.GetBypassed(),
+		Succeeded:   r.GetSucceeded(),
+		HandOnTo:    r.GetHandOnTo(),
+		NoWait:      r.GetNoWait(),
+		Result:      result,
+		Crashed:     r.GetCrashed(),
+		Bypassed:    r.GetBypassed(),
+		RemoteEnded: r.GetRemoteEnded(),
 	}, err
 }
 

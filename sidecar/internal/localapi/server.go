@@ -56,6 +56,7 @@ type Keeper interface {
 	Silence(key ownership.Key)
 	ReportCancel(key ownership.Key)
 	ReportPaused(key ownership.Key, period boottime.Instant)
+	ReportRemoteEnd(key ownership.Key)
 	Abandon(key ownership.Key)
 	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error
 	TrackProcesses(ctx context.Context, e node.Track) error

@@ -1309,7 +1309,9 @@ type LocalReleaseRequest struct {
 	// The job of a confined run has used a socket that the sidecar does not see, such as that of Docker.
 	Bypassed bool `protobuf:"varint,1010,opt,name=bypassed,proto3" json:"bypassed,omitempty"`
 	// When the command was killed. A plain HTTP write that had no response then counts as cut, and not as given up.
-	KilledAt      *timestamppb.Timestamp `protobuf:"bytes,1006,opt,name=killed_at,json=killedAt,proto3" json:"killed_at,omitempty"`
+	KilledAt *timestamppb.Timestamp `protobuf:"bytes,1006,opt,name=killed_at,json=killedAt,proto3" json:"killed_at,omitempty"`
+	// The remote work of the hold has ended, as in WorkRequest. Without that, such a hold ends as if its caller had died.
+	RemoteEnded   bool `protobuf:"varint,1011,opt,name=remote_ended,json=remoteEnded,proto3" json:"remote_ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1419,6 +1421,13 @@ func (x *LocalReleaseRequest) GetKilledAt() *timestamppb.Timestamp {
 		return x.KilledAt
 	}
 	return nil
+}
+
+func (x *LocalReleaseRequest) GetRemoteEnded() bool {
+	if x != nil {
+		return x.RemoteEnded
+	}
+	return false
 }
 
 type LocalClaimRequest struct {
@@ -1549,6 +1558,11 @@ type WorkRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
 	Work    string                 `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"` // for people: the name of the command; empty: it has ended
+	// The work runs on another machine, and ends by its own clock at the last deadline that the caller has read while
+	// the hold was owned. However the hold ends, its scopes stay held until that time, or until remote_ended.
+	Remote bool `protobuf:"varint,3,opt,name=remote,proto3" json:"remote,omitempty"`
+	// The request only reports that this work has ended, for a caller that will not release the hold.
+	RemoteEnded bool `protobuf:"varint,4,opt,name=remote_ended,json=remoteEnded,proto3" json:"remote_ended,omitempty"`
 	// The work is done by the processes that the caller starts from now on, and by their descendants.
 	// The sidecar kills them if they outlive the hard deadline of a hold that has ended.
 	Supervised bool `protobuf:"varint,1000,opt,name=supervised,proto3" json:"supervised,omitempty"`
@@ -1604,6 +1618,20 @@ func (x *WorkRequest) GetWork() string {
 		return x.Work
 	}
 	return ""
+}
+
+func (x *WorkRequest) GetRemote() bool {
+	if x != nil {
+		return x.Remote
+	}
+	return false
+}
+
+func (x *WorkRequest) GetRemoteEnded() bool {
+	if x != nil {
+		return x.RemoteEnded
+	}
+	return false
 }
 
 func (x *WorkRequest) GetSupervised() bool {
@@ -3369,7 +3397,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x10_fenced_requestsB\v\n" +
 	"\t_block_idB\x05\n" +
 	"\x03_byB\x10\n" +
-	"\x0e_store_failure\"\x8d\x03\n" +
+	"\x0e_store_failure\"\xb1\x03\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -3382,15 +3410,18 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\tended_for\x18\xec\a \x01(\tR\bendedFor\x12\x19\n" +
 	"\acrashed\x18\xed\a \x01(\bR\acrashed\x12\x1b\n" +
 	"\bbypassed\x18\xf2\a \x01(\bR\bbypassed\x128\n" +
-	"\tkilled_at\x18\xee\a \x01(\v2\x1a.google.protobuf.TimestampR\bkilledAt\".\n" +
+	"\tkilled_at\x18\xee\a \x01(\v2\x1a.google.protobuf.TimestampR\bkilledAt\x12\"\n" +
+	"\fremote_ended\x18\xf3\a \x01(\bR\vremoteEnded\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +
 	"\x12LocalSettleRequest\x12\x19\n" +
-	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x9a\x01\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\xd5\x01\n" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
-	"\x04work\x18\x02 \x01(\tR\x04work\x12\x1f\n" +
+	"\x04work\x18\x02 \x01(\tR\x04work\x12\x16\n" +
+	"\x06remote\x18\x03 \x01(\bR\x06remote\x12!\n" +
+	"\fremote_ended\x18\x04 \x01(\bR\vremoteEnded\x12\x1f\n" +
 	"\n" +
 	"supervised\x18\xe8\a \x01(\bR\n" +
 	"supervised\x12\x1b\n" +
