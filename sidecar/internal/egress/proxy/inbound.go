@@ -39,18 +39,11 @@ func (p *Proxy) checkHost(r *http.Request) *gate.Refusal {
 	if err != nil {
 		return badRequest("this listener has no address")
 	}
-	isOwnAddress := func(host string) bool {
-		h, hostPort, err := net.SplitHostPort(host)
-		if err != nil || hostPort != port {
-			return false
-		}
-		ip := net.ParseIP(h)
-		return h == "localhost" || (ip != nil && ip.IsLoopback())
-	}
-	if !isOwnAddress(r.Host) {
+	if !isLoopbackAddress(r.Host) { // a job with --via names the port on its own machine
 		return badRequest(fmt.Sprintf("Host %q: must be the address of this proxy", r.Host))
 	}
-	if r.URL.IsAbs() && !isOwnAddress(r.URL.Host) {
+	isOwnTarget := isLoopbackAddress(r.URL.Host) && r.URL.Port() == port
+	if r.URL.IsAbs() && !isOwnTarget {
 		return badRequest(fmt.Sprintf("absolute target with host %q: this is no forward proxy", r.URL.Host))
 	}
 	checked := r
@@ -62,6 +55,11 @@ func (p *Proxy) checkHost(r *http.Request) *gate.Refusal {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "Origin: " + err.Error()}
 	}
 	return nil
+}
+
+func isLoopbackAddress(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	return err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback())
 }
 
 // checkInterceptedHost rejects a request whose host is not the provider of its connection.

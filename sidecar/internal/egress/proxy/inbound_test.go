@@ -216,7 +216,7 @@ func TestTrap18_ThisIsNoForwardProxy(t *testing.T) {
 		"POST http://" + other.addr + b.proxyPath("/x") + " HTTP/1.1\r\nHost: " + other.addr + "\r\n",
 		"POST http://" + other.addr + b.proxyPath("/x") + " HTTP/1.1\r\nHost: " + b.addr + "\r\n",
 		"POST " + b.proxyPath("/x") + " HTTP/1.1\r\nHost: evil.example\r\n",
-		"POST " + b.proxyPath("/x") + " HTTP/1.1\r\nHost: " + strings.Split(b.addr, ":")[0] + ":1\r\n",
+		"POST " + b.proxyPath("/x") + " HTTP/1.1\r\nHost: 192.0.2.1:" + strings.Split(b.addr, ":")[1] + "\r\n",
 	} {
 		resp, text := b.sendRaw(request + "Content-Length: 0\r\nConnection: close\r\n\r\n")
 		b.requireRefusal(resp, text, "bad-request")
