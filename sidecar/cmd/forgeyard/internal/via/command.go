@@ -1,0 +1,186 @@
+package via
+
+import (
+	"os"
+	"syscall"
+	"time"
+)
+
+const (
+	// usablePercent is how much of a permit the job counts, because its clock may be 8 % slow.
+	usablePercent = 92
+	// leftoverGrace is how long processes that the command left behind may take to end by themselves.
+	leftoverGrace = time.Second
+	// untoldGrace is how long they may clean up after a cancel by another signal than TERM. A script starts its
+	// background jobs with INT ignored, so those need a TERM. But a second signal makes some tools give up their cleanup.
+	untoldGrace = 30 * time.Second
+	// cancelsUntilKill is how many signals end the wait for a command that ignores them.
+	cancelsUntilKill = 3
+)
+
+// processGroup is the command with all that it has started: a process group, or a job object on Windows.
+type processGroup interface {
+	events() <-chan groupEvent
+	signal(os.Signal)
+	// setDeadline says when the group is killed if this process cannot do that.
+	setDeadline(time.Duration)
+	// poll reports whether all processes have ended. Call it at each check, until it does.
+	poll() (isEmpty bool)
+}
+
+// groupEvent is the exit of the command itself, or a Ctrl-C that its terminal has sent to the group.
+type groupEvent struct {
+	isInterrupt bool
+	code        int // as End.Code
+	ownCode     int // as this system has it
+}
+
+// permitTimes is a permit on the clock of this machine.
+type permitTimes struct {
+	termAt    time.Duration
+	killAt    time.Duration
+	isRevoked bool
+}
+
+func countPermit(p Permit) permitTimes {
+	return permitTimes{
+		termAt:    p.Ping + p.TermAfter/100*usablePercent,
+		killAt:    p.Ping + p.KillAfter/100*usablePercent,
+		isRevoked: p.TermAfter == 0,
+	}
+}
+
+// command decides when a running command is told to end, and when it is killed.
+type command struct {
+	group      processGroup
+	say        func(format string, args ...any)
+	reportStop func(Stop)
+
+	permit permitTimes
+	// exitedAt is when the command itself has ended, or zero. It may have left processes behind.
+	exitedAt time.Duration
+	ownCode  int
+	cancels  int
+	// wasTold is true if the command was told to end while it ran. What remains of it then counts as the command,
+	// because a shell dies at a signal while the tool in it cleans up.
+	wasTold bool
+	// lastSignal is the last one that the group has got from this process.
+	lastSignal os.Signal
+	end        End
+}
+
+func (c *command) isWorking() bool { return c.exitedAt == 0 || c.wasTold }
+
+func (c *command) setPermit(times permitTimes) {
+	c.permit = times
+	c.group.setDeadline(times.killAt)
+}
+
+func (c *command) handleEvent(e groupEvent, now time.Duration) {
+	if e.isInterrupt {
+		c.handleInterrupt()
+		return
+	}
+	c.exitedAt = now
+	c.end.Code = e.code
+	c.ownCode = e.ownCode
+	if e.code == exitKilled && now >= c.permit.killAt { // by the guard
+		c.noteExpiry()
+	}
+}
+
+// handleInterrupt can follow the exit that the same Ctrl-C has caused.
+func (c *command) handleInterrupt() {
+	if c.cancels == 0 {
+		c.cancels++
+		c.wasTold = true
+		c.reportStop(Stop{})
+	}
+}
+
+// cancel passes on a signal that asks the job to end. After the end of the command, it kills what that left behind.
+func (c *command) cancel(s os.Signal) {
+	c.cancels++
+	if c.cancels >= cancelsUntilKill || !c.isWorking() {
+		c.kill("a signal asks for that")
+		return
+	}
+	c.sendSignal(s)
+}
+
+// terminateEarly sends TERM before the permit asks for it.
+func (c *command) terminateEarly(why string, now time.Duration) {
+	if !c.isWorking() || c.end.WasTerminated {
+		return
+	}
+	c.end.WasTerminated = true
+	if !c.permit.isRevoked {
+		c.say("%s: TERM to the command, KILL in %s", why, max(c.permit.killAt-now, 0).Round(time.Millisecond))
+	}
+	c.sendSignal(syscall.SIGTERM)
+}
+
+// update ends what is due. It reports whether no process is left.
+func (c *command) update(now time.Duration) (hasEnded bool) {
+	if c.group.poll() && c.exitedAt != 0 {
+		return true
+	}
+	switch {
+	case now >= c.permit.killAt:
+		if c.isWorking() {
+			c.noteExpiry()
+		}
+		c.kill("the lease has ended, or was not renewed in time")
+	case now >= c.permit.termAt && c.isWorking():
+		c.terminateEarly("the lease was not renewed in time", now)
+	case c.exitedAt != 0:
+		c.endLeftovers(now - c.exitedAt)
+	}
+	return false
+}
+
+func (c *command) noteExpiry() {
+	c.end.WasTerminated = true
+	c.end.WasKilled = true
+	c.end.HasExpired = true
+}
+
+// endLeftovers ends the processes that have outlived the command. After a cancel they may take as long as they need.
+func (c *command) endLeftovers(sinceExit time.Duration) {
+	killGrace := c.permit.killAt - c.permit.termAt
+	hasBeenTerminated := c.lastSignal == syscall.SIGTERM || c.lastSignal == syscall.SIGKILL
+	switch {
+	case sinceExit < leftoverGrace:
+	case !c.wasTold && sinceExit >= leftoverGrace+killGrace:
+		c.kill("left behind by the command, and still running after TERM")
+	case !c.wasTold && !hasBeenTerminated:
+		c.say("the command left processes behind, and they are ended now")
+		c.sendSignal(syscall.SIGTERM)
+	case c.wasTold && !hasBeenTerminated && sinceExit >= untoldGrace:
+		c.sendSignal(syscall.SIGTERM)
+	}
+}
+
+func (c *command) kill(why string) {
+	if c.lastSignal == syscall.SIGKILL {
+		c.group.signal(syscall.SIGKILL) // for a process that was being started
+		return
+	}
+	c.end.WasKilled = c.end.WasKilled || c.isWorking()
+	c.sendSignal(syscall.SIGKILL)
+	c.say("KILL to the processes of the command: %s", why)
+}
+
+// sendSignal tells the server first, so that the sidecar knows which connections the signal has closed. What a
+// command that has succeeded leaves behind, such as a tunnel, was no part of its work.
+func (c *command) sendSignal(s os.Signal) {
+	switch {
+	case c.isWorking():
+		c.wasTold = true
+		c.reportStop(Stop{})
+	case c.end.Code != 0:
+		c.reportStop(Stop{IsAfterFailure: true})
+	}
+	c.lastSignal = s
+	c.group.signal(s)
+}

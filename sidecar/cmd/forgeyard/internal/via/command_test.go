@@ -1,0 +1,114 @@
+package via
+
+import (
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// fakeGroup records its signals, and is empty only when a test says so.
+type fakeGroup struct {
+	signals  []os.Signal
+	deadline time.Duration
+	isEmpty  bool
+}
+
+func (g *fakeGroup) events() <-chan groupEvent    { return nil }
+func (g *fakeGroup) signal(s os.Signal)           { g.signals = append(g.signals, s) }
+func (g *fakeGroup) setDeadline(at time.Duration) { g.deadline = at }
+func (g *fakeGroup) poll() bool                   { return g.isEmpty }
+
+// pingedAt is when the job has sent the ping of its first permit. That gives TERM 46 s later, and KILL 92 s later.
+const pingedAt = 1000 * time.Second
+
+func startCommand() (*command, *fakeGroup, *[]Stop) {
+	g := &fakeGroup{}
+	var stops []Stop
+	c := &command{group: g, say: func(string, ...any) {}, reportStop: func(s Stop) { stops = append(stops, s) }}
+	c.setPermit(countPermit(Permit{Ping: pingedAt, TermAfter: 50 * time.Second, KillAfter: 100 * time.Second}))
+	return c, g, &stops
+}
+
+func TestCommand_EndsWithItsPermit(t *testing.T) {
+	t.Parallel()
+	c, g, stops := startCommand()
+	require.Equal(t, pingedAt+92*time.Second, g.deadline)
+
+	c.update(pingedAt + 46*time.Second - 1)
+	require.Empty(t, g.signals)
+	c.update(pingedAt + 46*time.Second)
+	c.update(pingedAt + 92*time.Second - 1)
+	require.Equal(t, []os.Signal{syscall.SIGTERM}, g.signals)
+	require.Equal(t, []Stop{{}}, *stops)
+	c.update(pingedAt + 92*time.Second)
+	require.Equal(t, []os.Signal{syscall.SIGTERM, syscall.SIGKILL}, g.signals)
+	require.Equal(t, End{WasTerminated: true, WasKilled: true, HasExpired: true}, c.end)
+}
+
+func TestCommand_IsKilledAtOnceAfterASleep(t *testing.T) {
+	t.Parallel()
+	c, g, _ := startCommand()
+	c.update(pingedAt + time.Hour)
+	require.Equal(t, []os.Signal{syscall.SIGKILL}, g.signals)
+}
+
+func TestCommand_EndsOnlyWithItsLastProcess(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		code  int
+		stops []Stop
+	}{
+		"after a success": {code: 0},
+		"after a failure": {code: 1, stops: []Stop{{IsAfterFailure: true}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, g, stops := startCommand()
+			c.handleEvent(groupEvent{code: test.code}, pingedAt)
+
+			require.False(t, c.update(pingedAt+leftoverGrace))
+			require.Equal(t, []os.Signal{syscall.SIGTERM}, g.signals)
+			require.Equal(t, test.stops, *stops)
+			g.isEmpty = true
+			require.True(t, c.update(pingedAt+leftoverGrace))
+			require.Equal(t, End{Code: test.code}, c.end)
+		})
+	}
+}
+
+func TestCommand_MayCleanUpAfterACancel(t *testing.T) {
+	t.Parallel()
+	c, g, _ := startCommand()
+	c.cancel(syscall.SIGINT)
+	c.handleEvent(groupEvent{code: exitInterrupted}, pingedAt)
+
+	c.update(pingedAt + untoldGrace - 1)
+	require.Equal(t, []os.Signal{syscall.SIGINT}, g.signals)
+	c.update(pingedAt + untoldGrace)
+	require.Equal(t, []os.Signal{syscall.SIGINT, syscall.SIGTERM}, g.signals)
+	require.False(t, c.end.WasKilled)
+
+	c.cancel(syscall.SIGINT)
+	c.cancel(syscall.SIGINT)
+	require.Equal(t, End{Code: exitInterrupted, WasKilled: true}, c.end)
+}
+
+func TestTranslateWindowsCode(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		code uint32
+		want int
+	}{
+		"success":             {0, 0},
+		"above eight bits":    {256, 256},
+		"minus one":           {0xFFFFFFFF, exitFailed},
+		"Ctrl-C":              {0xC000013A, exitInterrupted},
+		"access violation":    {0xC0000005, exitKilled},
+		"exception from .NET": {0xE0434352, exitKilled},
+	} {
+		t.Run(name, func(t *testing.T) { require.Equal(t, test.want, translateWindowsCode(test.code)) })
+	}
+}

@@ -1,0 +1,36 @@
+package via
+
+import (
+	"math"
+	"syscall"
+)
+
+// Exit codes as a POSIX shell has them.
+const (
+	exitOfSignal    = 128
+	exitInterrupted = exitOfSignal + int(syscall.SIGINT)
+	exitKilled      = exitOfSignal + int(syscall.SIGKILL)
+	exitFailed      = 255
+)
+
+// Exit codes of Windows. A process that dies of an exception has the code of that exception.
+const (
+	statusControlCExit = 0xC000013A
+	systemException    = 0xC // the first four bits, as in an access violation
+	runtimeException   = 0xE // the same, as in an exception of C++ or .NET
+)
+
+// translateWindowsCode returns the code by which the outcome is judged. A crash counts as a kill. Other codes keep
+// their value if the history can store it, so that 256 never becomes a success.
+func translateWindowsCode(code uint32) int {
+	kind := code >> 28
+	switch {
+	case code == statusControlCExit:
+		return exitInterrupted
+	case kind == systemException || kind == runtimeException:
+		return exitKilled
+	case code > math.MaxInt32:
+		return exitFailed
+	}
+	return int(code)
+}

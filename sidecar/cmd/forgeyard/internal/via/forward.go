@@ -1,0 +1,226 @@
+package via
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/yamux"
+)
+
+// Each connection of the command has a stream of its own. The stream carries frames: two bytes with a length, and that
+// much data. The first frame names an address of the sidecar. An empty frame is a clean end of one direction. A stream
+// that closes without it stands for a reset, which yamux cannot send.
+const (
+	frameHeaderSize = 2
+	maxFrameSize    = 16 << 10
+)
+
+// maxQueuedBytes is how much data of all connections may stand before a ping or a permit.
+const maxQueuedBytes = 128 << 10
+
+// acceptRetryPause follows a failed accept, as when this process is out of file descriptors.
+const acceptRetryPause = 100 * time.Millisecond
+
+// FindTCPAddress returns host:port of a base URL or an address. It is empty for a unix socket.
+func FindTCPAddress(value string) string {
+	if u, err := url.Parse(value); err == nil && u.Host != "" {
+		value = u.Host
+	}
+	if _, err := netip.ParseAddrPort(value); err != nil {
+		return ""
+	}
+	return value
+}
+
+// forwardAddresses gives each address of the sidecar a port on this machine, until the connection ends. It returns
+// the variables with those ports.
+func (l *link) forwardAddresses(variables map[string]string) (map[string]string, error) {
+	ports := map[string]string{} // by the address of the sidecar
+	local := map[string]string{}
+	for name, value := range variables {
+		target := FindTCPAddress(value)
+		if ports[target] == "" {
+			listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}) // macOS has no other loopback address
+			if err != nil {
+				return nil, fmt.Errorf("open a port for %s: %w", name, err)
+			}
+			ports[target] = listener.Addr().String()
+			go l.forwardConnections(listener, target)
+		}
+		local[name] = strings.Replace(value, target, ports[target], 1)
+	}
+	return local, nil
+}
+
+func (l *link) forwardConnections(listener *net.TCPListener, target string) {
+	go func() {
+		<-l.session.CloseChan()
+		listener.Close()
+	}()
+	for {
+		conn, err := listener.AcceptTCP()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil:
+			time.Sleep(acceptRetryPause)
+		default:
+			go l.forwardConnection(conn, target)
+		}
+	}
+}
+
+func (l *link) forwardConnection(conn *net.TCPConn, target string) {
+	stream, err := l.session.OpenStream()
+	if err == nil {
+		err = writeFrame(stream, []byte(target))
+	}
+	if err != nil {
+		resetConnection(conn)
+		return
+	}
+	l.splice(conn, stream)
+}
+
+// serveConnections connects the streams of a job to the addresses of its grant, and to no other.
+func (l *link) serveConnections(variables map[string]string) {
+	allowed := map[string]bool{}
+	for _, value := range variables {
+		allowed[FindTCPAddress(value)] = true
+	}
+	for {
+		stream, err := l.session.AcceptStream()
+		if err != nil {
+			return
+		}
+		go l.serveConnection(stream, allowed)
+	}
+}
+
+func (l *link) serveConnection(stream *yamux.Stream, allowed map[string]bool) {
+	defer stream.Close()
+	target, err := readFrame(stream, make([]byte, maxFrameSize))
+	if err != nil || !allowed[string(target)] {
+		return
+	}
+	conn, err := net.Dial("tcp", string(target))
+	if err != nil { // the command sees a reset
+		return
+	}
+	l.splice(conn.(*net.TCPConn), stream)
+}
+
+// splice copies both ways. It passes on a half-close and a reset, because the sidecar judges a connection by its end.
+func (l *link) splice(conn *net.TCPConn, stream *yamux.Stream) {
+	var hasReadAll atomic.Bool
+	abort := func() {
+		resetConnection(conn)
+		stream.Close()
+	}
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		if l.sendData(stream, conn) != nil {
+			abort()
+			return
+		}
+		hasReadAll.Store(true)
+		_ = writeFrame(stream, nil) // the receiving half notices a broken stream
+	}()
+	if receiveData(conn, stream) != nil {
+		abort()
+	}
+	go func() {
+		<-sent
+		stream.Close()
+	}()
+	_, _ = io.Copy(io.Discard, stream) // until the other side has closed it, or the session has ended
+	if !hasReadAll.Load() {
+		abort()
+	}
+	conn.Close()
+}
+
+// sendData returns nil at the clean end of conn.
+func (l *link) sendData(stream *yamux.Stream, conn io.Reader) error {
+	buffer := make([]byte, maxFrameSize)
+	for {
+		n, err := conn.Read(buffer)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		l.pacer.awaitRoom(l.session, n)
+		if err := writeFrame(stream, buffer[:n]); err != nil {
+			return err
+		}
+	}
+}
+
+// receiveData returns nil after the empty frame.
+func receiveData(conn *net.TCPConn, stream io.Reader) error {
+	buffer := make([]byte, maxFrameSize)
+	for {
+		data, err := readFrame(stream, buffer)
+		if err != nil {
+			return err
+		}
+		if len(data) == 0 {
+			return conn.CloseWrite()
+		}
+		if _, err := conn.Write(data); err != nil {
+			return err
+		}
+	}
+}
+
+func writeFrame(stream io.Writer, data []byte) error {
+	header := binary.BigEndian.AppendUint16(nil, uint16(len(data)))
+	_, err := stream.Write(append(header, data...))
+	return err
+}
+
+func readFrame(stream io.Reader, buffer []byte) ([]byte, error) {
+	if _, err := io.ReadFull(stream, buffer[:frameHeaderSize]); err != nil {
+		return nil, err
+	}
+	size := int(binary.BigEndian.Uint16(buffer))
+	if size > len(buffer) {
+		return nil, fmt.Errorf("a frame has %d bytes, and may have %d", size, len(buffer))
+	}
+	_, err := io.ReadFull(stream, buffer[:size])
+	return buffer[:size], err
+}
+
+func resetConnection(conn *net.TCPConn) {
+	_ = conn.SetLinger(0) // it may be closed already
+	conn.Close()
+}
+
+// pacer keeps uploads and downloads from filling the buffers of ssh, in which a permit would wait behind them.
+type pacer struct {
+	mu     sync.Mutex
+	queued int // bytes that the other side may not have yet
+}
+
+// awaitRoom blocks until so many bytes may be sent.
+func (p *pacer) awaitRoom(session *yamux.Session, size int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.queued+size > maxQueuedBytes {
+		_, _ = session.Ping() // its response follows all earlier data. The write reports a broken session
+		p.queued = 0
+	}
+	p.queued += size
+}

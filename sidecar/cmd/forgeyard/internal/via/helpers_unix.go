@@ -1,0 +1,88 @@
+//go:build unix
+
+package via
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
+)
+
+// The first arguments with which a job starts this program again.
+const (
+	guardHelper = "via-guard"
+	startHelper = "via-start"
+)
+
+// startPipeFD is the descriptor on which the start helper waits.
+const startPipeFD = 3
+
+// ExecIfHelper does not return if a job has started this program as one of its helpers.
+func ExecIfHelper(args []string) {
+	switch {
+	case len(args) == 3 && args[1] == guardHelper:
+		guardGroup(args[2])
+		os.Exit(0)
+	case len(args) >= 2 && args[1] == startHelper:
+		if err := execWhenTold(args[2:]); err != nil {
+			fmt.Fprintln(os.Stderr, "forgeyard:", err)
+		}
+		os.Exit(cli.ExitNotStarted)
+	}
+}
+
+// execWhenTold becomes the command after a byte from the job. So no step of it runs before the guard knows its group.
+// It returns nil if the job closes the pipe instead.
+func execWhenTold(command []string) error {
+	pipe := os.NewFile(startPipeFD, "start")
+	if n, _ := pipe.Read(make([]byte, 1)); n == 0 {
+		return nil
+	}
+	pipe.Close()
+	path, err := findProgram(command[0])
+	if err != nil {
+		return err
+	}
+	apparmor.LeaveProfile()
+	return fmt.Errorf("start %s: %w", command[0], syscall.Exec(path, command, os.Environ()))
+}
+
+// guardGroup kills a process group when the job dies, or at the last deadline on standard input. The job kills its
+// guard when the group is empty.
+func guardGroup(id string) {
+	signal.Ignore(cancelSignals...)
+	group, err := strconv.Atoi(id)
+	if err != nil || group <= 1 {
+		return
+	}
+	defer signalGroup(group, syscall.SIGKILL)
+	deadlines := make(chan time.Duration)
+	go func() {
+		defer close(deadlines)
+		for {
+			var next int64
+			if _, err := fmt.Scanln(&next); err != nil {
+				return
+			}
+			deadlines <- time.Duration(next)
+		}
+	}()
+	checks := time.Tick(checkInterval)
+	deadline, isOpen := <-deadlines
+	for isOpen && readClock() < deadline {
+		select {
+		case <-checks:
+		case deadline, isOpen = <-deadlines:
+		}
+	}
+}
+
+func signalGroup(group int, s syscall.Signal) {
+	apparmor.CallUnconfined(func() { _ = syscall.Kill(-group, s) }) // it may be empty
+}
