@@ -90,7 +90,9 @@ await runStep(async (cancel) => {
   const options = ["mode", "ordinal"].filter(readInput).map((name) => `--${name}=${readInput(name)}`);
   const config = readInput("sidecar-config");
   const audience = readInput("audience");
-  if (process.platform !== "linux") throw new StepError(`the runner has ${process.platform}: jobs need Linux`, 2);
+  if (process.platform !== "linux") {
+    throw new StepError(`the runner has ${process.platform}, and this action needs Linux; use \`forgeyard run --via\` in a step instead`, 2);
+  }
   if (wanted.length === 0 && !config) throw new StepError("scope or any: must be given, for example acme/environment:prod", 2);
   if (wanted.length === 0 && options.length > 0) throw new StepError("mode and ordinal: need scope or any. Without these, give them to forgeyard run", 2);
   if (audience && !config) throw new StepError(`audience ${JSON.stringify(audience)}: needs sidecar-config`, 2);

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 )
 
 // execIfSSHWrapper does nothing, because only Linux has confined jobs.
@@ -15,11 +16,11 @@ func execIfSSHWrapper([]string) {}
 
 // localCommands stand for those that need a sidecar on the same machine. Sidecars
 // run on Linux only.
-func localCommands(*cli.App) []*cobra.Command {
+func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		newLinuxOnlyCommand("dev", "Run an authority and a sidecar on this machine"),
 		newLinuxOnlyCommand("sidecar", "Inspect the sidecar of this machine"),
-		newLinuxOnlyCommand("run", "Run a command while holding a scope"),
+		run.NewCommand(a),
 		newLinuxOnlyCommand("acquire", "Acquire a scope for the following steps of a job"),
 		newLinuxOnlyCommand("release", "Release what `forgeyard acquire` holds"),
 		newLinuxOnlyCommand("renew", "Keep the leases of this job while its script runs"),
@@ -36,7 +37,7 @@ func newLinuxOnlyCommand(name, short string) *cobra.Command {
 		Short:              short + " (on Linux)",
 		DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux, because it works with a sidecar on the same machine; the operator commands, such as `forgeyard leases`, work here", c.CommandPath())}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux, because it works with a sidecar on the same machine; `forgeyard run --via` and the operator commands, such as `forgeyard leases`, work here", c.CommandPath())}
 		},
 	}
 }

@@ -8,10 +8,12 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/via"
 )
 
 func main() {
 	execIfSSHWrapper(os.Args)
+	via.ExecIfHelper(os.Args)
 	err := runCLI(context.Background(), os.Args[1:], cli.Process{Environ: os.Environ(), In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
 	if err == nil {
 		return

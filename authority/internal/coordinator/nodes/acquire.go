@@ -371,7 +371,7 @@ func checkConfined(r Acquisition, found policy.Resolution) error {
 				Field: "scope",
 				Value: d.Scope.String(),
 				Allowed: "is only for confined jobs (" + rule + "). " +
-					"Start the job with `forgeyard run --confine`; `forgeyard acquire` and other clients work inside such a run. If the job has that flag, upgrade its sidecar",
+					"Start the job with `forgeyard run --confine`, on a machine with a sidecar; `forgeyard acquire` and other clients work inside such a run. If the job has that flag, upgrade its sidecar",
 			}
 		}
 	}

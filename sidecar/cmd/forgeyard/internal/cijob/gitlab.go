@@ -154,3 +154,9 @@ func dropRepeatedTerm(received <-chan os.Signal, hasTerminatedSelf func() bool) 
 	}()
 	return passed
 }
+
+// IsGitLabContainer reports whether p may run under the Docker executor of GitLab. No variable names the executor,
+// but the shell and ssh executors set CI_SHARED_ENVIRONMENT.
+func IsGitLabContainer(p cli.Process) bool {
+	return isGitLab(p) && p.Env("CI_SHARED_ENVIRONMENT", "") != "true"
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
@@ -30,4 +31,18 @@ func isBackgroundShell(s observe.Stat) bool {
 		return observe.IgnoresSignal(s.PID, syscall.SIGQUIT)
 	}
 	return observe.IsShell(s.PID) && observe.IgnoresSignal(s.PID, syscall.SIGINT) // any bash ignores QUIT
+}
+
+// stepMembership returns a predicate for the processes of the step that self runs in. It is nil outside a
+// job, and where the runner signals each process itself, as those of Buildkite and Jenkins do.
+func stepMembership(p cli.Process, self observe.Stat) func(observe.Stat) bool {
+	for _, name := range []string{"GITHUB_ACTIONS", "TF_BUILD"} {
+		if strings.EqualFold(p.Env(name, ""), "true") { // a step shares the process group of the runner, which lacks the variable
+			return func(other observe.Stat) bool { return other.Session == self.Session && hasVariable(other.PID, name) }
+		}
+	}
+	if isGitLab(p) { // the script sets its variables itself, and has a process group of its own
+		return func(other observe.Stat) bool { return other.Group == self.Group }
+	}
+	return nil
 }

@@ -1,5 +1,3 @@
-//go:build linux
-
 package joblog
 
 import (
@@ -90,8 +88,17 @@ func HasReader(a *cli.App) bool { return cli.IsTerminal(a.Err) || cijob.IsJob(a.
 
 // ReportMissingFence tells a reader in one line that a job had no fence on these scopes.
 func ReportMissingFence(a *cli.App, scopes []string) {
+	reportMissingFence(a, scopes, "start it with `forgeyard run --confine`")
+}
+
+// ReportMissingFenceVia is ReportMissingFence for a job that cannot be confined.
+func ReportMissingFenceVia(a *cli.App, scopes []string) {
+	reportMissingFence(a, scopes, "let it write to $FORGEYARD_URL_<PROVIDER> or $FORGEYARD_ADDR_<PROVIDER>")
+}
+
+func reportMissingFence(a *cli.App, scopes []string, advice string) {
 	if len(scopes) > 0 && HasReader(a) {
 		a.Say("%s had a lock but no fence, because no write of this job went through the sidecar. "+
-			"Other writes are not stopped after a lost lease. To fence a command, start it with `forgeyard run --confine`", strings.Join(scopes, " and "))
+			"Other writes are not stopped after a lost lease. To fence a command, %s", strings.Join(scopes, " and "), advice)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
 const (
@@ -121,11 +120,11 @@ func (w *Watcher) noteRepeatedSignal() {
 
 // CodeOfWork returns the exit code by which the outcome of a command is judged. It is that of KILL if the
 // watcher has killed a process that counts as the command.
-func CodeOfWork(g *supervise.Group, wasKilled bool) int {
+func CodeOfWork(exitCode int, wasKilled bool) int {
 	if wasKilled {
 		return ExitOfSignal + int(syscall.SIGKILL)
 	}
-	return g.Code()
+	return exitCode
 }
 
 // noteInterrupt takes an INT that the process group of the command has got. The news can come just after
@@ -161,12 +160,7 @@ func (w *Watcher) noteExit() {
 			w.cancel.addTime(at)
 		}
 	}
-	_, diedOfStopSignal := DescribeStopSignal(syscall.Signal(code - ExitOfSignal))
-	hasTimedOut := code == ExitTimedOut                                // timeout(1) hides its signal behind this code
-	if (diedOfStopSignal || hasTimedOut) && len(w.cancel.times) == 0 { // somebody else has sent it
-		w.cancel.hasTimedOut = hasTimedOut
-		w.cancel.addTime(w.Clock.Now())
-	}
+	w.noteCancelByOthers(code)
 	mayHideAbort := code != 0 || w.AbortTime > 0 // `ssh ... | tee log` exits with 0 although ssh was ended
 	w.cancel.mayBeAborted = mayHideAbort && !w.Timeline.isCancelled()
 	if w.Timeline.isCancelled() {
@@ -174,6 +168,16 @@ func (w *Watcher) noteExit() {
 		return
 	}
 	w.Timeline.exited = w.Clock.Boot()
+}
+
+// noteCancelByOthers counts it as a cancel if the command has died of a signal that no run has sent.
+func (w *Watcher) noteCancelByOthers(code int) {
+	_, diedOfStopSignal := DescribeStopSignal(syscall.Signal(code - ExitOfSignal))
+	hasTimedOut := code == ExitTimedOut // timeout(1) hides its signal behind this code
+	if (diedOfStopSignal || hasTimedOut) && len(w.cancel.times) == 0 {
+		w.cancel.hasTimedOut = hasTimedOut
+		w.cancel.addTime(w.Clock.Now())
+	}
 }
 
 // noteEnd takes the end of the last process. The news of an INT can still be waiting then.

@@ -1,11 +1,10 @@
-//go:build linux
-
 package wrap
 
 import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/spf13/cobra"
@@ -71,3 +70,9 @@ func CheckName(flag, text string) error {
 	}
 	return nil
 }
+
+// MaxDetach is the longest time for which the local API detaches a hold.
+const MaxDetach = 24 * time.Hour
+
+// LineageVariable names the operation that a run belongs to, for the runs inside it.
+const LineageVariable = cli.OwnPrefix + "LINEAGE"

@@ -58,9 +58,6 @@ func IsOfInheritedPipeline(p cli.Process, lineage string) bool {
 	return own == inherited
 }
 
-// MaxDetach is the longest time for which the local API detaches a hold.
-const MaxDetach = 24 * time.Hour
-
 // AcquiredVariable tells later steps which leases `forgeyard acquire` has left to them, as words of the
 // form scope=lease. It holds no secret.
 const AcquiredVariable = cli.OwnPrefix + "ACQUIRED"
@@ -68,9 +65,6 @@ const AcquiredVariable = cli.OwnPrefix + "ACQUIRED"
 // EndedMark follows a lease in AcquiredVariable that had ended before the last `forgeyard acquire`. An
 // earlier step may have released it, so `forgeyard release` does not count it as lost.
 const EndedMark = ",ended"
-
-// LineageVariable names the operation that a run belongs to, for the runs inside it.
-const LineageVariable = cli.OwnPrefix + "LINEAGE"
 
 // AcquiredLeases returns the ids of the leases in AcquiredVariable, by scope.
 func AcquiredLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, true) }

@@ -43,6 +43,7 @@ type Holding struct {
 // is left. It follows the timeline by the clock of this process, because the sidecar may be dead
 // or paused.
 type Watcher struct {
+	// Group is nil for a command on another machine.
 	Group   *supervise.Group
 	Clock   clock.Clock
 	Say     func(format string, args ...any)
@@ -78,7 +79,7 @@ type Watcher struct {
 // Watch blocks until no process of the command is left.
 func (w *Watcher) Watch() {
 	var flush func()
-	w.say, flush = queueMessages(w.Say)
+	w.say, flush = QueueMessages(w.Say)
 	defer flush()
 	defer w.reportLatePause()
 	timer := w.Clock.NewTimer(w.Timeline.timeUntilNextAction(w.Clock.Boot()))
@@ -170,7 +171,7 @@ func (w *Watcher) yieldTo(by *client.SupersededError) {
 	w.yields = true
 	w.say("%s is superseded by %s: TERM to the command", by.Scope, lease.HolderOf(by.By))
 	switch {
-	case !by.MayCleanUp:
+	case !by.MayCleanUp || w.Group == nil:
 		w.Timeline.terminating = true
 	case !w.Timeline.isCancelled():
 		w.cancelCommand(syscall.SIGTERM)
@@ -451,28 +452,4 @@ func (w *Watcher) holdLossError() error {
 		return &known
 	}
 	return lost
-}
-
-// queueMessages returns a function that calls say in the background, and one that waits until all is
-// said. Standard error can block for ever, behind a pager or after Ctrl-S, and that must not delay a
-// signal to the command. What is said beyond mostQueued meanwhile is dropped.
-func queueMessages(say func(string, ...any)) (queued func(string, ...any), flush func()) {
-	const mostQueued = 100
-	queue, done := make(chan func(), mostQueued), make(chan struct{})
-	go func() {
-		for message := <-queue; message != nil; message = <-queue {
-			message()
-		}
-		close(done)
-	}()
-	queued = func(format string, args ...any) {
-		select {
-		case queue <- func() { say(format, args...) }:
-		default:
-		}
-	}
-	return queued, func() {
-		queue <- nil
-		<-done
-	}
 }

@@ -56,7 +56,8 @@ func (w Work) differences() []string {
 		addf("has settings that are not converted: %s; check that its line runs, and that nothing outside it needs the scope", listNames(w.Unknown))
 	}
 	if i := slices.IndexFunc(w.Runners, otherSystems.MatchString); i >= 0 {
-		addf("runs on %.40q, and `forgeyard run` needs Linux, so it gets neither a lock nor a fence there; move it to Linux, or leave its setting in the file", w.Runners[i])
+		addf("runs on %.40q, and its line needs Linux; for a lock there, replace --confine by --via with the ssh destination of a Linux machine",
+			w.Runners[i])
 	}
 	if w.InContainer {
 		addf("runs in a container, so its line is only a lock; mount forgeyard and the socket of the sidecar, " +

@@ -193,7 +193,7 @@ func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *
 		ended = w.Verdict()
 		told = cmp.Or(told, ended.Error())
 	}
-	state, reason := classifyExit(wrap.CodeOfWork(w.Group, w.Killed), told, u.flags.failed)
+	state, reason := classifyExit(wrap.CodeOfWork(w.Group.Code(), w.Killed), told, u.flags.failed)
 	u.recordOutcome(c, w, e, state, reason)
 	if ended != nil {
 		return &cli.ExitError{Code: cli.ExitLost, Text: ended.Error() + u.adviseRunAround(w)}

@@ -22,6 +22,9 @@
 // its lease, and start nothing once that has ended (TestStepsShareOneLeaseOverARestartOfTheSidecar,
 // TestStepsFailOnceTheirLeaseHasEnded).
 //
+// With --via, the command runs on another machine. via.go is the part on that machine, and compiles for every system.
+// viaserve.go is an ordinary run beside the sidecar, whose command is that job. Package via connects the two.
+//
 // Not guaranteed: that a killed run ends its processes before the scope is released if the
 // sidecar was restarted since the run began. They end a moment later.
 //

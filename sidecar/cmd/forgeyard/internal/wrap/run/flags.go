@@ -1,5 +1,3 @@
-//go:build linux
-
 package run
 
 import (
@@ -14,6 +12,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/pflag"
 
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -327,4 +326,67 @@ func (f *originFlags) addToEnv(env map[string]string) {
 	if f.by != nil {
 		env[client.ByVariable] = *f.by
 	}
+}
+
+// skipFlags holds --skip-if-busy and --busy-exit-code.
+type skipFlags struct {
+	ifBusy bool
+	code   *int // nil: not given
+}
+
+func (f *skipFlags) addFlags(set *pflag.FlagSet) {
+	set.BoolVar(&f.ifBusy, "skip-if-busy", false, "exit at once and print nothing if the scope is busy; for cron")
+	set.Func("busy-exit-code", "exit `code` of a run that --skip-if-busy skips, 0 to 255 (default 113)", func(text string) error {
+		code, err := strconv.ParseUint(text, 10, 8)
+		if err != nil {
+			return errors.New("must be a whole number from 0 to 255")
+		}
+		f.code = new(int(code))
+		return nil
+	})
+}
+
+// check refuses flags that contradict each other. waits says whether the run has a --wait.
+func (f *skipFlags) check(waits bool) error {
+	switch {
+	case f.ifBusy && waits:
+		return errors.New("--skip-if-busy: cannot be combined with --wait, because it exits at once")
+	case !f.ifBusy && f.code != nil:
+		return errors.New("--busy-exit-code: needs --skip-if-busy")
+	}
+	return nil
+}
+
+// maxKeep bounds the flag. The policy of each scope allows less.
+const maxKeep = 365 * 24 * time.Hour
+
+// keepFlags holds --keep-for and --if-kept.
+type keepFlags struct {
+	period cli.Period
+	ifKept bool
+}
+
+func (f *keepFlags) addFlags(set *pflag.FlagSet) {
+	f.period = cli.Period{Longest: maxKeep}
+	set.Var(&f.period, "keep-for", "after the command has succeeded, keep the scopes this long for the next run of --lineage, on any machine")
+	set.BoolVar(&f.ifKept, "if-kept", false, "refuse the run unless its scopes are still kept for --lineage, so that nobody was in between")
+}
+
+func (f *runFlags) addSelector(text string) error {
+	text = typed.Term(text)
+	_, labels := device.CutTenant(text)
+	if _, err := device.ParseSelector(labels); err != nil {
+		return err
+	}
+	if len(f.selectors) == lease.MaxScopes {
+		return fmt.Errorf("must be given at most %d times", lease.MaxScopes)
+	}
+	f.selectors = append(f.selectors, text)
+	return nil
+}
+
+var errNoCommand = errors.New("no command: give it after the flags")
+
+func defaultHolder(command string) lease.Holder {
+	return lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("%s-%d", commandName(command), os.Getpid())}
 }

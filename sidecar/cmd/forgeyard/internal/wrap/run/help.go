@@ -1,5 +1,3 @@
-//go:build linux
-
 package run
 
 // runHelp, runExamples and the common flags fill the first screen. All else belongs in runHelpEnd.
@@ -18,6 +16,9 @@ const runHelpEnd = `More examples:
   Plan now and apply later, on any machine, with nobody in between:
     forgeyard run --confine --scope acme/environment:prod --lineage pipeline-77 --keep-for 2h -- ./plan
     forgeyard run --confine --scope acme/environment:prod --lineage pipeline-77 --if-kept -- ./apply
+
+  On macOS or Windows, hold the scope through the sidecar of a Linux machine:
+    forgeyard run --via deploy@gate.example.com --scope acme/environment:app-store -- ./release.sh
 
   From cron, skip the backup without a mail while the last one still runs:
     forgeyard run --confine --scope acme/environment:backup --skip-if-busy --busy-exit-code 0 -- ./backup

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spf13/pflag"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -111,6 +110,7 @@ func (r *scopeRun) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse,
 // withEndOfCommand reports the result, when processes were told to end, and whether a cancel of the job was the reason.
 func (r *scopeRun) withEndOfCommand(request *pb.LocalReleaseRequest) {
 	wrap.WithResult(r.result)(request)
+	r.withRemoteEnd(request)
 	request.Crashed = r.crashed
 	request.Bypassed = r.isConfined() && r.hasBypassed
 	request.KilledAt = wire.ToTime(r.killedAt)
@@ -163,21 +163,6 @@ func (r *scopeRun) reportUnknownOutcomes(ctx context.Context, h *client.Hold) {
 		return nil
 	})
 	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left, r.status.Shared))
-}
-
-// maxKeep bounds the flag. The policy of each scope allows less.
-const maxKeep = 365 * 24 * time.Hour
-
-// keepFlags holds --keep-for and --if-kept.
-type keepFlags struct {
-	period cli.Period
-	ifKept bool
-}
-
-func (f *keepFlags) addFlags(set *pflag.FlagSet) {
-	f.period = cli.Period{Longest: maxKeep}
-	set.Var(&f.period, "keep-for", "after the command has succeeded, keep the scopes this long for the next run of --lineage, on any machine")
-	set.BoolVar(&f.ifKept, "if-kept", false, "refuse the run unless its scopes are still kept for --lineage, so that nobody was in between")
 }
 
 // keepOptions checks the two flags against the others, and returns their options.
@@ -245,7 +230,7 @@ func (r *scopeRun) confirmSuccessStored(ctx context.Context, h *client.Hold) err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.MinOutcomeTimeout)
 	defer cancel()
-	_, err := h.Release(ctx, client.Succeeded(), client.NoWait())
+	_, err := h.Release(ctx, client.Succeeded(), client.NoWait(), r.withRemoteEnd)
 	return err
 }
 

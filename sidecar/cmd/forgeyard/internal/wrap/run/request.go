@@ -8,7 +8,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -150,7 +149,7 @@ func (f *runFlags) parseScopes(a *scopeRequest) error {
 
 func (f *runFlags) parseHolder(command string) (lease.Holder, error) {
 	if f.holder == "" {
-		return lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("%s-%d", commandName(command), os.Getpid())}, nil
+		return defaultHolder(command), nil
 	}
 	kind, id, ok := strings.Cut(f.holder, ":")
 	if !slices.Contains(lease.HolderKinds(), lease.HolderKind(kind)) { // else the id stays as it was given
@@ -207,19 +206,6 @@ func (f *runFlags) checkSharedFlags() error {
 	case f.handOnTo != "":
 		return errors.New("--shared: cannot be combined with --hand-on-to, because other shared holders may remain; let the next job wait in the queue")
 	}
-	return nil
-}
-
-func (f *runFlags) addSelector(text string) error {
-	text = typed.Term(text)
-	_, labels := device.CutTenant(text)
-	if _, err := device.ParseSelector(labels); err != nil {
-		return err
-	}
-	if len(f.selectors) == lease.MaxScopes {
-		return fmt.Errorf("must be given at most %d times", lease.MaxScopes)
-	}
-	f.selectors = append(f.selectors, text)
 	return nil
 }
 

@@ -7,12 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -22,10 +20,10 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/via"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
@@ -34,31 +32,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// NewCommand returns `forgeyard run`.
-func NewCommand(a *cli.App) *cobra.Command {
-	var f runFlags
-	cmd := &cobra.Command{
-		Use:                   "run --scope SCOPE [flags] -- COMMAND [ARG ...]",
-		Short:                 "Run a command while holding a scope",
-		Long:                  runHelp,
-		Example:               runExamples,
-		DisableFlagsInUseLine: true,
-		Annotations:           map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: fmt.Sprintf(runHelpEnd, cli.ExitTable())},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := newRun(a, f, args)
-			if err != nil {
-				return finishInvalidArguments(f, err)
-			}
-			if !cmd.Flags().Changed("confine") && hasMisplacedConfine(args) {
-				a.Say("--confine stands after the command, so it goes to %s, and the job is not confined. Write it before the command", args[0])
-			}
-			return r.acquireRunRelease(cmd.Context())
-		},
+// runHere is a run with the sidecar of this machine.
+func runHere(a *cli.App, f runFlags, cmd *cobra.Command, args []string) error {
+	r, err := newRun(a, f, args)
+	if err != nil {
+		return finishInvalidArguments(f, err)
 	}
-	f.addFlags(cmd.Flags())
-	listAsCommon(cmd.Flags(), "scope", "any", "wait", "confine")
-	wrap.EndFlagsAtCommand(cmd)
-	return cmd
+	if !cmd.Flags().Changed("confine") && hasMisplacedConfine(args) {
+		a.Say("--confine stands after the command, so it goes to %s, and the job is not confined. Write it before the command", args[0])
+	}
+	return r.acquireRunRelease(cmd.Context())
 }
 
 // hasMisplacedConfine reports whether a command gets --confine, and is no inner run that knows that flag.
@@ -119,12 +102,16 @@ type scopeRun struct {
 	checker     checker
 	// grace lets the run wait for the authority before it starts the command.
 	grace wrap.GraceWait
+	// remote is the job of `forgeyard run --via`. It is nil if the command runs on this machine.
+	remote *via.Server
+	// unfencedScopes are those for which a remote job prints that it had no fence.
+	unfencedScopes []string
 }
 
 // newRun checks everything that can be checked without the sidecar.
 func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	if len(args) == 0 {
-		return nil, errors.New("no command: give it after the flags")
+		return nil, errNoCommand
 	}
 	asked, err := f.buildRequest(args[0], a.Env(wrap.LineageVariable, ""))
 	if err != nil {
@@ -163,6 +150,9 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	signals, stopSignals := r.notifySignals()
 	defer stopSignals()
+	if r.remote != nil {
+		signals = addJobToSignals(signals, r.remote)
+	}
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
 	if err := r.checkConfinement(signals); err != nil {
 		return err
@@ -198,32 +188,33 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	r.reportScopes(parts)
 	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
 	r.reportNamespaces()
-	group, err := r.startCommand(hold, parts, at, signals)
+	runCommand := r.runLocalCommand
+	if r.remote != nil {
+		runCommand = r.runRemoteCommand
+	}
+	end, err := runCommand(hold, parts, at, signals)
 	if err != nil {
 		return r.releaseUnstarted(ctx, hold, signals, err)
 	}
-	err = r.watchCommand(group, hold, signals, at)
-	if refusal := r.checkStarted(); refusal != nil {
-		return r.releaseUnstarted(ctx, hold, signals, refusal)
-	}
-	r.status.CommandExitCode = new(group.Code())
+	err = end.verdict
+	r.status.CommandExitCode = new(end.code)
 	r.reportFencedRequests(parts, fencedBefore, r.countFencedRequests(hold.Context(), at.Client))
 	unconfirmed, _ := errors.AsType[*wrap.UnconfirmedError](err)
 	superseded, _ := errors.AsType[*client.SupersededError](err)
 	r.wasUnconfirmed = unconfirmed != nil
-	hasSucceeded := err == nil && group.Code() == 0 && !r.cancelled
+	hasSucceeded := err == nil && end.code == 0 && !r.cancelled
 	r.hasBypassed = !hasSucceeded && !r.isAllFenced(ctx)
 	if !hasSucceeded {
 		r.reportNamespacesAfterFailure()
 	}
 	if err != nil && unconfirmed == nil && superseded == nil {
-		if !r.killed && !isKilledExitCode(group.Code()) { // else the end of this process tells the sidecar that the outcome is unknown
+		if !r.killed && !isKilledExitCode(end.code) { // else the end of this process tells the sidecar that the outcome is unknown
 			r.releaseHold(ctx, hold, signals)
 		}
 		return r.finishLost(err)
 	}
-	code := wrap.CodeOfWork(group, r.killed)
-	r.result = judgeCommand(err, cmp.Or(group.Code(), code), r.cancelled)
+	code := wrap.CodeOfWork(end.code, r.killed)
+	r.result = judgeCommand(err, cmp.Or(end.code, code), r.cancelled)
 	if isKilledExitCode(code) {
 		hasExitedByItself := err == nil && !r.killed && !r.cancelled
 		keepsFailures := r.flags.keepOnFailure.Time > 0 // the block keeps the state
@@ -234,9 +225,7 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	} else if err != nil || !r.keepAfterFailure(ctx, at.Client, hold, code) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
 	}
-	if !r.flags.verbose { // reportFencedRequests has said it
-		joblog.ReportMissingFence(r.app, hold.UnfencedScopes())
-	}
+	r.reportMissingFence(hold.UnfencedScopes())
 	switch {
 	case unconfirmed != nil:
 		return r.finishWithStatus(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
@@ -249,7 +238,32 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	case r.flags.ordinal > 0 && code == 0:
 		return r.finishWithOrdinal(ctx, hold)
 	}
-	return r.finishWithCommandCode(cmp.Or(group.Code(), code)) // a command of which a part was killed has not succeeded
+	return r.finishWithCommandCode(cmp.Or(end.code, code)) // a command of which a part was killed has not succeeded
+}
+
+func (r *scopeRun) reportMissingFence(scopes []string) {
+	switch {
+	case r.remote != nil:
+		r.unfencedScopes = scopes
+	case !r.flags.verbose: // reportFencedRequests has said it
+		joblog.ReportMissingFence(r.app, scopes)
+	}
+}
+
+// commandEnd is how a command has ended.
+type commandEnd struct {
+	code    int
+	verdict error // of the watcher
+}
+
+// runLocalCommand blocks until no process of the command is left. An error says that it has not started.
+func (r *scopeRun) runLocalCommand(h *client.Hold, parts []client.Part, at *sidecarConn, signals <-chan os.Signal) (commandEnd, error) {
+	group, err := r.startCommand(h, parts, at, signals)
+	if err != nil {
+		return commandEnd{}, err
+	}
+	verdict := r.watchCommand(group, h, signals, at)
+	return commandEnd{code: group.Code(), verdict: verdict}, r.checkStarted()
 }
 
 // releaseUnstarted ends a run whose command has not started, for the reason err.
@@ -261,37 +275,48 @@ func (r *scopeRun) releaseUnstarted(ctx context.Context, hold *client.Hold, sign
 
 // watchCommand blocks until no process of the command is left. It returns the verdict of the watcher.
 func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, at *sidecarConn) error {
+	w := r.newWatcher(h, signals, at)
+	w.Group = g
+	w.AbortTime = wrap.FindAbortTime(r.app.Process)
+	w.Hold.ReportPaused = func(id int64) {
+		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
+	}
+	w.Watch()
+	isOutermost := r.parent == "" // else a connection of the command may count only for a lease around this run
+	mayMissCancel := w.AbortTime > 0 && !r.isConfined()
+	w.AwaitLateAbort(func() bool { return isOutermost && !mayMissCancel && hasSentNothing(at.Client, h) })
+	r.drainNetwork(h)
+	r.recordWatch(w, g.Code())
+	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
+		w.ReportCancelToOuterHolds(r.app, r.outerSocket)
+	}
+	return w.Verdict()
+}
+
+// newWatcher is for a command that the sidecar knows of.
+func (r *scopeRun) newWatcher(h *client.Hold, signals <-chan os.Signal, at *sidecarConn) *wrap.Watcher {
 	w := &wrap.Watcher{
-		Group:    g,
 		Clock:    r.clock,
 		Say:      r.app.Say,
 		Signals:  signals,
 		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: at.events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
-	w.AbortTime = wrap.FindAbortTime(r.app.Process)
-	w.Hold.Awaited = true // startCommand has registered it
-	w.Hold.ReportPaused = func(id int64) {
-		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
-	}
+	w.Hold.Awaited = true
 	w.Hold.ReportCancel = func(when time.Time) { reportCancelEarly(at.Client, h, when) }
-	w.Watch()
-	isOutermost := r.parent == "" // else a connection of the command may count only for a lease around this run
-	mayMissCancel := w.AbortTime > 0 && !r.isConfined()
-	w.AwaitLateAbort(func() bool { return isOutermost && !mayMissCancel && hasSentNothing(at.Client, h) })
-	r.drainNetwork(h)
+	return w
+}
+
+// recordWatch keeps what the release needs to know of a command that has exited with code.
+func (r *scopeRun) recordWatch(w *wrap.Watcher, code int) {
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()
 	r.hasTimedOut = w.HasOnlyTimedOut()
 	r.cancelTimes = w.CancelTimes()
 	r.killedAt = time.Time{} // a check may have run before
-	if isKilledExitCode(g.Code()) {
+	if isKilledExitCode(code) {
 		r.killedAt = w.ExitedAt()
 	}
-	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
-		w.ReportCancelToOuterHolds(r.app, r.outerSocket)
-	}
-	return w.Verdict()
 }
 
 // collectGrantedScopes records the lease and the epoch of each scope, and prints its warning.
@@ -475,59 +500,3 @@ func (r *scopeRun) announceIfUnconfirmed(e client.Event) {
 		r.grace.Announce(r.request.String(), e.GraceUntil.Sub(now))
 	}
 }
-
-// buildCommandEnv is the command's environment. What a run around this one set is
-// replaced: most programs take the first of two.
-func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
-	own := r.holdVariables(parts)
-	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
-	hasOuterScope := r.app.Env(cli.OwnPrefix+"SCOPE", "") != ""
-	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
-		name, _, _ := strings.Cut(line, "=")
-		_, replaced := own[name]
-		return replaced || isExtraScopeVariable(name) || isLabelVariable(name) && hasOuterScope
-	})
-	for name, value := range own {
-		env = append(env, name+"="+value)
-	}
-	return env
-}
-
-// holdVariables describes the operation and its scopes.
-func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
-	own := map[string]string{wrap.LineageVariable: r.request.lineage}
-	own[client.JobVariable] = string(cmp.Or(r.job, wrap.NewJob(r.app.Process)))
-	r.flags.from.addToEnv(own)
-	for i, part := range parts {
-		addScopeVariables(own, wrap.VariablePrefix(i), part)
-	}
-	return own
-}
-
-func addScopeVariables(own map[string]string, prefix string, p client.Part) {
-	own[prefix+"SCOPE"] = p.Scope().String()
-	own[prefix+"LEASE"] = p.Lease()
-	own[prefix+"EPOCH"] = wrap.FormatToken(p.Token())
-	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
-	var slots []string
-	for _, slot := range p.Slots() {
-		slots = append(slots, strconv.Itoa(slot))
-	}
-	own[prefix+"SLOTS"] = strings.Join(slots, " ")
-	maps.Insert(own, p.Labels().Variables(prefix))
-	for provider, url := range p.BaseURLs() {
-		own[prefix+"URL_"+places.Variable(provider)] = url
-	}
-	for provider, address := range p.Addresses() {
-		own[prefix+"ADDR_"+places.Variable(provider)] = address
-	}
-}
-
-// isExtraScopeVariable reports whether a variable is about another scope than the first
-// of a run.
-func isExtraScopeVariable(name string) bool {
-	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
-	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
-}
-
-func isLabelVariable(name string) bool { return strings.HasPrefix(trimVariablePrefix(name), "LABEL_") }

@@ -7,12 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
@@ -233,35 +231,6 @@ func describeSignalExit(code int) string {
 		return ""
 	}
 	return fmt.Sprintf("%s ended the command, or a program that it waited for (exit code %d)", name, code)
-}
-
-// skipFlags holds --skip-if-busy and --busy-exit-code.
-type skipFlags struct {
-	ifBusy bool
-	code   *int // nil: not given
-}
-
-func (f *skipFlags) addFlags(set *pflag.FlagSet) {
-	set.BoolVar(&f.ifBusy, "skip-if-busy", false, "exit at once and print nothing if the scope is busy; for cron")
-	set.Func("busy-exit-code", "exit `code` of a run that --skip-if-busy skips, 0 to 255 (default 113)", func(text string) error {
-		code, err := strconv.ParseUint(text, 10, 8)
-		if err != nil {
-			return errors.New("must be a whole number from 0 to 255")
-		}
-		f.code = new(int(code))
-		return nil
-	})
-}
-
-// check refuses flags that contradict each other. waits says whether the run has a --wait.
-func (f *skipFlags) check(waits bool) error {
-	switch {
-	case f.ifBusy && waits:
-		return errors.New("--skip-if-busy: cannot be combined with --wait, because it exits at once")
-	case !f.ifBusy && f.code != nil:
-		return errors.New("--busy-exit-code: needs --skip-if-busy")
-	}
-	return nil
 }
 
 // finishSkipped ends a run whose scope is busy. Only the status file says why.

@@ -1,0 +1,77 @@
+//go:build linux
+
+package run
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// buildCommandEnv is the command's environment. What a run around this one set is
+// replaced: most programs take the first of two.
+func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
+	own := r.commandVariables(h, parts)
+	hasOuterScope := r.app.Env(cli.OwnPrefix+"SCOPE", "") != ""
+	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
+		name, _, _ := strings.Cut(line, "=")
+		_, replaced := own[name]
+		return replaced || isExtraScopeVariable(name) || isLabelVariable(name) && hasOuterScope
+	})
+	for name, value := range own {
+		env = append(env, name+"="+value)
+	}
+	return env
+}
+
+func (r *scopeRun) commandVariables(h *client.Hold, parts []client.Part) map[string]string {
+	own := r.holdVariables(parts)
+	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
+	return own
+}
+
+// holdVariables describes the operation and its scopes.
+func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
+	own := map[string]string{wrap.LineageVariable: r.request.lineage}
+	own[client.JobVariable] = string(cmp.Or(r.job, wrap.NewJob(r.app.Process)))
+	r.flags.from.addToEnv(own)
+	for i, part := range parts {
+		addScopeVariables(own, wrap.VariablePrefix(i), part)
+	}
+	return own
+}
+
+func addScopeVariables(own map[string]string, prefix string, p client.Part) {
+	own[prefix+"SCOPE"] = p.Scope().String()
+	own[prefix+"LEASE"] = p.Lease()
+	own[prefix+"EPOCH"] = wrap.FormatToken(p.Token())
+	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
+	var slots []string
+	for _, slot := range p.Slots() {
+		slots = append(slots, strconv.Itoa(slot))
+	}
+	own[prefix+"SLOTS"] = strings.Join(slots, " ")
+	maps.Insert(own, p.Labels().Variables(prefix))
+	for provider, url := range p.BaseURLs() {
+		own[prefix+"URL_"+places.Variable(provider)] = url
+	}
+	for provider, address := range p.Addresses() {
+		own[prefix+"ADDR_"+places.Variable(provider)] = address
+	}
+}
+
+// isExtraScopeVariable reports whether a variable is about another scope than the first
+// of a run.
+func isExtraScopeVariable(name string) bool {
+	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
+	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
+}
+
+func isLabelVariable(name string) bool { return strings.HasPrefix(trimVariablePrefix(name), "LABEL_") }

@@ -1,0 +1,221 @@
+//go:build linux
+
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/via"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// sidecarCallTimeout is how long the run waits for two calls that only save time.
+const sidecarCallTimeout = time.Second
+
+const viaServeHelp = `Hold scopes for a job on another machine. ` + "`forgeyard run --via`" + ` starts this command by ssh.
+
+To give a key nothing else, begin its line in authorized_keys with:
+  restrict,command="forgeyard via-serve"`
+
+// NewViaServeCommand returns the part of `forgeyard run --via` beside the sidecar.
+func NewViaServeCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     via.ServeCommand,
+		Short:   "Serve `forgeyard run --via` on this machine",
+		Long:    viaServeHelp,
+		Example: "  forgeyard via-serve",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cli.IsTerminal(a.In) {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: "only `forgeyard run --via` can use this command, over ssh without a terminal"}
+			}
+			job, err := via.Accept(a.In, os.Stdout, clock.System())
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			}
+			a.Out = io.Discard
+			a.Err = job
+			job.Finish(serveJob(cmd.Context(), a, job))
+			return nil
+		},
+	}
+}
+
+// serveJob is an ordinary run, whose command is the job.
+func serveJob(ctx context.Context, a *cli.App, job *via.Server) via.Result {
+	r, err := newRemoteRun(a, job)
+	if err != nil {
+		return via.Result{Code: cli.ExitUsage, Text: err.Error()}
+	}
+	if err = r.checkSidecarWaitsForJobs(ctx); err == nil {
+		err = r.acquireRunRelease(ctx)
+	}
+	result := via.Result{UnfencedScopes: r.unfencedScopes}
+	if err != nil {
+		result.Code = cli.CodeOf(err)
+		result.Text = show.FormatError(err)
+	}
+	return result
+}
+
+func newRemoteRun(a *cli.App, job *via.Server) (*scopeRun, error) {
+	var f runFlags
+	set := pflag.NewFlagSet(via.ServeCommand, pflag.ContinueOnError)
+	f.addFlags(set)
+	if err := via.ApplyFlags(set, job.Request.Flags); err != nil {
+		return nil, err
+	}
+	f.noGrace = true // nothing could pause the command
+	r, err := newRun(a, f, []string{commandName(job.Request.Command)})
+	if err != nil {
+		return nil, err
+	}
+	r.remote = job
+	return r, nil
+}
+
+// checkSidecarWaitsForJobs refuses an older sidecar before the wait. Such a sidecar would refuse the work too.
+func (r *scopeRun) checkSidecarWaitsForJobs(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sidecarCallTimeout)
+	defer cancel()
+	status, err := r.readSidecarStatus(ctx)
+	if err != nil || slices.Contains(status.GetAbilities(), string(ability.RemoteWork)) { // the request reports a sidecar that is down
+		return nil
+	}
+	const text = "the sidecar of %s is too old for --via, because it would free the scope while the command runs; upgrade it to 0.8 or later"
+	return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf(text, status.GetNode())}
+}
+
+// jobStopped stands for a signal when the job is cancelled or gone. It ends a wait as any signal does.
+type jobStopped struct{}
+
+func (jobStopped) String() string { return "job stopped" }
+func (jobStopped) Signal()        {}
+
+// addJobToSignals returns the signals of this process, and one for the job.
+func addJobToSignals(own <-chan os.Signal, job *via.Server) <-chan os.Signal {
+	all := make(chan os.Signal, 1)
+	go func() {
+		<-job.Stopped()
+		all <- jobStopped{}
+	}()
+	go func() {
+		for s := range own {
+			all <- s
+		}
+	}()
+	return all
+}
+
+// runRemoteCommand is runLocalCommand for the command of the job.
+func (r *scopeRun) runRemoteCommand(h *client.Hold, parts []client.Part, at *sidecarConn, signals <-chan os.Signal) (commandEnd, error) {
+	r.remote.SendGrant(r.buildGrant(h, parts))
+	if err := r.awaitReadyJob(h, signals); err != nil {
+		return commandEnd{}, err
+	}
+	work := &pb.WorkRequest{HoldKey: h.Key(), Work: r.args[0], Remote: true}
+	if err := r.sendWork(h.Context(), work); err != nil {
+		return commandEnd{}, cmp.Or(context.Cause(h.Context()), err)
+	}
+	if r.flags.verbose {
+		r.app.Say("%s is owned %s", r.request, r.status.describeMode())
+	}
+	w := r.newWatcher(h, signals, at)
+	end := w.WatchRemote(r.remote)
+	if end == nil { // the sidecar waits until every permit is over
+		r.killed = true
+		return commandEnd{verdict: w.Verdict()}, nil
+	}
+	if !end.WasStarted {
+		return commandEnd{}, describeUnstarted(*end, w.Verdict())
+	}
+	r.recordWatch(w, end.Code)
+	if isKilledExitCode(wrap.CodeOfWork(end.Code, r.killed)) {
+		r.reportRemoteEnd(h)
+	}
+	return commandEnd{code: end.Code, verdict: w.Verdict()}, nil
+}
+
+// buildGrant leaves out unix sockets, and the variables with which a run could work under the hold.
+func (r *scopeRun) buildGrant(h *client.Hold, parts []client.Part) via.Grant {
+	g := via.Grant{Variables: map[string]string{}, Addresses: map[string]string{}}
+	for name, value := range r.commandVariables(h, parts) {
+		short := trimVariablePrefix(name)
+		isAddress := strings.HasPrefix(short, "URL_") || strings.HasPrefix(short, "ADDR_")
+		switch {
+		case short == "HOLD_KEY":
+			g.Secrets = append(g.Secrets, value)
+		case isAddress && via.FindTCPAddress(value) != "":
+			g.Addresses[name] = value
+		case !isAddress && name != client.JobVariable:
+			g.Variables[name] = value
+		}
+	}
+	return g
+}
+
+// awaitReadyJob gives no permit to a job that has died in the queue, so that it blocks nothing.
+func (r *scopeRun) awaitReadyJob(h *client.Hold, signals <-chan os.Signal) error {
+	for {
+		switch state := r.remote.State(); {
+		case state.End != nil:
+			return describeUnstarted(*state.End, nil)
+		case state.IsReady:
+			return nil
+		}
+		select {
+		case <-r.remote.Changed():
+		case <-signals:
+			return errInterrupted
+		case <-h.Context().Done():
+			return context.Cause(h.Context())
+		}
+	}
+}
+
+// describeUnstarted says why a command has not started. verdict is that of the watcher.
+func describeUnstarted(end via.End, verdict error) error {
+	if end.StartError != "" {
+		return errors.New(end.StartError)
+	}
+	return cmp.Or(verdict, errInterrupted)
+}
+
+// withRemoteEnd is right for every release, because a run releases nothing while its job may still work.
+func (r *scopeRun) withRemoteEnd(request *pb.LocalReleaseRequest) {
+	request.RemoteEnded = r.remote != nil
+}
+
+// reportRemoteEnd is for a run that may end without a release.
+func (r *scopeRun) reportRemoteEnd(h *client.Hold) {
+	ctx, cancel := context.WithTimeout(context.Background(), sidecarCallTimeout)
+	defer cancel()
+	_ = r.sendWork(ctx, &pb.WorkRequest{HoldKey: h.Key(), RemoteEnded: true}) // the sidecar then waits for the last permit
+}
+
+func (r *scopeRun) sendWork(ctx context.Context, work *pb.WorkRequest) error {
+	return r.app.LocalConn(func(conn grpc.ClientConnInterface) error {
+		return wrap.RetryDuringRestart(ctx, func(ctx context.Context) error {
+			_, err := pb.NewHoldServiceClient(conn).Work(ctx, work)
+			return err
+		})
+	})
+}
