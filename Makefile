@@ -161,11 +161,12 @@ mutant-texts: ## The quick part of `make mutants`: each guard that a mutant remo
 	@GO="$(GO)" TEST_FLAGS="-run=^TestMutantText_" .ci/test ./e2e/mutants
 
 .PHONY: lint
-lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard compiles for macOS and Windows
+lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard is built and vetted for macOS and Windows
 	@deploy/deps install lint
 	@out=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	for os in darwin windows; do GOOS=$$os $(BUILD) -o /dev/null ./sidecar/cmd/forgeyard; done
+	for os in darwin windows; do GOOS=$$os $(GO) vet ./sidecar/cmd/forgeyard/...; done
 	for module in $(MODULES); do $(GO) -C $$module vet ./...; done
 	for module in . $(MODULES); do $(TOOL) -exec="env -C $$module" honnef.co/go/tools/cmd/staticcheck ./...; done
 	cd proto && $(BUF) lint
@@ -230,6 +231,7 @@ e2e: build bin/demo $(DRIVER)/$(NPM_DONE) ## Tests on clusters of real processes
 	@deploy/deps install e2e
 	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/confine%,$(PKG)),deploy/deps install confine)
 	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/kernel%,$(PKG)),deploy/deps install kernel)
+	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/via%,$(PKG)),deploy/deps install wine)
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=$(if $(LONG),3,6) -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
 		.ci/test $(E2E)
 

@@ -1,0 +1,29 @@
+package mutants_test
+
+import "testing"
+
+// remoteGuards keep a scope until a command on another machine has ended.
+func remoteGuards() []mutant {
+	const (
+		rule     = "sidecar/node/remotework.go"
+		permits  = "./sidecar/cmd/forgeyard/internal/wrap -run=TestRenewPermit"
+		server   = "sidecar/cmd/forgeyard/internal/wrap/remote.go"
+		released = "remote-command-is-released-by-another"
+		killed   = "remote-command-outlives-its-run"
+	)
+	return []mutant{
+		{"a release waits for the last permit", "sidecar/node/quiescence.go", "if n.remoteWork.mayHavePermit(h) {", "if false {", storyBreaks(killed, "I5")},
+		{"a permit lasts until the latest deadline", "sidecar/node/trust.go", "max(n.remoteWork.latestDeadline, next.Deadline)", "1", storyBreaks(killed, "I5")},
+		{"a reported end needs no wait", rule, "named.request.Binding.Remote = false", "", storyBreaks(killed, "expect")},
+		{"a release by another is no end of the work", "sidecar/node/callers.go", "if named.request.Binding.Remote {", "if false {", storyBreaks(released, "I6")},
+		{"one permit is for all scopes", "sidecar/node/hold.go", " || h.request.Binding.Remote {", " {", storyBreaks(released, "I5")},
+		{"a reboot ends no permit", "sidecar/node/restart.go", "n.fromNow(longestTTL - n.cfg.Budget.Margin)", "n.fromNow(0 * longestTTL)", storyBreaks("remote-command-outlives-a-reboot", "I5")},
+		{"a released hold gives no permit", server, "t.Hold.State == ownership.Owned && ", "ownership.Owned != \"\" && ", permits},
+		{"a silent job gets no more time", server, "if state.LastPingAt == given.pingAt {", "if false {", permits},
+		{"a job counts a slow clock", "sidecar/cmd/forgeyard/internal/via/command.go", "usablePercent = 92", "usablePercent = 100", "./sidecar/cmd/forgeyard/internal/via -run=TestCommand_EndsWithItsPermit"},
+	}
+}
+
+func TestEveryMutantOfRemoteCommandsIsKilled(t *testing.T) {
+	build(t, remoteGuards()).killAll(t, remoteGuards())
+}

@@ -1,0 +1,217 @@
+package via_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// startShop returns a provider that responds with the method and the fencing token of a request.
+func startShop(t *testing.T) *httptest.Server {
+	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/old" {
+			http.Redirect(w, r, "http://"+r.Host+"/new", http.StatusFound)
+			return
+		}
+		_, _ = io.WriteString(w, r.Method+" "+r.URL.Path+" token="+r.Header.Get("Fencing-Token")+"\n")
+	}))
+	t.Cleanup(shop.Close)
+	return shop
+}
+
+func TestVia_RunsAJobAsAnyRun(t *testing.T) {
+	m := startTeam(t)
+	if m == nil {
+		return
+	}
+	shop := startShop(t)
+	providers := []cluster.Provider{
+		{Name: "shop", URL: shop.URL},
+		{Name: "raw", URL: "tcp://" + shop.Listener.Addr().String()},
+		{Name: "all", URL: "connect://*"},
+		{Name: "daemon", URL: "unix://" + m.Dir + "/daemon.sock"},
+	}
+	l := m.addLaptop(t, cluster.SidecarConfig{Session: cluster.LongSession(), Providers: providers})
+	elsewhere := l.listen("10.77.1.2:8080") // a tunnel may not lead to the gate itself
+	go func() { _ = http.Serve(elsewhere, shop.Config.Handler) }()
+	for _, test := range []struct {
+		name string
+		run  func(*laptop)
+	}{
+		{"addresses lead to the fence", testAddresses},
+		{"exit codes and ordinals", testResults},
+		{"identity comes from the job", testIdentity},
+		{"a waiter leaves the queue", testWaiters},
+		{"a signal to every process is a cancel", testTreeSignal},
+		{"leftovers are ended", testLeftovers},
+		{"a newer run replaces the job", testSupersede},
+		{"terminal", testTerminal},
+		{"refusals", testRefusals},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			own := *l
+			own.t = t
+			test.run(&own)
+		})
+	}
+}
+
+func (l *laptop) runShell(scope, script string, flags ...string) job {
+	return l.startVia(append(flags, "--scope", scope, "--wait", "1m", "--", "sh", "-c", script)...)
+}
+
+func testAddresses(l *laptop) {
+	const script = `
+curl -sS -d x "$FORGEYARD_URL_SHOP/write" | sed "s/$FORGEYARD_EPOCH/EPOCH/"
+curl -sSL "$FORGEYARD_URL_SHOP/old" | cut -d' ' -f1,2
+curl -sS "http://$FORGEYARD_ADDR_RAW/raw"
+env | grep -E '^(FORGEYARD_(ADDR_DAEMON|HOLD_KEY)|HTTPS_PROXY|no_proxy)='
+curl -sS --noproxy "" --proxytunnel --proxy "$FORGEYARD_ADDR_HTTPS_PROXY" http://10.77.1.2:8080/tunnel
+`
+	log := l.runShell(checked+"addresses", script).requireExit(0)
+	require.Equal(l.t, "POST /write token=EPOCH\nGET /new\nGET /raw token=\nno_proxy=127.0.0.1\nGET /tunnel token=\n", log)
+
+	unfenced := l.startHere([]string{"CI=true"}, l.Forgeyard(), "run", "--via", "gate", "--scope", checked+"addresses", "--", "true")
+	require.Contains(l.t, unfenced.requireExit(0), "had a lock but no fence")
+}
+
+func testResults(l *laptop) {
+	const scope = checked + "results"
+	l.runShell(scope, "exit 3", "--ordinal", "9").requireExit(3)
+	l.runShell(scope, "true", "--ordinal", "7").requireExit(0)
+	l.startOnOther("--scope", scope, "--ordinal", "6", "--", "true").requireExit(exitRefused)
+	l.startOnOther("--scope", scope, "--ordinal", "8", "--", "true").requireExit(0)
+
+	require.Contains(l.t, l.runShell(scope, "kill -KILL $$").requireExit(137), "SIGKILL ended the command")
+	l.startOnOther("--scope", scope, "--", "true").requireExit(exitBlocked)
+}
+
+func testIdentity(l *laptop) {
+	const scope, text = free + "identity", `$(touch injected) '"; é`
+	env := []string{"FORGEYARD_LINK=https://ci.example.com/jobs/7"}
+	j := l.startHere(env, l.Forgeyard(), "run", "--via", "gate", "--scope", scope, "--by", text, "--", "/bin/true")
+	j.requireExit(0)
+
+	history := l.MustRun("leases", "--scope", scope, "--ended", "--wide")
+	require.Contains(l.t, history, fmt.Sprint("run:true-", j.PID()))
+	require.Contains(l.t, history, "https://ci.example.com/jobs/7")
+	require.Contains(l.t, history, text)
+	require.Contains(l.t, history, "succeeded")
+}
+
+func testWaiters(l *laptop) {
+	const scope = checked + "waiters"
+	holder := l.startOnOther("--scope", scope, "--", "sh", "-c", "echo >held; until [ -e free ]; do sleep 0.1; done")
+	l.awaitFile("held")
+	for _, end := range []struct {
+		strike   func(job)
+		exitCode int
+	}{
+		{func(j job) { j.signal(syscall.SIGTERM) }, 130},
+		{func(j job) { j.signal(syscall.SIGKILL) }, -1},
+		{func(job) { l.signalAll(syscall.SIGKILL, sshClient) }, exitUnreachable},
+	} {
+		waiter := l.runShell(scope, "echo >started")
+		l.await("the job waits", func() bool { return l.isWaiting(scope) })
+		end.strike(waiter)
+		waiter.requireExit(end.exitCode)
+		l.await("the job has left", func() bool { return !l.isWaiting(scope) })
+	}
+	require.Empty(l.t, l.startVia("--scope", scope, "--skip-if-busy", "--busy-exit-code", "0", "--", "false").requireExit(0))
+
+	l.write("free", "")
+	holder.requireExit(0)
+	l.runShell(scope, "true").requireExit(0)
+	require.Empty(l.t, l.read("started"))
+}
+
+// testTreeSignal does what Jenkins does at an abort.
+func testTreeSignal(l *laptop) {
+	const scope = free + "tree"
+	j := l.runShell(scope, `trap "exit 7" TERM; echo >tree; while :; do sleep 0.1; done`)
+	l.awaitFile("tree")
+
+	j.signal(syscall.SIGTERM)
+	l.signalAll(syscall.SIGTERM, sshClient)
+	l.signalAll(syscall.SIGTERM, guard)
+
+	require.NotContains(l.t, j.requireExit(7), "was lost")
+	l.startOnOther("--scope", scope, "--", "true").requireExit(0)
+}
+
+func testLeftovers(l *laptop) {
+	log := l.runShell(checked+"leftovers", `(trap "" TERM; exec sleep 987) &`, "--kill-grace", "1s").requireExit(0)
+
+	require.Contains(l.t, log, "left processes behind")
+	require.Empty(l.t, l.listProcesses("sleep 987"))
+	l.startOnOther("--scope", checked+"leftovers", "--", "true").requireExit(0)
+}
+
+func testSupersede(l *laptop) {
+	const scope = free + "superseded"
+	j := l.runShell(scope, "echo >old; exec sleep 600")
+	l.awaitFile("old")
+
+	l.queueNext(scope, "--mode", "cancel-previous").requireExit(0)
+
+	require.Contains(l.t, j.requireExit(exitSuperseded), "superseded by")
+}
+
+// terminalScript is an interactive shell with a user who responds to a prompt, and then presses Ctrl-Z and Ctrl-C.
+const terminalScript = `
+import os, pty, signal
+signal.signal(signal.SIGINT, signal.SIG_DFL)  # a test that runs in the background has it ignored
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execvp("bash", ["bash", "--norc", "-i"])
+def type_after(text, keys):
+    seen = b""
+    while text not in seen:
+        seen += os.read(terminal, 4096)
+    print(seen.decode())
+    os.write(terminal, keys)
+type_after(b"", b"forgeyard run --via gate --scope %s --ordinal 5 -- sh prompt.sh; echo code=$?\n")
+type_after(b"Apply?", b"yes\n")
+type_after(b"got yes", b"\x1a")
+type_after(b"cannot be suspended", b"\x03")
+type_after(b"code=0", b"exit\n")
+`
+
+func testTerminal(l *laptop) {
+	const scope = free + "terminal"
+	l.write("prompt.sh", `trap "exit 0" INT; echo Apply?; read answer; echo got $answer; read never`)
+
+	l.startHere(nil, "python3", "-uc", fmt.Sprintf(terminalScript, scope)).requireExit(0)
+
+	require.NotContains(l.t, l.MustRun("leases", "--scope", scope, "--ended"), "succeeded", "the trap has hidden the cancel")
+}
+
+func testRefusals(l *laptop) {
+	for _, refusal := range []struct {
+		line, says string
+		exitCode   int
+	}{
+		{"--via gate --confine --scope S -- true", "only a sidecar on the machine of a command", exitUsage},
+		{"--via gate --check true --scope S -- true", "--check: cannot be combined with --via", exitUsage},
+		{"--via gate --status-file status --scope S -- true", "--status-file: cannot be combined", exitUsage},
+		{"--via gate --patient --scope S -- true", "--patient: needs --wait", exitUsage},
+		{"--via gate --scope " + confined + "prod -- true", "only for confined jobs", exitRefused},
+		{"--via gate --scope S -- forgeyard run --via gate --scope S -- true", "inside another run", exitUsage},
+		{"--via gate --scope S -- no-such-command", "no-such-command", 127},
+		{"--via nobody@gate --scope S -- true", "ssh cannot connect to nobody@gate", exitUnreachable},
+	} {
+		args := strings.Fields("run " + strings.ReplaceAll(refusal.line, " S ", " "+free+"refusals "))
+		require.Contains(l.t, l.startHere(nil, l.Forgeyard(), args...).requireExit(refusal.exitCode), refusal.says)
+	}
+
+	log := l.startHere(nil, "sh", "-c", "echo touch shell | ssh gate sh").requireExit(exitUsage)
+	require.Contains(l.t, log, "only `forgeyard run --via` can use this command")
+}
