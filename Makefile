@@ -165,8 +165,13 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the com
 	@deploy/deps install lint
 	@out=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	for os in darwin windows; do GOOS=$$os $(BUILD) -o /dev/null ./sidecar/cmd/forgeyard; done
-	for os in darwin windows; do GOOS=$$os $(GO) vet ./sidecar/cmd/forgeyard/...; done
+	@# The tests of package main need Linux, so its other files are vetted by name.
+	for os in darwin windows; do \
+		export GOOS=$$os; \
+		$(BUILD) -o /dev/null ./sidecar/cmd/forgeyard; \
+		$(GO) vet $$($(GO) list -deps ./sidecar/cmd/forgeyard | grep /cmd/forgeyard/internal/); \
+		$(GO) vet $$($(GO) list -f '{{range .GoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./sidecar/cmd/forgeyard); \
+	done
 	for module in $(MODULES); do $(GO) -C $$module vet ./...; done
 	for module in . $(MODULES); do $(TOOL) -exec="env -C $$module" honnef.co/go/tools/cmd/staticcheck ./...; done
 	cd proto && $(BUF) lint

@@ -20,7 +20,7 @@ func remoteGuards() []mutant {
 		{"a reboot ends no permit", "sidecar/node/restart.go", "n.fromNow(longestTTL - n.cfg.Budget.Margin)", "n.fromNow(0 * longestTTL)", storyBreaks("remote-command-outlives-a-reboot", "I5")},
 		{"a released hold gives no permit", server, "t.Hold.State == ownership.Owned && ", "ownership.Owned != \"\" && ", permits},
 		{"a silent job gets no more time", server, "if state.LastPingAt == given.pingAt {", "if false {", permits},
-		{"a job counts a slow clock", "sidecar/cmd/forgeyard/internal/via/command.go", "usablePercent = 92", "usablePercent = 100", "./sidecar/cmd/forgeyard/internal/via -run=TestCommand_EndsWithItsPermit"},
+		{"a job counts a slow clock", "sidecar/cmd/forgeyard/internal/via/command.go", "p.KillAfter/100*usablePercent", "p.KillAfter", "./sidecar/cmd/forgeyard/internal/via -run=TestCommand_EndsWithItsPermit"},
 	}
 }
 
