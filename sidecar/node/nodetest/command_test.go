@@ -24,6 +24,7 @@ func unsentFields() map[string]string {
 		".Ending.NoWait.":                  "it only tells the node when to send",
 		".Ending.Crashed.":                 "only the journal reads it",
 		".Ending.Bypassed.":                "the node turns it into SentNoWrite",
+		".Ending.RemoteEnded.":             "only the node waits for remote work",
 		".Account.Quiescence.SentNoWrite.": "only a release knows that",
 		".Account.Quiescence.Partial.":     "a node with a partial journal gives no account",
 		".Reclaim.LeaseRef.":               "a lost grant names itself",
