@@ -56,7 +56,7 @@ func eachWrapper(t *testing.T, test func(*testing.T, wrapper)) {
 // commandLine is a line of a shell in which "$@" is the wrapper. Its result is its standard output
 // and its exit code.
 //
-// docs/reference/runs.md lists where ours differs from env. Scripts rely on 127 for every command that was not
+// docs/internals/rules/jobs.md lists where ours differs from env. Scripts rely on 127 for every command that was not
 // started, and on 128+n after a signal. Go's runtime opens /dev/null for a closed standard descriptor, so that no
 // connection gets its number. It also replaces ignored and blocked signals before the program can read them.
 type commandLine struct {
