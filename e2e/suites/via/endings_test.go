@@ -75,7 +75,7 @@ func inTurn(strikes ...func(*scene)) func(*scene) {
 // sleepUntilNextJob stops every process of the laptop. The command may take steps when it wakes, so those are left out.
 func sleepUntilNextJob(s *scene) {
 	s.dropPackets()
-	s.signalAll(syscall.SIGSTOP, guard)
+	s.signalAll(syscall.SIGSTOP, watchdog)
 	s.signalAll(syscall.SIGSTOP, stepper)
 	s.awaitFile("next")
 	steps := s.read("steps")
@@ -134,7 +134,7 @@ func TestVia_NextJobStartsAfterTheLastStep(t *testing.T) {
 		"replaced-cut-off": m.testReplacedJob,
 		"reset-hook":       m.testResetHook,
 		"lost-gate":        m.testLostGate,
-		"exception":        m.testKilledGuard,
+		"exception":        m.testKilledWatchdog,
 	}
 	for name, e := range listEndings() {
 		tests[name] = func(t *testing.T) {
@@ -188,10 +188,10 @@ func (m *team) testLostGate(t *testing.T) {
 	s.queueNext(s.scope).requireExit(exitBlocked)
 }
 
-// testKilledGuard shows the exception that the guarantees name, and that these tests can see an overlap.
-func (m *team) testKilledGuard(t *testing.T) {
-	s := m.startScene(t, "guard-killed", ending{})
-	require.Equal(t, 1, s.signalAll(syscall.SIGKILL, guard))
+// testKilledWatchdog shows the exception that the guarantees name, and that these tests can see an overlap.
+func (m *team) testKilledWatchdog(t *testing.T) {
+	s := m.startScene(t, "watchdog-killed", ending{})
+	require.Equal(t, 1, s.signalAll(syscall.SIGKILL, watchdog))
 	killJob(s)
 
 	s.queueNext(s.scope).requireExit(0)

@@ -36,6 +36,7 @@ func TestVia_RunsAJobAsAnyRun(t *testing.T) {
 	providers := []cluster.Provider{
 		{Name: "shop", URL: shop.URL},
 		{Name: "raw", URL: "tcp://" + shop.Listener.Addr().String()},
+		{Name: "sink", URL: "tcp://10.77.1.2:9000"},
 		{Name: "all", URL: "connect://*"},
 		{Name: "daemon", URL: "unix://" + m.Dir + "/daemon.sock"},
 	}
@@ -52,6 +53,9 @@ func TestVia_RunsAJobAsAnyRun(t *testing.T) {
 		{"a waiter leaves the queue", testWaiters},
 		{"a signal to every process is a cancel", testTreeSignal},
 		{"leftovers are ended", testLeftovers},
+		{"a zombie does not keep the scope", testZombies},
+		{"the command starts as in a shell", testCommandStart},
+		{"the last data is delivered", testLastData},
 		{"a newer run replaces the job", testSupersede},
 		{"terminal", testTerminal},
 		{"refusals", testRefusals},
@@ -141,7 +145,7 @@ func testTreeSignal(l *laptop) {
 
 	j.signal(syscall.SIGTERM)
 	l.signalAll(syscall.SIGTERM, sshClient)
-	l.signalAll(syscall.SIGTERM, guard)
+	l.signalAll(syscall.SIGTERM, watchdog)
 
 	require.NotContains(l.t, j.requireExit(7), "was lost")
 	l.startOnOther("--scope", scope, "--", "true").requireExit(0)
@@ -153,6 +157,47 @@ func testLeftovers(l *laptop) {
 	require.Contains(l.t, log, "left processes behind")
 	require.Empty(l.t, l.listProcesses("sleep 987"))
 	l.startOnOther("--scope", checked+"leftovers", "--", "true").requireExit(0)
+}
+
+func testZombies(l *laptop) {
+	for _, script := range []string{
+		"timeout 1 sleep 1 3< <(true) & sleep 0.2",
+		"(sleep 0.1 & exec setsid sleep 987) >/dev/null 2>&1 & sleep 0.5",
+	} {
+		l.startVia("--scope", free+"zombies", "--kill-grace", "1s", "--", "bash", "-c", script).requireExit(0)
+	}
+	l.signalAll(syscall.SIGKILL, "sleep 987")
+}
+
+func testCommandStart(l *laptop) {
+	l.write("plain", `trap 'echo "$FORGEYARD_LINEAGE" >&3; exit 0' USR1; echo >trapped; while :; do sleep 0.1; done 2>/dev/null`)
+	const script = "exec forgeyard run --via gate --scope " + free + "start -- ./plain 3>&1"
+	j := l.startHere([]string{"FORGEYARD_LINEAGE=pipeline-7"}, "sh", "-c", script)
+	l.awaitFile("trapped")
+
+	j.signal(syscall.SIGUSR1)
+
+	require.Regexp(l.t, `^pipeline-7/\w+\n$`, j.requireExit(0))
+}
+
+// testLastData has a command that exits while the kernel still has most of its upload.
+func testLastData(l *laptop) {
+	const size = 3_000_000
+	sink := l.listen("10.77.1.2:9000")
+	received := make(chan int64, 1)
+	go func() {
+		if conn, err := sink.Accept(); err == nil {
+			defer conn.Close()
+			_, _ = io.WriteString(conn, "hello\n")
+			count, _ := io.Copy(io.Discard, conn)
+			received <- count
+		}
+	}()
+	script := fmt.Sprintf("exec 5<>/dev/tcp/${FORGEYARD_ADDR_SINK/://}; read -u5 hello; head -c %d /dev/zero >&5", size)
+
+	l.startVia("--scope", checked+"upload", "--", "bash", "-c", script).requireExit(0)
+
+	require.EqualValues(l.t, size, <-received)
 }
 
 func testSupersede(l *laptop) {

@@ -196,7 +196,7 @@ func (l *laptop) listProcesses(text string) (pids []int) {
 // Texts for listProcesses.
 const (
 	sshClient = "ssh -F"
-	guard     = "via-guard"
+	watchdog  = "via-watchdog"
 	stepper   = "bash steps.sh"
 )
 

@@ -23,6 +23,9 @@ const (
 	ExitInterrupted   = 130 // interrupted before the command started
 )
 
+// InterruptedText goes with ExitInterrupted.
+const InterruptedText = "interrupted while waiting for the scope; the command was not started"
+
 // exitMeanings says what each code of `forgeyard run` means, in the order in
 // which users look them up.
 var exitMeanings = []struct {

@@ -14,25 +14,32 @@ const (
 	// untoldGrace is how long they may clean up after a cancel by another signal than TERM. A script starts its
 	// background jobs with INT ignored, so those need a TERM. But a second signal makes some tools give up their cleanup.
 	untoldGrace = 30 * time.Second
+	// zombieTime is how long after KILL a process runs no code any more, although nobody may reap it.
+	zombieTime = time.Second
 	// cancelsUntilKill is how many signals end the wait for a command that ignores them.
 	cancelsUntilKill = 3
 )
 
 // processGroup is the command with all that it has started: a process group, or a job object on Windows.
 type processGroup interface {
-	events() <-chan groupEvent
 	signal(os.Signal)
 	// setDeadline says when the group is killed if this process cannot do that.
 	setDeadline(time.Duration)
-	// poll reports whether all processes have ended. Call it at each check, until it does.
-	poll() (isEmpty bool)
+	// poll never blocks. Call it at each check.
+	poll() groupState
+	close()
 }
 
-// groupEvent is the exit of the command itself, or a Ctrl-C that its terminal has sent to the group.
-type groupEvent struct {
-	isInterrupt bool
-	code        int // as End.Code
-	ownCode     int // as this system has it
+// groupState is what has become of a processGroup so far.
+type groupState struct {
+	hasExited bool // the command itself
+	code      int  // as End.Code
+	ownCode   int  // as this system has it
+	// wasInterrupted is true after a Ctrl-C that the terminal has sent to the group.
+	wasInterrupted bool
+	// mayBeZombies is true if the processes that remain got each signal. After KILL they can only be zombies.
+	mayBeZombies bool
+	isEmpty      bool
 }
 
 // permitTimes is a permit on the clock of this machine.
@@ -46,7 +53,7 @@ func countPermit(p Permit) permitTimes {
 	return permitTimes{
 		termAt:    p.Ping + p.TermAfter/100*usablePercent,
 		killAt:    p.Ping + p.KillAfter/100*usablePercent,
-		isRevoked: p.TermAfter == 0,
+		isRevoked: p.IsRevoked,
 	}
 }
 
@@ -66,6 +73,7 @@ type command struct {
 	wasTold bool
 	// lastSignal is the last one that the group has got from this process.
 	lastSignal os.Signal
+	killedAt   time.Duration // zero: it has got no KILL
 	end        End
 }
 
@@ -76,40 +84,36 @@ func (c *command) setPermit(times permitTimes) {
 	c.group.setDeadline(times.killAt)
 }
 
-func (c *command) handleEvent(e groupEvent, now time.Duration) {
-	if e.isInterrupt {
-		c.handleInterrupt()
-		return
-	}
-	c.exitedAt = now
-	c.end.Code = e.code
-	c.ownCode = e.ownCode
-	if e.code == exitKilled && now >= c.permit.killAt { // by the guard
-		c.noteExpiry()
-	}
-}
-
-// handleInterrupt can follow the exit that the same Ctrl-C has caused.
-func (c *command) handleInterrupt() {
-	if c.cancels == 0 {
+// noteState takes the exit of the command, and a Ctrl-C. That can show only after the exit which it has caused.
+func (c *command) noteState(state groupState, now time.Duration) {
+	if state.wasInterrupted && c.cancels == 0 {
 		c.cancels++
 		c.wasTold = true
 		c.reportStop(Stop{})
 	}
+	if !state.hasExited || c.exitedAt != 0 {
+		return
+	}
+	c.exitedAt = now
+	c.end.Code = state.code
+	c.ownCode = state.ownCode
+	if state.code == exitKilled && now >= c.permit.killAt { // by the watchdog
+		c.noteExpiry()
+	}
 }
 
 // cancel passes on a signal that asks the job to end. After the end of the command, it kills what that left behind.
-func (c *command) cancel(s os.Signal) {
+func (c *command) cancel(s os.Signal, now time.Duration) {
 	c.cancels++
 	if c.cancels >= cancelsUntilKill || !c.isWorking() {
-		c.kill("a signal asks for that")
+		c.kill("a signal asks for that", now)
 		return
 	}
 	c.sendSignal(s)
 }
 
-// terminateEarly sends TERM before the permit asks for it.
-func (c *command) terminateEarly(why string, now time.Duration) {
+// terminate sends TERM once, because the permit is running out.
+func (c *command) terminate(why string, now time.Duration) {
 	if !c.isWorking() || c.end.WasTerminated {
 		return
 	}
@@ -122,19 +126,22 @@ func (c *command) terminateEarly(why string, now time.Duration) {
 
 // update ends what is due. It reports whether no process is left.
 func (c *command) update(now time.Duration) (hasEnded bool) {
-	if c.group.poll() && c.exitedAt != 0 {
-		return true
-	}
+	state := c.group.poll()
+	c.noteState(state, now)
+	hasOnlyZombies := state.mayBeZombies && c.killedAt != 0 && now-c.killedAt >= zombieTime
 	switch {
+	case state.hasExited && (state.isEmpty || hasOnlyZombies):
+		c.group.close()
+		return true
 	case now >= c.permit.killAt:
 		if c.isWorking() {
 			c.noteExpiry()
 		}
-		c.kill("the lease has ended, or was not renewed in time")
-	case now >= c.permit.termAt && c.isWorking():
-		c.terminateEarly("the lease was not renewed in time", now)
+		c.kill("the lease has ended, or was not renewed in time", now)
+	case (c.permit.isRevoked || now >= c.permit.termAt) && c.isWorking():
+		c.terminate("the lease reaches its end, or was not renewed in time", now)
 	case c.exitedAt != 0:
-		c.endLeftovers(now - c.exitedAt)
+		c.endLeftovers(now)
 	}
 	return false
 }
@@ -146,13 +153,14 @@ func (c *command) noteExpiry() {
 }
 
 // endLeftovers ends the processes that have outlived the command. After a cancel they may take as long as they need.
-func (c *command) endLeftovers(sinceExit time.Duration) {
+func (c *command) endLeftovers(now time.Duration) {
+	sinceExit := now - c.exitedAt
 	killGrace := c.permit.killAt - c.permit.termAt
-	hasBeenTerminated := c.lastSignal == syscall.SIGTERM || c.lastSignal == syscall.SIGKILL
+	hasBeenTerminated := c.lastSignal == syscall.SIGTERM || c.killedAt != 0
 	switch {
 	case sinceExit < leftoverGrace:
 	case !c.wasTold && sinceExit >= leftoverGrace+killGrace:
-		c.kill("left behind by the command, and still running after TERM")
+		c.kill("left behind by the command, and still running after TERM", now)
 	case !c.wasTold && !hasBeenTerminated:
 		c.say("the command left processes behind, and they are ended now")
 		c.sendSignal(syscall.SIGTERM)
@@ -161,11 +169,12 @@ func (c *command) endLeftovers(sinceExit time.Duration) {
 	}
 }
 
-func (c *command) kill(why string) {
-	if c.lastSignal == syscall.SIGKILL {
+func (c *command) kill(why string, now time.Duration) {
+	if c.killedAt != 0 {
 		c.group.signal(syscall.SIGKILL) // for a process that was being started
 		return
 	}
+	c.killedAt = now
 	c.end.WasKilled = c.end.WasKilled || c.isWorking()
 	c.sendSignal(syscall.SIGKILL)
 	c.say("KILL to the processes of the command: %s", why)

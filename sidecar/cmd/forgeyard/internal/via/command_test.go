@@ -13,13 +13,13 @@ import (
 type fakeGroup struct {
 	signals  []os.Signal
 	deadline time.Duration
-	isEmpty  bool
+	state    groupState
 }
 
-func (g *fakeGroup) events() <-chan groupEvent    { return nil }
+func (g *fakeGroup) close()                       {}
 func (g *fakeGroup) signal(s os.Signal)           { g.signals = append(g.signals, s) }
 func (g *fakeGroup) setDeadline(at time.Duration) { g.deadline = at }
-func (g *fakeGroup) poll() bool                   { return g.isEmpty }
+func (g *fakeGroup) poll() groupState             { return g.state }
 
 // pingedAt is when the job has sent the ping of its first permit. That gives TERM 46 s later, and KILL 92 s later.
 const pingedAt = 1000 * time.Second
@@ -67,12 +67,13 @@ func TestCommand_EndsOnlyWithItsLastProcess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, g, stops := startCommand()
-			c.handleEvent(groupEvent{code: test.code}, pingedAt)
+			g.state = groupState{hasExited: true, code: test.code}
+			c.update(pingedAt)
 
 			require.False(t, c.update(pingedAt+leftoverGrace))
 			require.Equal(t, []os.Signal{syscall.SIGTERM}, g.signals)
 			require.Equal(t, test.stops, *stops)
-			g.isEmpty = true
+			g.state.isEmpty = true
 			require.True(t, c.update(pingedAt+leftoverGrace))
 			require.Equal(t, End{Code: test.code}, c.end)
 		})
@@ -82,8 +83,9 @@ func TestCommand_EndsOnlyWithItsLastProcess(t *testing.T) {
 func TestCommand_MayCleanUpAfterACancel(t *testing.T) {
 	t.Parallel()
 	c, g, _ := startCommand()
-	c.cancel(syscall.SIGINT)
-	c.handleEvent(groupEvent{code: exitInterrupted}, pingedAt)
+	c.cancel(syscall.SIGINT, pingedAt)
+	g.state = groupState{hasExited: true, code: exitInterrupted}
+	c.update(pingedAt)
 
 	c.update(pingedAt + untoldGrace - 1)
 	require.Equal(t, []os.Signal{syscall.SIGINT}, g.signals)
@@ -91,8 +93,8 @@ func TestCommand_MayCleanUpAfterACancel(t *testing.T) {
 	require.Equal(t, []os.Signal{syscall.SIGINT, syscall.SIGTERM}, g.signals)
 	require.False(t, c.end.WasKilled)
 
-	c.cancel(syscall.SIGINT)
-	c.cancel(syscall.SIGINT)
+	c.cancel(syscall.SIGINT, pingedAt)
+	c.cancel(syscall.SIGINT, pingedAt)
 	require.Equal(t, End{Code: exitInterrupted, WasKilled: true}, c.end)
 }
 

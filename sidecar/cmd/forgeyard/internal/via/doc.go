@@ -9,12 +9,12 @@
 // lengthen a permit. The two clocks are never compared.
 //
 // Guarantees: the command starts only with a permit, and its process group or job object is killed before the last
-// permit runs out (TestCommand_EndsWithItsPermit). On POSIX systems a guard does that if the job is killed or stopped.
+// permit runs out (TestCommand_EndsWithItsPermit). On POSIX systems a watchdog does that if the job is killed or stopped.
 // The sidecar keeps the scope until the job has reported its end, or every permit is over: see node.Binding.Remote
 // (TestVia_NextJobStartsAfterTheLastStep in e2e/suites/via).
 //
 // Not guaranteed: the end of processes that leave the group, or that belong to another user. Nor the end of the
-// command if the job and its guard are both killed, or if the job is frozen on Windows. A machine that wakes from
+// command if the job and its watchdog are both killed, or if the job is frozen on Windows. A machine that wakes from
 // sleep runs the command until the next check.
 //
 // The clocks count sleep, as these sources say:

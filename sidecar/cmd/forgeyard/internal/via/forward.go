@@ -1,6 +1,7 @@
 package via
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,8 +28,13 @@ const (
 // maxQueuedBytes is how much data of all connections may stand before a ping or a permit.
 const maxQueuedBytes = 128 << 10
 
-// acceptRetryPause follows a failed accept, as when this process is out of file descriptors.
-const acceptRetryPause = 100 * time.Millisecond
+const (
+	// acceptRetryPause follows a failed accept, as when this process is out of file descriptors.
+	acceptRetryPause = 100 * time.Millisecond
+	// These two limit the wait for what the kernel still has of a command that has ended.
+	lastAcceptTimeout = 10 * time.Millisecond
+	lastReadTimeout   = 2 * time.Second
+)
 
 // FindTCPAddress returns host:port of a base URL or an address. It is empty for a unix socket.
 func FindTCPAddress(value string) string {
@@ -41,9 +47,23 @@ func FindTCPAddress(value string) string {
 	return value
 }
 
-// forwardAddresses gives each address of the sidecar a port on this machine, until the connection ends. It returns
-// the variables with those ports.
-func (l *link) forwardAddresses(variables map[string]string) (map[string]string, error) {
+// forwarder has the ports of a job.
+type forwarder struct {
+	link *link
+	// ended is cancelled when no process of the command is left.
+	ended       context.Context
+	noteEnd     context.CancelFunc
+	accepting   sync.WaitGroup
+	connections atomic.Int64
+}
+
+func newForwarder(l *link) *forwarder {
+	ended, noteEnd := context.WithCancel(context.Background())
+	return &forwarder{link: l, ended: ended, noteEnd: noteEnd}
+}
+
+// forwardAddresses gives each address of the sidecar a port on this machine. It returns the variables with those ports.
+func (f *forwarder) forwardAddresses(variables map[string]string) (map[string]string, error) {
 	ports := map[string]string{} // by the address of the sidecar
 	local := map[string]string{}
 	for name, value := range variables {
@@ -54,33 +74,44 @@ func (l *link) forwardAddresses(variables map[string]string) (map[string]string,
 				return nil, fmt.Errorf("open a port for %s: %w", name, err)
 			}
 			ports[target] = listener.Addr().String()
-			go l.forwardConnections(listener, target)
+			f.accepting.Go(func() { f.forwardConnections(listener, target) })
 		}
 		local[name] = strings.Replace(value, target, ports[target], 1)
 	}
 	return local, nil
 }
 
-func (l *link) forwardConnections(listener *net.TCPListener, target string) {
-	go func() {
-		<-l.session.CloseChan()
-		listener.Close()
-	}()
+// finish closes the ports, and returns the number of connections. Those still send what the command has written.
+func (f *forwarder) finish() int {
+	f.noteEnd()
+	f.accepting.Wait()
+	return int(f.connections.Load())
+}
+
+// forwardConnections also takes the connections that the command has made just before its end.
+func (f *forwarder) forwardConnections(listener *net.TCPListener, target string) {
+	defer listener.Close()
+	context.AfterFunc(f.ended, func() { _ = listener.SetDeadline(time.Now().Add(lastAcceptTimeout)) }) // it may be closed
 	for {
+		hasEnded := f.ended.Err() != nil
+		if hasEnded {
+			_ = listener.SetDeadline(time.Now().Add(lastAcceptTimeout))
+		}
 		conn, err := listener.AcceptTCP()
 		switch {
-		case errors.Is(err, net.ErrClosed):
+		case err == nil:
+			f.connections.Add(1)
+			go f.forwardConnection(conn, target)
+		case hasEnded:
 			return
-		case err != nil:
+		case f.ended.Err() == nil:
 			time.Sleep(acceptRetryPause)
-		default:
-			go l.forwardConnection(conn, target)
 		}
 	}
 }
 
-func (l *link) forwardConnection(conn *net.TCPConn, target string) {
-	stream, err := l.session.OpenStream()
+func (f *forwarder) forwardConnection(conn *net.TCPConn, target string) {
+	stream, err := f.link.session.OpenStream()
 	if err == nil {
 		err = writeFrame(stream, []byte(target))
 	}
@@ -88,11 +119,30 @@ func (l *link) forwardConnection(conn *net.TCPConn, target string) {
 		resetConnection(conn)
 		return
 	}
-	l.splice(conn, stream)
+	reader := drainingReader{conn: conn, ended: f.ended}
+	defer context.AfterFunc(f.ended, reader.limitNextRead)()
+	f.link.splice(conn, reader, stream, func() {})
 }
 
-// serveConnections connects the streams of a job to the addresses of its grant, and to no other.
-func (l *link) serveConnections(variables map[string]string) {
+// drainingReader fails after the end of the command if nothing is left to read. A process outside its group then
+// has the connection open.
+type drainingReader struct {
+	conn  *net.TCPConn
+	ended context.Context
+}
+
+func (r drainingReader) Read(buffer []byte) (int, error) {
+	if r.ended.Err() != nil {
+		r.limitNextRead()
+	}
+	return r.conn.Read(buffer)
+}
+
+func (r drainingReader) limitNextRead() { _ = r.conn.SetReadDeadline(time.Now().Add(lastReadTimeout)) } // it may be closed
+
+// serveConnections connects the streams of a job to the addresses of its grant, and to no other. It calls onUploaded
+// once for each, when nothing more will go to the sidecar.
+func (l *link) serveConnections(variables map[string]string, onUploaded func()) {
 	allowed := map[string]bool{}
 	for _, value := range variables {
 		allowed[FindTCPAddress(value)] = true
@@ -102,11 +152,12 @@ func (l *link) serveConnections(variables map[string]string) {
 		if err != nil {
 			return
 		}
-		go l.serveConnection(stream, allowed)
+		go l.serveConnection(stream, allowed, sync.OnceFunc(onUploaded))
 	}
 }
 
-func (l *link) serveConnection(stream *yamux.Stream, allowed map[string]bool) {
+func (l *link) serveConnection(stream *yamux.Stream, allowed map[string]bool, onUploaded func()) {
+	defer onUploaded()
 	defer stream.Close()
 	target, err := readFrame(stream, make([]byte, maxFrameSize))
 	if err != nil || !allowed[string(target)] {
@@ -116,11 +167,12 @@ func (l *link) serveConnection(stream *yamux.Stream, allowed map[string]bool) {
 	if err != nil { // the command sees a reset
 		return
 	}
-	l.splice(conn.(*net.TCPConn), stream)
+	l.splice(conn.(*net.TCPConn), conn, stream, onUploaded)
 }
 
 // splice copies both ways. It passes on a half-close and a reset, because the sidecar judges a connection by its end.
-func (l *link) splice(conn *net.TCPConn, stream *yamux.Stream) {
+// reader reads from conn, and onReceived is called when nothing more is written to it.
+func (l *link) splice(conn *net.TCPConn, reader io.Reader, stream *yamux.Stream, onReceived func()) {
 	var hasReadAll atomic.Bool
 	abort := func() {
 		resetConnection(conn)
@@ -129,7 +181,7 @@ func (l *link) splice(conn *net.TCPConn, stream *yamux.Stream) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		if l.sendData(stream, conn) != nil {
+		if l.sendData(stream, reader) != nil {
 			abort()
 			return
 		}
@@ -139,6 +191,7 @@ func (l *link) splice(conn *net.TCPConn, stream *yamux.Stream) {
 	if receiveData(conn, stream) != nil {
 		abort()
 	}
+	onReceived()
 	go func() {
 		<-sent
 		stream.Close()

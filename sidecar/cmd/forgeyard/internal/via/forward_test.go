@@ -22,8 +22,10 @@ func forwardTo(t *testing.T, target, granted string) string {
 	server, err := yamux.Server(far, newSessionConfig())
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
-	go (&link{session: server}).serveConnections(map[string]string{"URL": "http://" + granted + "/base"})
-	local, err := (&link{session: client}).forwardAddresses(map[string]string{"ADDR": target})
+	go (&link{session: server}).serveConnections(map[string]string{"URL": "http://" + granted + "/base"}, func() {})
+	f := newForwarder(&link{session: client})
+	t.Cleanup(func() { f.finish() })
+	local, err := f.forwardAddresses(map[string]string{"ADDR": target})
 	require.NoError(t, err)
 	return local["ADDR"]
 }

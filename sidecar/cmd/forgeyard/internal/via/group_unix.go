@@ -8,9 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // group is the process group that the command leads. It uses only POSIX, so that Linux tests what macOS runs.
@@ -18,13 +19,10 @@ type group struct {
 	id  int
 	say func(format string, args ...any)
 
-	guard     *exec.Cmd
-	deadlines *os.File // the standard input of the guard
+	watchdog  *exec.Cmd
+	deadlines *os.File // the standard input of the watchdog
 
-	reported  chan groupEvent
-	hasExited atomic.Bool // the command itself
-	isReaped  atomic.Bool // no child of this process is left in the group, and each event was received
-
+	state    groupState
 	terminal terminal
 }
 
@@ -35,13 +33,12 @@ func startGroup(command, env []string, deadline time.Duration, say func(string, 
 		return nil, fmt.Errorf("start %s: %w", command[0], err)
 	}
 	defer start.Close()
-	g := &group{id: leader, say: say, reported: make(chan groupEvent)}
-	if err := g.startGuard(); err != nil {
-		return nil, fmt.Errorf("start the guard of %s: %w", command[0], err)
+	g := &group{id: leader, say: say}
+	if err := g.startWatchdog(); err != nil {
+		return nil, fmt.Errorf("start the watchdog of %s: %w", command[0], err)
 	}
 	g.setDeadline(deadline)
-	go g.reap()
-	_, _ = start.Write([]byte{1}) // reap reports a helper that has died
+	_, _ = start.Write([]byte{1}) // poll reports a helper that has died
 	return g, nil
 }
 
@@ -56,9 +53,11 @@ func startWaitingHelper(group int, command, env []string) (int, *os.File, error)
 		return 0, nil, err
 	}
 	defer read.Close()
-	pid, err := syscall.ForkExec(self, append([]string{self, startHelper}, command...), &syscall.ProcAttr{
+	fd := read.Fd()                           // it keeps its number, so that it replaces no descriptor which the command inherits
+	_, _ = unix.FcntlInt(fd, unix.F_SETFD, 0) // it is open
+	pid, err := syscall.ForkExec(self, append([]string{self, startHelper, fmt.Sprint(fd)}, command...), &syscall.ProcAttr{
 		Env:   env,
-		Files: []uintptr{0, 1, 2, read.Fd()},
+		Files: []uintptr{0, 1, 2},
 		Sys:   &syscall.SysProcAttr{Setpgid: true, Pgid: group},
 	})
 	if err != nil {
@@ -68,7 +67,7 @@ func startWaitingHelper(group int, command, env []string) (int, *os.File, error)
 	return pid, write, nil
 }
 
-func (g *group) startGuard() error {
+func (g *group) startWatchdog() error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -79,42 +78,38 @@ func (g *group) startGuard() error {
 	}
 	defer read.Close()
 	g.deadlines = write
-	g.guard = exec.Command(self, guardHelper, strconv.Itoa(g.id))
-	g.guard.Stdin = read
-	g.guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	return g.guard.Start()
+	g.watchdog = exec.Command(self, watchdogHelper, strconv.Itoa(g.id))
+	g.watchdog.Stdin = read
+	g.watchdog.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return g.watchdog.Start()
 }
 
-// reap waits for the children of this process in the group: the command, the listener, and on Linux the orphans.
-func (g *group) reap() {
-	defer g.isReaped.Store(true)
+// reap takes the news of the children that wait4 selects by pid: the command, the listener, and on Linux the orphans.
+func (g *group) reap(pid int) {
 	for {
 		var status syscall.WaitStatus
-		pid, err := syscall.Wait4(-g.id, &status, syscall.WUNTRACED, nil)
+		child, _ := syscall.Wait4(pid, &status, syscall.WNOHANG|syscall.WUNTRACED, nil) // an error says that there is none
 		switch {
-		case errors.Is(err, syscall.EINTR):
-		case err != nil:
+		case child <= 0:
 			return
 		case status.Stopped():
-			g.handleStop(pid, status.StopSignal())
-		case pid == g.id:
-			g.hasExited.Store(true)
-			g.reported <- describeExit(status)
-		case int64(pid) == g.terminal.listenerPID.Load() && describeExit(status).code == exitInterrupted:
-			g.reported <- groupEvent{isInterrupt: true}
+			g.handleStop(child, status.StopSignal())
+		case child == g.id:
+			g.state.hasExited = true
+			g.state.code = toExitCode(status)
+			g.state.ownCode = g.state.code
+		case child == g.terminal.listenerPID && toExitCode(status) == exitInterrupted:
+			g.state.wasInterrupted = true
 		}
 	}
 }
 
-func describeExit(status syscall.WaitStatus) groupEvent {
-	code := status.ExitStatus()
+func toExitCode(status syscall.WaitStatus) int {
 	if status.Signaled() {
-		code = exitOfSignal + int(status.Signal())
+		return exitOfSignal + int(status.Signal())
 	}
-	return groupEvent{code: code, ownCode: code}
+	return status.ExitStatus()
 }
-
-func (g *group) events() <-chan groupEvent { return g.reported }
 
 // signal also continues the group, because a stopped process handles no signal.
 func (g *group) signal(s os.Signal) {
@@ -123,17 +118,22 @@ func (g *group) signal(s os.Signal) {
 }
 
 func (g *group) setDeadline(at time.Duration) {
-	_ = g.deadlines.SetWriteDeadline(time.Now().Add(checkInterval)) // a stopped guard must not stop this process
-	_, _ = fmt.Fprintln(g.deadlines, int64(at))                     // without a guard, this process still keeps the deadline
+	_ = g.deadlines.SetWriteDeadline(time.Now().Add(checkInterval)) // a stopped watchdog must not stop this process
+	_, _ = fmt.Fprintln(g.deadlines, int64(at))                     // without a watchdog, this process still keeps the deadline
 }
 
-func (g *group) poll() bool {
+func (g *group) poll() groupState {
+	g.reap(g.id) // also if it has left its group
+	g.reap(-g.id)
 	g.passTerminal()
-	if !g.isReaped.Load() || !errors.Is(syscall.Kill(-g.id, 0), syscall.ESRCH) {
-		return false
-	}
-	_ = g.guard.Process.Kill() // it may have ended at the deadline
-	_ = g.guard.Wait()
+	err := syscall.Kill(-g.id, 0)
+	g.state.mayBeZombies = err == nil
+	g.state.isEmpty = errors.Is(err, syscall.ESRCH)
+	return g.state
+}
+
+func (g *group) close() {
+	_ = g.watchdog.Process.Kill() // it may have ended at the deadline
+	_ = g.watchdog.Wait()
 	g.deadlines.Close()
-	return true
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -12,12 +13,12 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// group is a job object. Windows kills its processes when this process ends, so it needs no guard for that.
+// group is a job object. Windows kills its processes when this process ends, so it needs no watchdog for that.
 type group struct {
 	job      windows.Handle
 	leader   uint32
 	say      func(format string, args ...any)
-	reported chan groupEvent
+	exitCode atomic.Pointer[int] // nil while the command runs
 }
 
 // resumeProcess is needed because package exec closes the handle of the first thread.
@@ -46,11 +47,10 @@ func startGroup(command, env []string, _ time.Duration, say func(string, ...any)
 		_ = process.Process.Kill() // it has not run
 		return nil, fmt.Errorf("start %s in a job object: %w", command[0], err)
 	}
-	g := &group{job: job, leader: uint32(process.Process.Pid), say: say, reported: make(chan groupEvent, 1)}
+	g := &group{job: job, leader: uint32(process.Process.Pid), say: say}
 	go func() {
 		_ = process.Wait() // the state has the exit code
-		code := process.ProcessState.ExitCode()
-		g.reported <- groupEvent{code: translateWindowsCode(uint32(code)), ownCode: code}
+		g.exitCode.Store(new(process.ProcessState.ExitCode()))
 	}()
 	return g, nil
 }
@@ -78,8 +78,6 @@ func resumeInJobObject(process *os.Process, job windows.Handle) (err error) {
 	return errors.Join(handleErr, err)
 }
 
-func (g *group) events() <-chan groupEvent { return g.reported }
-
 // signal sends Ctrl-Break for every signal but KILL. A service has no console for that.
 func (g *group) signal(s os.Signal) {
 	if s != syscall.SIGKILL {
@@ -102,8 +100,15 @@ type jobAccounting struct {
 	_               uint32 // terminated processes
 }
 
-func (g *group) poll() bool {
+func (g *group) close() { _ = windows.CloseHandle(g.job) } // it is open
+
+func (g *group) poll() groupState {
+	code := g.exitCode.Load()
+	if code == nil {
+		return groupState{}
+	}
 	var counts jobAccounting
 	err := windows.QueryInformationJobObject(g.job, windows.JobObjectBasicAccountingInformation, uintptr(unsafe.Pointer(&counts)), uint32(unsafe.Sizeof(counts)), nil)
-	return err == nil && counts.activeProcesses == 0
+	isEmpty := err == nil && counts.activeProcesses == 0
+	return groupState{hasExited: true, code: translateWindowsCode(uint32(*code)), ownCode: *code, isEmpty: isEmpty}
 }

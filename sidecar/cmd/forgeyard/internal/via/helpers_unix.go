@@ -3,6 +3,7 @@
 package via
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -16,31 +17,32 @@ import (
 
 // The first arguments with which a job starts this program again.
 const (
-	guardHelper = "via-guard"
-	startHelper = "via-start"
+	watchdogHelper = "via-watchdog"
+	startHelper    = "via-start"
 )
-
-// startPipeFD is the descriptor on which the start helper waits.
-const startPipeFD = 3
 
 // ExecIfHelper does not return if a job has started this program as one of its helpers.
 func ExecIfHelper(args []string) {
 	switch {
-	case len(args) == 3 && args[1] == guardHelper:
-		guardGroup(args[2])
+	case len(args) == 3 && args[1] == watchdogHelper:
+		watchGroup(args[2])
 		os.Exit(0)
-	case len(args) >= 2 && args[1] == startHelper:
-		if err := execWhenTold(args[2:]); err != nil {
+	case len(args) >= 3 && args[1] == startHelper:
+		if err := execWhenTold(args[2], args[3:]); err != nil {
 			fmt.Fprintln(os.Stderr, "forgeyard:", err)
 		}
 		os.Exit(cli.ExitNotStarted)
 	}
 }
 
-// execWhenTold becomes the command after a byte from the job. So no step of it runs before the guard knows its group.
+// execWhenTold becomes the command after a byte from the job. So no step of it runs before the watchdog knows its group.
 // It returns nil if the job closes the pipe instead.
-func execWhenTold(command []string) error {
-	pipe := os.NewFile(startPipeFD, "start")
+func execWhenTold(pipeFD string, command []string) error {
+	fd, err := strconv.Atoi(pipeFD)
+	if err != nil {
+		return err
+	}
+	pipe := os.NewFile(uintptr(fd), "start")
 	if n, _ := pipe.Read(make([]byte, 1)); n == 0 {
 		return nil
 	}
@@ -50,12 +52,16 @@ func execWhenTold(command []string) error {
 		return err
 	}
 	apparmor.LeaveProfile()
-	return fmt.Errorf("start %s: %w", command[0], syscall.Exec(path, command, os.Environ()))
+	err = syscall.Exec(path, command, os.Environ())
+	if errors.Is(err, syscall.ENOEXEC) { // a script without #!, as execvp starts it
+		err = syscall.Exec("/bin/sh", append([]string{"sh", path}, command[1:]...), os.Environ())
+	}
+	return fmt.Errorf("start %s: %w", command[0], err)
 }
 
-// guardGroup kills a process group when the job dies, or at the last deadline on standard input. The job kills its
-// guard when the group is empty.
-func guardGroup(id string) {
+// watchGroup kills a process group when the job dies, or at the last deadline on standard input. The job kills its
+// watchdog when the group is empty.
+func watchGroup(id string) {
 	signal.Ignore(cancelSignals...)
 	group, err := strconv.Atoi(id)
 	if err != nil || group <= 1 {

@@ -19,7 +19,7 @@ const (
 	// checkInterval is the time between two readings of the clock. A timer would not count the time of a sleep.
 	checkInterval = 50 * time.Millisecond
 	pingInterval  = 500 * time.Millisecond
-	// shortSilence replaces silenceTimeout when the lease is over, or the user wants to leave.
+	// shortSilence replaces silenceTimeout when the last permit is over, or the user wants to leave.
 	shortSilence = 3 * time.Second
 )
 
@@ -44,7 +44,7 @@ func (j Job) Run() Result {
 	if _, err := findProgram(j.Command[0]); err != nil {
 		return Result{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
-	signals := make(chan os.Signal, 8)
+	signals := make(chan os.Signal, 64) // so that no cancel is lost among others
 	signal.Notify(signals, slices.DeleteFunc(listSignals(), signal.Ignored)...)
 	defer signal.Stop(signals)
 	ssh, err := startSSH(j.Destination, j.SSHErrors)
@@ -57,7 +57,7 @@ func (j Job) Run() Result {
 		return failure
 	}
 	l.send(message{Request: &j.Request})
-	s := &session{Job: j, link: l, received: l.received, heardAt: readClock()}
+	s := &session{Job: j, link: l, forwarder: newForwarder(l), received: l.received, heardAt: readClock()}
 	return s.watch(signals)
 }
 
@@ -70,7 +70,7 @@ func findProgram(name string) (string, error) {
 	return path, err
 }
 
-var interrupted = Result{Code: cli.ExitInterrupted, Text: "interrupted while waiting for the scope; the command was not started"}
+var interrupted = Result{Code: cli.ExitInterrupted, Text: cli.InterruptedText}
 
 // awaitServer returns a link, or else the result of the run.
 func (j Job) awaitServer(ssh *sshClient, signals <-chan os.Signal) (*link, Result) {
@@ -103,7 +103,8 @@ func (j Job) awaitServer(ssh *sshClient, signals <-chan os.Signal) (*link, Resul
 // session is a job that is connected. All its times are readings of readClock.
 type session struct {
 	Job
-	link *link
+	link      *link
+	forwarder *forwarder
 	// received is nil when the connection has ended.
 	received <-chan message
 	heardAt  time.Duration
@@ -129,16 +130,10 @@ func (s *session) watch(signals <-chan os.Signal) Result {
 	checks := time.NewTicker(checkInterval)
 	defer checks.Stop()
 	for {
-		var events <-chan groupEvent
-		if s.isRunning() {
-			events = s.command.group.events()
-		}
 		select {
 		case <-checks.C:
 		case sig := <-signals:
 			s.handleSignal(sig)
-		case e := <-events:
-			s.command.handleEvent(e, readClock())
 		case m, isOpen := <-s.received:
 			s.handleMessage(m, isOpen)
 		}
@@ -164,7 +159,7 @@ func (s *session) handleSignal(sig os.Signal) {
 	s.cancelledAt = readClock()
 	switch {
 	case s.isRunning():
-		s.command.cancel(sig)
+		s.command.cancel(sig, s.cancelledAt)
 	case s.end == nil:
 		s.link.send(message{Stop: &Stop{}})
 		s.reportEnd(End{})
@@ -192,12 +187,12 @@ func (s *session) handleMessage(m message, isOpen bool) {
 // terminateWithoutServer ends a command that can get no further permit.
 func (s *session) terminateWithoutServer() {
 	if s.isRunning() {
-		s.command.terminateEarly("the connection to "+s.Destination+" has ended", readClock())
+		s.command.terminate("the connection to "+s.Destination+" has ended", readClock())
 	}
 }
 
 func (s *session) acceptGrant(g Grant) {
-	local, err := s.link.forwardAddresses(g.Addresses)
+	local, err := s.forwarder.forwardAddresses(g.Addresses)
 	if err != nil {
 		s.reportEnd(End{StartError: err.Error()})
 		return
@@ -231,6 +226,7 @@ func (s *session) startCommand(times permitTimes) {
 }
 
 func (s *session) reportEnd(end End) {
+	end.Connections = s.forwarder.finish()
 	s.end = &end
 	s.link.send(message{End: s.end})
 }
@@ -240,8 +236,8 @@ func (s *session) isOver(now time.Duration) bool {
 	if s.result != nil || s.received == nil {
 		return true
 	}
-	hasLostLease := s.end != nil && s.end.WasTerminated
-	if hasLostLease || s.cancelledAt != 0 {
+	isPermitOver := s.command != nil && now >= s.command.permit.killAt
+	if isPermitOver || s.cancelledAt != 0 {
 		return now-max(s.heardAt, s.cancelledAt) > shortSilence
 	}
 	return now-s.heardAt > silenceTimeout
@@ -252,8 +248,11 @@ func (s *session) buildResult() Result {
 		return s.buildUnconfirmedResult()
 	}
 	result := *s.result
-	if s.command != nil && result.Code == s.end.Code { // a code of Windows may have had to be translated
+	switch {
+	case s.command != nil && result.Code == s.end.Code: // a code of Windows may have had to be translated
 		result.Code = s.command.ownCode
+	case s.command == nil && result.Code == cli.ExitUnreachable && result.Text != "": // its advice is for that machine
+		result.Text = "on " + s.Destination + ": " + result.Text
 	}
 	return result
 }

@@ -44,6 +44,8 @@ type message struct {
 type Request struct {
 	Flags   []Flag `json:"flags"`
 	Command string `json:"command"` // only its name, for operators
+	// OuterLineage is that of the job's environment.
+	OuterLineage string `json:"outer_lineage,omitempty"`
 }
 
 // Grant says that the scopes are held.
@@ -57,9 +59,11 @@ type Grant struct {
 
 // Permit lets the command run. It replaces the permit before it, also if it is shorter.
 type Permit struct {
-	Ping      time.Duration `json:"ping"`       // from which the other two count
-	TermAfter time.Duration `json:"term_after"` // zero: the server has asked for the end, and has said why
+	Ping      time.Duration `json:"ping"` // from which the other two count
+	TermAfter time.Duration `json:"term_after"`
 	KillAfter time.Duration `json:"kill_after"`
+	// IsRevoked asks for TERM at once. The server has told the user why.
+	IsRevoked bool `json:"revoked,omitempty"`
 }
 
 // Stop says that the job has been cancelled, or has told processes to end.
@@ -80,6 +84,8 @@ type End struct {
 	WasKilled     bool `json:"killed,omitempty"`
 	// HasExpired is true if it was killed because of its permit.
 	HasExpired bool `json:"expired,omitempty"`
+	// Connections counts all that the command has made. Their last data can arrive after this message.
+	Connections int `json:"connections,omitempty"`
 }
 
 // Result is the last message of the server.

@@ -16,11 +16,13 @@ import (
 const (
 	// maxStops bounds what a job can make the server remember.
 	maxStops = 100
+	// uploadTimeout is how long the data of a command that has ended may take to reach the sidecar.
+	uploadTimeout = 2 * time.Minute
 	// closeTimeout is how long the server waits for the job to take the result.
 	closeTimeout = 10 * time.Second
 )
 
-var errNoRequest = errors.New("no request has come; only `forgeyard run --via` can use this command")
+var errNoRequest = errors.New("no request was received; only `forgeyard run --via` can use this command")
 
 // Server is the end of the connection beside the sidecar.
 type Server struct {
@@ -34,6 +36,9 @@ type Server struct {
 
 	mu    sync.Mutex
 	state JobState
+	// reportedEnd becomes the End of the state when the sidecar has the data of all connections.
+	reportedEnd     *End
+	finishedUploads int
 }
 
 // JobState is what the server knows of its job.
@@ -121,7 +126,31 @@ func (s *Server) applyMessage(state *JobState, m message) {
 	case m.Stop != nil && len(state.Stops) < maxStops:
 		state.Stops = append(state.Stops, ReceivedStop{Stop: *m.Stop, At: s.clock.Now()})
 	case m.End != nil:
-		state.End = m.End
+		s.reportedEnd = m.End
+		s.publishEndIfUploaded(state)
+		time.AfterFunc(uploadTimeout, func() { s.changeState(s.giveUpUploads) })
+	}
+}
+
+func (s *Server) publishEndIfUploaded(state *JobState) {
+	end := s.reportedEnd
+	if end != nil && (end.WasKilled || s.finishedUploads >= end.Connections) {
+		state.End = end
+	}
+}
+
+func (s *Server) noteUpload(state *JobState) {
+	if !s.link.session.IsClosed() { // else it may be cut short
+		s.finishedUploads++
+		s.publishEndIfUploaded(state)
+	}
+}
+
+func (s *Server) giveUpUploads(state *JobState) {
+	if state.End == nil {
+		fmt.Fprintf(s, "forgeyard: the last data of the command has not reached the sidecar within %s, so the command counts as killed\n", uploadTimeout)
+		s.reportedEnd.WasKilled = true
+		state.End = s.reportedEnd
 	}
 }
 
@@ -156,7 +185,7 @@ func (s *Server) Write(text []byte) (int, error) {
 
 // SendGrant also begins to forward the connections of the job. Call it once.
 func (s *Server) SendGrant(g Grant) {
-	go s.link.serveConnections(g.Addresses)
+	go s.link.serveConnections(g.Addresses, func() { s.changeState(s.noteUpload) })
 	s.link.send(message{Grant: &g})
 }
 

@@ -74,10 +74,10 @@ func (c *sshClient) connect() (*link, error) {
 func (c *sshClient) describeFailure() string {
 	c.close()
 	if code := c.process.ProcessState.ExitCode(); code == sshFailed || code < 0 {
-		return fmt.Sprintf("ssh cannot connect to %s; the command was not started. Check `ssh %s`", c.destination, c.destination)
+		return fmt.Sprintf("ssh cannot connect to %s; the command was not started. Check the host, the user and the key", c.destination)
 	}
-	return fmt.Sprintf("`forgeyard %s` does not run on %s; the command was not started. Install forgeyard 0.8 or later there, in the PATH that ssh has",
-		ServeCommand, c.destination)
+	return fmt.Sprintf("`forgeyard %s` does not run on %s; the command was not started. "+
+		"Install forgeyard 0.8 or later there, and check that the user has a login shell", ServeCommand, c.destination)
 }
 
 // close returns when ssh has ended. Only the first call does anything.

@@ -16,16 +16,19 @@ import (
 func readClock() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(sleepCountingClock, &now); err != nil {
-		panic("via: read the clock: " + err.Error()) // the guard then kills the command
+		panic("via: read the clock: " + err.Error()) // the watchdog then kills the command
 	}
 	return time.Duration(now.Nano())
 }
 
-var cancelSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
+var (
+	cancelSignals    = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
+	forwardedSignals = []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGABRT, syscall.SIGWINCH}
+)
 
-// listSignals has SIGPIPE, so that a closed log does not end the job.
+// listSignals has SIGPIPE, so that a closed log does not end the job. SIGCHLD brings the next check forward.
 func listSignals() []os.Signal {
-	return append([]os.Signal{syscall.SIGTSTP, syscall.SIGPIPE}, cancelSignals...)
+	return slices.Concat(cancelSignals, forwardedSignals, []os.Signal{syscall.SIGTSTP, syscall.SIGPIPE, syscall.SIGCHLD})
 }
 
 func isCancel(s os.Signal) bool { return slices.Contains(cancelSignals, s) }
@@ -33,8 +36,11 @@ func isCancel(s os.Signal) bool { return slices.Contains(cancelSignals, s) }
 const cannotSuspend = "a job with --via cannot be suspended, because it would lose its lease. Ctrl-C cancels it"
 
 func (s *session) handleOtherSignal(sig os.Signal) {
-	if sig == syscall.SIGTSTP {
+	switch {
+	case sig == syscall.SIGTSTP:
 		s.say(cannotSuspend)
+	case slices.Contains(forwardedSignals, sig) && s.isRunning():
+		s.command.group.signal(sig)
 	}
 }
 

@@ -5,7 +5,6 @@ package via
 import (
 	"os"
 	"os/signal"
-	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -14,20 +13,20 @@ import (
 // terminal gives the terminal to the command when that first needs it. Until then Ctrl-C reaches this process, and a
 // pager behind it works.
 type terminal struct {
-	isNeeded     atomic.Bool
+	isNeeded     bool
 	hasAskedUser bool
 	// file is set while the group has the terminal.
 	file *os.File
 	// The listener is a process in the group that dies at Ctrl-C, which the command may hide. It ends with its pipe.
-	listenerPID  atomic.Int64
+	listenerPID  int
 	listenerPipe *os.File
 }
 
-// handleStop runs in the goroutine of reap. The kernel stops a whole group that uses the terminal from the background.
+// handleStop is for a stopped process. The kernel stops a whole group that uses the terminal from the background.
 func (g *group) handleStop(pid int, s syscall.Signal) {
 	switch s {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
-		g.terminal.isNeeded.Store(true)
+		g.terminal.isNeeded = true
 	case syscall.SIGTSTP:
 		signalGroup(g.id, syscall.SIGCONT)
 		if pid == g.id {
@@ -40,13 +39,13 @@ func (g *group) handleStop(pid int, s syscall.Signal) {
 func (g *group) passTerminal() {
 	t := &g.terminal
 	switch {
-	case g.hasExited.Load() && t.file != nil:
+	case g.state.hasExited && t.file != nil:
 		signal.Ignore(syscall.SIGTTOU) // which this process would get, because it is in the background
 		setForegroundGroup(t.file, syscall.Getpgrp())
 		t.file.Close()
 		t.file = nil
 		t.listenerPipe.Close()
-	case t.isNeeded.Load() && t.file == nil && !g.hasExited.Load():
+	case t.isNeeded && t.file == nil && !g.state.hasExited:
 		g.giveTerminal()
 	}
 }
@@ -70,7 +69,7 @@ func (g *group) giveTerminal() {
 	if err != nil {
 		g.say("Ctrl-C may not count as a cancel: %v", err)
 	}
-	t.listenerPID.Store(int64(pid))
+	t.listenerPID = pid
 	t.listenerPipe = pipe
 	t.file = file
 	setForegroundGroup(file, g.id)

@@ -50,11 +50,7 @@ func (t Timeline) nextPermit(given permit, now boottime.Instant) permit {
 
 // countFrom returns p for a job. The ping was sent before it arrived, so the job's times are never later than ours.
 func (p permit) countFrom(ping time.Duration) via.Permit {
-	sent := via.Permit{Ping: ping, KillAfter: max(p.killAt.Sub(p.pingAt), 0)}
-	if !p.isRevoked {
-		sent.TermAfter = max(p.termAt.Sub(p.pingAt), time.Nanosecond)
-	}
-	return sent
+	return via.Permit{Ping: ping, TermAfter: p.termAt.Sub(p.pingAt), KillAfter: p.killAt.Sub(p.pingAt), IsRevoked: p.isRevoked}
 }
 
 // WatchRemote is Watch for a command on another machine. The watcher has no Group. It returns the end that the job has
@@ -79,7 +75,6 @@ func (w *Watcher) WatchRemote(job RemoteJob) *via.End {
 		given = w.renewPermit(job, state, given, now)
 		giveUpAt := given.killAt.Add(endReportTimeout)
 		if given.killAt != 0 && (state.IsGone || hasPassed(giveUpAt, now)) {
-			w.Lost = true
 			return nil
 		}
 		if given.killAt != 0 {

@@ -40,7 +40,7 @@ func TestRenewPermit(t *testing.T) {
 		"a silent job gets no more":  {confirmedAt(3*s, ownership.Owned), firstPing, nil},
 		"a released hold gives none": {confirmedAt(3*s, ownership.Releasing), laterPing, nil},
 		"an earlier end is sent":     {confirmedAt(-2*s, ownership.Owned), firstPing, []via.Permit{{Ping: 500 * s, TermAfter: 8 * s, KillAfter: 11 * s}}},
-		"a lost hold revokes it":     {confirmedAt(0, ownership.Lost), laterPing, []via.Permit{{Ping: 503 * s}}},
+		"a lost hold revokes it":     {confirmedAt(0, ownership.Lost), laterPing, []via.Permit{{Ping: 503 * s, TermAfter: 7 * s, IsRevoked: true}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

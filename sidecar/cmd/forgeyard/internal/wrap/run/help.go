@@ -18,7 +18,7 @@ const runHelpEnd = `More examples:
     forgeyard run --confine --scope acme/environment:prod --lineage pipeline-77 --if-kept -- ./apply
 
   On macOS or Windows, hold the scope through the sidecar of a Linux machine:
-    forgeyard run --via deploy@gate.example.com --scope acme/environment:app-store -- ./release.sh
+    forgeyard run --via ci@gate.example.com --scope acme/environment:app-store -- ./release.sh
 
   From cron, skip the backup without a mail while the last one still runs:
     forgeyard run --confine --scope acme/environment:backup --skip-if-busy --busy-exit-code 0 -- ./backup

@@ -351,7 +351,7 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 }
 
 // errInterrupted says that a signal came while the scope was waited for.
-var errInterrupted = errors.New("interrupted while waiting for the scope; the command was not started")
+var errInterrupted = errors.New(cli.InterruptedText)
 
 // interruptReleaseTimeout limits how long an interrupted run tries to release a scope that was granted at
 // the same moment.

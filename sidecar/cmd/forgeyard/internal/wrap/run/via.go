@@ -66,7 +66,7 @@ func buildViaRequest(a *cli.App, f runFlags, remote viaFlags, given *pflag.FlagS
 	if f.holder == "" {
 		local = append(local, via.Flag{Name: "holder", Value: defaultHolder(name).String()})
 	}
-	return via.Request{Flags: append(remote.forwarded, local...), Command: name}, nil
+	return via.Request{Flags: append(remote.forwarded, local...), Command: name, OuterLineage: a.Env(wrap.LineageVariable, "")}, nil
 }
 
 func checkViaArguments(a *cli.App, remote viaFlags, given *pflag.FlagSet, args []string) error {
@@ -80,7 +80,7 @@ func checkViaArguments(a *cli.App, remote viaFlags, given *pflag.FlagSet, args [
 	case refusal != nil:
 		return refusal
 	case remote.destination == "":
-		return errors.New("--via: must name a machine as ssh does, for example deploy@gate.example.com")
+		return errors.New("--via: must name a machine as ssh does, for example ci@gate.example.com")
 	case len(args) == 0:
 		return errNoCommand
 	case a.Env(cli.OwnPrefix+"LEASE", "") != "":

@@ -30,6 +30,8 @@ import (
 // sidecarCallTimeout is how long the run waits for two calls that only save time.
 const sidecarCallTimeout = time.Second
 
+var errSilentJob = errors.New("the connection was down until the last permit had run out, so the lease has ended, and the command counts as killed")
+
 const viaServeHelp = `Hold scopes for a job on another machine. ` + "`forgeyard run --via`" + ` starts this command by ssh.
 
 To give a key nothing else, begin its line in authorized_keys with:
@@ -83,6 +85,7 @@ func newRemoteRun(a *cli.App, job *via.Server) (*scopeRun, error) {
 	if err := via.ApplyFlags(set, job.Request.Flags); err != nil {
 		return nil, err
 	}
+	a.Environ = append(a.Environ, wrap.LineageVariable+"="+job.Request.OuterLineage)
 	f.noGrace = true // nothing could pause the command
 	r, err := newRun(a, f, []string{commandName(job.Request.Command)})
 	if err != nil {
@@ -142,7 +145,7 @@ func (r *scopeRun) runRemoteCommand(h *client.Hold, parts []client.Part, at *sid
 	end := w.WatchRemote(r.remote)
 	if end == nil { // the sidecar waits until every permit is over
 		r.killed = true
-		return commandEnd{verdict: w.Verdict()}, nil
+		return commandEnd{verdict: cmp.Or(w.Verdict(), errSilentJob)}, nil
 	}
 	if !end.WasStarted {
 		return commandEnd{}, describeUnstarted(*end, w.Verdict())
