@@ -161,7 +161,6 @@ func (s *session) handleSignal(sig os.Signal) {
 	case s.isRunning():
 		s.command.cancel(sig, s.cancelledAt)
 	case s.end == nil:
-		s.link.send(message{Stop: &Stop{}})
 		s.reportEnd(End{})
 	}
 }

@@ -66,13 +66,14 @@ type Permit struct {
 	IsRevoked bool `json:"revoked,omitempty"`
 }
 
-// Stop says that the job has been cancelled, or has told processes to end.
+// Stop says that processes of the command were told to end.
 type Stop struct {
 	// IsAfterFailure is true for processes that a failed command has left behind.
 	IsAfterFailure bool `json:"after_failure,omitempty"`
 }
 
-// End says that no process of the command is left, and that none will start.
+// End says that no process of the command is left, and that none will start. The zero value is that of a job which
+// leaves before its start.
 type End struct {
 	WasStarted bool `json:"started"`
 	// StartError says why the command could not start. It is empty if it was not meant to.

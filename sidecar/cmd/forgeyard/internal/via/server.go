@@ -104,7 +104,8 @@ func (s *Server) followJob() {
 			}
 			silence.Reset(silenceTimeout)
 			s.changeState(func(state *JobState) { s.applyMessage(state, m) })
-			if m.Stop != nil {
+			hasLeftUnstarted := m.End != nil && *m.End == End{}
+			if m.Stop != nil || hasLeftUnstarted {
 				noteStop()
 			}
 		case <-silence.C():
@@ -174,7 +175,7 @@ func (s *Server) State() JobState {
 // Changed returns a channel that has a value after a change of the state.
 func (s *Server) Changed() <-chan struct{} { return s.changed }
 
-// Stopped returns a channel that is closed at the first Stop, or when the job is gone.
+// Stopped returns a channel that is closed at the first Stop, or when the job leaves or is gone.
 func (s *Server) Stopped() <-chan struct{} { return s.stopped }
 
 // Write prints text on the standard error of the job. It never blocks.
