@@ -21,4 +21,8 @@
 //
 //	clock_gettime(3) of macOS: CLOCK_MONOTONIC
 //	https://learn.microsoft.com/windows/win32/sysinfo/windows-time: GetTickCount64
+//
+// To test it, as root:
+//
+//	go test ./sidecar/cmd/forgeyard/internal/via ./e2e/suites/via
 package via

@@ -95,7 +95,7 @@ func newRemoteRun(a *cli.App, job *via.Server) (*scopeRun, error) {
 	return r, nil
 }
 
-// checkSidecarWaitsForJobs refuses an older sidecar before the wait. Such a sidecar would refuse the work too.
+// checkSidecarWaitsForJobs refuses before the wait. Peer 0.7: it would refuse the work only after the grant.
 func (r *scopeRun) checkSidecarWaitsForJobs(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sidecarCallTimeout)
 	defer cancel()
