@@ -142,48 +142,50 @@ func Acquire(f Facts, p Policy, c Case, r AcquireRequest) (Change, Answer) {
 // Admit says whether the scope would be granted now, or else why not: Busy when
 // the end of a lease can help, Rejected otherwise. The caller must first apply [Facts.Settle] to c.
 func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
-	return f.checkGrantable(p, c.Apply(f.expireLeasesForGrant(p, c, r)), r)
+	c = c.Apply(f.expireLeasesForGrant(p, c, r))
+	if refused := f.checkGrantable(p, c, r); refused != nil {
+		return *refused, false
+	}
+	return Answer{}, true
 }
 
-// checkGrantable is Admit without the step that ends expired leases in their grace.
-func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool) {
+// checkGrantable is Admit without the step that ends expired leases in their grace. Like every check, it returns a
+// refusal or nil.
+func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) *Answer {
 	if refused := cmp.Or(f.CheckOwnedHere(c.Scope.Scope), Admissible(p, c, r)); refused != nil {
-		return *refused, false
+		return refused
 	}
 	if refused := checkNoSurvivors(c); refused != nil {
-		return *refused, false
+		return refused
 	}
 	if refused := f.checkNotAwaitingOperator(c.Scope); refused != nil {
-		return *refused, false
+		return refused
 	}
-	if a, isRefused := f.checkScopeState(p, c, r.Purpose); isRefused {
-		return f.preferDrainOrFreeze(p, c, r, a), false
+	if refused := f.checkScopeState(p, c, r.Purpose); refused != nil {
+		return f.preferDrainOrFreeze(p, c, r, refused)
 	}
 	if r.Purpose == Reconcile && p.OnlyOperatorsReopen {
-		return rejectReopenByNode(c), false
+		return new(rejectReopenByNode(c))
 	}
 	if r.Purpose == Clean {
 		if refused := f.checkMayRetryReset(c); refused != nil {
-			return *refused, false
+			return refused
 		}
 	}
-	k, kept := c.findKeepFor(r)
-	if a := f.checkDomainAllowsGrant(c, r, kept); a != nil {
-		return *a, false
+	keep, isKept := c.findKeepFor(r)
+	if refused := f.checkDomainAllowsGrant(c, r, isKept); refused != nil {
+		return refused
 	}
-	if kept {
-		c = c.withoutKeep(p, k, r)
+	if isKept {
+		c = c.withoutKeep(p, keep, r)
 	} else if r.IfKept {
 		// There is no keep yet. But a job of the same pipeline holds the scope, and its release may make one.
-		return f.busyAnswer(p, c), false
+		return new(f.busyAnswer(p, c))
 	}
-	if a, reserved := f.checkReservations(p, c, r); reserved {
-		return a, false
+	if refused := f.checkReservations(p, c, r); refused != nil {
+		return refused
 	}
-	if a, wait := f.checkMustWait(p, c, r); wait {
-		return a, false
-	}
-	return Answer{}, true
+	return f.checkMustWait(p, c, r)
 }
 
 // Admissible returns the refusal of a request that the scope and its policy will never
@@ -252,8 +254,7 @@ func unknownSessionDetail(id string) string { return "session " + id + " is unkn
 // checkScopeState refuses what the stored state of a scope does not admit. A
 // blocked scope admits requests to reconcile, and requests to clean where the policy
 // says so. An open one has nothing to reconcile, and admits a request to clean only as a health check.
-// The second result is true if the request is refused.
-func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
+func (f Facts) checkScopeState(p Policy, c Case, want Purpose) *Answer {
 	r := f.EffectiveRecord(p, c.Scope)
 	a := Answer{Code: Rejected, Detail: r.Reason, Epoch: r.Epoch}
 	if len(c.Leases) > 0 {
@@ -267,14 +268,14 @@ func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
 	case r.State == Blocked && !admitted:
 		a.Reason = ScopeBlocked
 	case r.State == Open && want == Clean && f.mayCheckHealth(p, c):
-		return Answer{}, false
+		return nil
 	case r.State == Open && want != Work:
 		a.Reason = NotBlocked
 		a.Detail = "the scope is open: there is nothing to " + string(want)
 	default:
-		return Answer{}, false
+		return nil
 	}
-	return a, true
+	return &a
 }
 
 // Closed reports whether a request was refused because its scope is closed. Time and
@@ -288,38 +289,39 @@ func (a Answer) Closed() bool {
 	}
 }
 
-// checkMustWait returns Busy and true for a scope that admits the request, but not yet.
-func (f Facts) checkMustWait(p Policy, c Case, r AcquireRequest) (Answer, bool) {
-	if _, ok := c.pickFreeSlots(p, r); !ok {
-		return f.busyAnswer(p, c), true
+// checkMustWait returns Busy for a scope that admits the request, but not yet. This is where a lease that still
+// exists keeps the next holder out.
+func (f Facts) checkMustWait(p Policy, c Case, r AcquireRequest) *Answer {
+	if _, hasRoom := c.pickFreeSlots(p, r); !hasRoom {
+		return new(f.busyAnswer(p, c))
 	}
 	if f.Switchover {
-		return Answer{
+		return &Answer{
 			Code:       Busy,
 			Reason:     Switchover,
 			Epoch:      c.Scope.Epoch,
 			RetryAfter: f.MaxTTL,
 			Detail:     "a planned switchover of the database is in progress: no lease is granted until it has ended",
-		}, true
+		}
 	}
 	return f.checkDataLossWait(p, c.Scope)
 }
 
-// checkDataLossWait returns Busy and true for a scope that looks free but cannot be granted yet:
+// checkDataLossWait returns Busy for a scope that looks free but cannot be granted yet:
 // the store may have lost the lease of a holder that still trusts it (DESIGN 4.2, 5.8).
-func (f Facts) checkDataLossWait(p Policy, r Record) (Answer, bool) {
+func (f Facts) checkDataLossWait(p Policy, r Record) *Answer {
 	left := f.dataLossWaitLeft(0, f.scopeLockDelay(p))
 	if left == 0 {
-		return Answer{}, false
+		return nil
 	}
 	rounded := left.Round(time.Millisecond)
-	return Answer{
+	return &Answer{
 		Code:       Busy,
 		Reason:     HistoryCut,
 		Epoch:      r.Epoch,
 		RetryAfter: left,
 		Detail:     "the database may have lost data: a holder that it no longer knows may still act for " + rounded.String(),
-	}, true
+	}
 }
 
 func (f Facts) busyAnswer(p Policy, c Case) Answer {

@@ -117,7 +117,7 @@ func Delegate(f Facts, p Policy, c Case, ch Change, a Answer, r DelegationReques
 // grantDelegation grants an ordinary lease, and moves its epoch to the end of the block.
 func (f Facts) grantDelegation(p Policy, c Case, s Session, r DelegationRequest) (Change, bool) {
 	request := AcquireRequest{Session: s.ID, LeaseID: r.LeaseID, Purpose: Work, Live: true, Supersedable: p.Supersedable}
-	if _, ok := f.checkGrantable(p, c, request); !ok {
+	if f.checkGrantable(p, c, request) != nil {
 		return Change{}, false
 	}
 	ch, a := f.grantLease(p, c, s, request, nil)

@@ -200,7 +200,7 @@ func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
 	left := filter(c.Leases, inGrace)
 	for {
 		current := c.Apply(ch)
-		if _, ok := f.checkGrantable(p, current, r); ok {
+		if f.checkGrantable(p, current, r) == nil {
 			return ch
 		}
 		if len(left) == 0 {

@@ -55,11 +55,11 @@ func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, A
 	if c.Scope.State == Quarantined && r.Quarantined {
 		open.Scope.State = Blocked // only to check whether it may be reconciled
 	}
-	if a, closed := f.checkScopeState(p, open, Reconcile); closed {
-		return ch, a
+	if refused := f.checkScopeState(p, open, Reconcile); refused != nil {
+		return ch, *refused
 	}
-	if a, wait := f.checkMustWait(p, c, AcquireRequest{Purpose: Reconcile}); wait {
-		return ch, a
+	if refused := f.checkMustWait(p, c, AcquireRequest{Purpose: Reconcile}); refused != nil {
+		return ch, *refused
 	}
 	claimed, a := f.grantOperatorLease(p, c, r)
 	return ch.merge(claimed), a

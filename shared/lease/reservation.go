@@ -271,10 +271,10 @@ func (f Facts) settleReservations(p Policy, c Case) []reservation.Reservation {
 
 // checkReservations refuses work while the scope is frozen, drained, or reserved for another owner.
 // It refuses no request to reconcile or to clean.
-func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) (Answer, bool) {
+func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) *Answer {
 	hasNothingToCheck := len(c.Promises) == 0 && r.Reservation == ""
 	if r.Purpose != Work || hasNothingToCheck {
-		return Answer{}, false
+		return nil
 	}
 	if r.Reservation != "" {
 		_, err := f.consumeReservation(p, c, r) // only a trial: the grant consumes it
@@ -282,12 +282,12 @@ func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) (Answer, bo
 			a := reservationErrorToAnswer(f, err)
 			a.Code = Rejected
 			a.Epoch = c.Scope.Epoch
-			return a, true
+			return &a
 		}
 	}
 	by := f.roomForRequest(p, c, r).Closed
 	if by == nil {
-		return Answer{}, false
+		return nil
 	}
 	reasons := map[reservation.Kind]Reason{
 		reservation.Units:  ScopeReserved,
@@ -300,19 +300,19 @@ func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) (Answer, bo
 	if !by.ExpiresAt.IsZero() {
 		a.RetryAfter = max(by.ExpiresAt.Sub(f.Now), 0)
 	}
-	return a, true
+	return &a
 }
 
 // preferDrainOrFreeze replaces the refusal of a scope that waits for its reset hook, if it is drained or frozen
 // too. The reset would not get the request its scope, and a drain stops the retries of one that has failed.
-func (f Facts) preferDrainOrFreeze(p Policy, c Case, r AcquireRequest, closed Answer) Answer {
+func (f Facts) preferDrainOrFreeze(p Policy, c Case, r AcquireRequest, closed *Answer) *Answer {
 	isLeftToHook := closed.Reason == ScopeBlocked && p.ResetHook != NoResetHook
 	if !isLeftToHook || f.EffectiveRecord(p, c.Scope).Forgotten {
 		return closed
 	}
-	a, _ := f.checkReservations(p, c, r)
-	if a.Reason == ScopeDrained || a.Reason == ScopeFrozen {
-		return a
+	refused := f.checkReservations(p, c, r)
+	if refused != nil && (refused.Reason == ScopeDrained || refused.Reason == ScopeFrozen) {
+		return refused
 	}
 	return closed
 }
