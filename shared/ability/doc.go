@@ -1,5 +1,6 @@
 // Package ability lets programs of different versions work together, or say plainly why they do
 // not. It knows what was added to the meaning of requests since the first release.
+// Programs of users need not import this package.
 //
 // The side that serves announces its abilities: an authority when a sidecar registers and in
 // GetStatus, a sidecar in Status. The first release announces none. The side that asks checks a

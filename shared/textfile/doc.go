@@ -1,5 +1,6 @@
 // Package textfile reads text as editors, shells and spreadsheets save it, and returns UTF-8. Every
 // file that a user gives to a program is read through it.
+// Programs of users need not import this package.
 //
 // Guarantees:
 //   - A byte-order mark, UTF-16 and UTF-32, Windows-1252 and every kind of line end give the same

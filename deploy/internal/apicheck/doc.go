@@ -2,6 +2,9 @@
 // the present tree. `make api-check` runs it.
 //
 //	apicheck RELEASED-DIR PRESENT-DIR
+//	apicheck --write FILE
+//
+// The second form lists the names of the present tree that a release would freeze. `make generate` runs it.
 //
 // Public packages hand out internal types, by an alias, a field or a result. Such a type may move
 // and change its name, but its exported members are released. So types are paired by where they

@@ -14,15 +14,35 @@ func main() {
 	}
 }
 
-func run(dirs []string) error {
-	if len(dirs) != 2 {
-		return errors.New("usage: apicheck RELEASED-DIR PRESENT-DIR")
+func run(args []string) error {
+	switch {
+	case len(args) != 2:
+		return errors.New("usage: apicheck RELEASED-DIR PRESENT-DIR, or apicheck --write FILE")
+	case args[0] == "--write":
+		return writeFrozenNames(args[1])
 	}
-	released, err := loadModule(dirs[0])
+	return compareModules(args[0], args[1])
+}
+
+const frozenHeader = `# What programs of users can name or use. Once a release has a name, it stays for ever.
+# Public packages hand out the types in internal folders that are listed here. Such a type may move, but its members stay.
+# "make generate" writes this file, and "make verify" fails if it differs.
+`
+
+func writeFrozenNames(file string) error {
+	present, err := loadModule(".")
 	if err != nil {
 		return err
 	}
-	present, err := loadModule(dirs[1])
+	return os.WriteFile(file, []byte(frozenHeader+strings.Join(listFrozenNames(present), "\n")+"\n"), 0o644)
+}
+
+func compareModules(releasedDir, presentDir string) error {
+	released, err := loadModule(releasedDir)
+	if err != nil {
+		return err
+	}
+	present, err := loadModule(presentDir)
 	if err != nil {
 		return err
 	}

@@ -1,3 +1,4 @@
 // Package disktest provides a file system that loses its power when a test says so. It needs root
 // and Linux. It also has directories in memory.
+// Programs of users need not import this package.
 package disktest

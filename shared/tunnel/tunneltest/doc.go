@@ -1,2 +1,3 @@
 // Package tunneltest provides connected pairs of tunnels over loopback TLS for tests.
+// Programs of users need not import this package.
 package tunneltest

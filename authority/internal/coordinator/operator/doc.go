@@ -1,6 +1,7 @@
 // Package operator carries out the requests of operators: lists, explanations, reservations, and
 // decisions about scopes and nodes. It checks rights and limits, and passes each change to
 // the engine or the store.
+// Package inmemory hands out Coordinator, so each of its exported methods is released for ever.
 //
 // # Guarantees
 //
