@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// CounterBits is the width of the counter; the generation takes the 23 bits
-// above, so that an Epoch fits a signed 64-bit column.
+// CounterBits is the width of the counter. The generation takes the 23 bits
+// above it, so that an Epoch fits a signed 64-bit column.
 const CounterBits = 40
 
-// Bounds of the two parts.
+// These are the highest values of the two parts.
 const (
 	MaxGeneration Generation = 1<<23 - 1
 	maxCounter               = 1<<CounterBits - 1
@@ -21,7 +21,8 @@ const (
 // an alarm, not a transient condition (DESIGN 3, Epoch 3).
 var ErrExhausted = errors.New("epoch: exhausted")
 
-// Epoch is a fencing token. Zero means "never granted".
+// Epoch is a fencing token. Each grant of a scope has a higher one than all grants before it, so a provider that
+// remembers the highest one can refuse a former holder. Zero means "never granted".
 type Epoch uint64
 
 // Generation counts the times that the authority may have had a data loss. It starts at 1.
@@ -36,7 +37,7 @@ func (e Epoch) Counter() uint64 { return uint64(e) & maxCounter }
 // String returns the decimal form that travels in headers and JSON.
 func (e Epoch) String() string { return strconv.FormatUint(uint64(e), 10) }
 
-// Parse reads the decimal form; it refuses what does not fit 63 bits.
+// Parse reads the decimal form. It refuses what does not fit 63 bits.
 func Parse(s string) (Epoch, error) {
 	v, err := strconv.ParseUint(s, 10, 63)
 	if err != nil {
@@ -45,8 +46,8 @@ func Parse(s string) (Epoch, error) {
 	return Epoch(v), nil
 }
 
-// Next returns the epoch of the next owner: max(e+1, generation<<40 + 1).
-// It fails with ErrExhausted rather than carry into the generation.
+// Next returns the epoch of the next owner. It is above e, and above every epoch of the generations before g,
+// which the store may have lost. It fails with ErrExhausted rather than carry into the generation.
 func Next(e Epoch, g Generation) (Epoch, error) {
 	if g > MaxGeneration {
 		return 0, fmt.Errorf("%w: generation %d", ErrExhausted, g)
@@ -63,10 +64,11 @@ func Next(e Epoch, g Generation) (Epoch, error) {
 
 var clockOrigin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Raise returns the generation to store after a possible data loss:
-// max(stored+1, witness+1, five-minute units of now since 2026-01-01), so that
-// a second restore of one dump still comes out higher (DESIGN 3, Epoch 3, FC-97).
-// witness is the highest verified generation seen outside the store, or 0.
+// Raise returns the generation to store after a possible data loss. It is above the stored one and above witness,
+// which is the highest verified generation that was seen outside the store, or 0.
+//
+// It is also at least the number of five-minute units since clockOrigin. So a second restore of the same
+// dump gets a higher generation than the first one did (DESIGN 3, Epoch 3, FC-97).
 func Raise(stored, witness Generation, now time.Time) (Generation, error) {
 	next := max(uint64(stored)+1, uint64(witness)+1)
 	if units := now.Sub(clockOrigin) / (5 * time.Minute); units > 0 {

@@ -6,106 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
-
-// AcquireRequest asks for one scope. It is never stored: the authority makes it from a waiter each time that
-// it tries to grant the scope. The zero value of each field from Units on asks for nothing special.
-type AcquireRequest struct {
-	// Session gets the lease. The policy of the scope must allow its ttl.
-	Session string
-	// Nonce proves that the caller is the process that has Session. Only Acquire reads it: a waiter was
-	// authenticated when it arrived.
-	Nonce string
-	// LeaseID is a fresh ULID, which becomes the id of the lease. The sidecar chooses it.
-	LeaseID string
-	// Holder and Origin are copied to the lease. Origin is only shown to users, and may be zero.
-	Holder Holder
-	Origin Origin `json:",omitzero"`
-	// Purpose must be set. Work needs an open scope, and Reconcile a blocked one. Clean needs a scope that
-	// waits for its reset, or an idle one for a health check. All but Work take the whole scope.
-	Purpose Purpose
-
-	// Units is how many units of a scope with a capacity the lease takes. 0 means 1. More than the scope
-	// has are refused, because no wait can help.
-	Units int
-	// Beside says that a lease for Work takes no unit, whatever Units says. Its job then runs in parallel
-	// with the holders of the scope.
-	Beside bool
-	// Expected is the epoch that the caller has read. The request is refused if the scope was acquired
-	// since. A release does not raise the epoch, so the caller must read it while nobody else holds the scope.
-	// Nil: any epoch will do, which an optimistic scope does not accept for Work.
-	Expected *epoch.Epoch
-
-	// Lineage names the operation that the request belongs to, over several holders. The request continues a
-	// keep that was made for it. Empty: none.
-	Lineage string
-	// Ordinal orders the runs of the scope: the request is refused if a higher one has succeeded. 0: none,
-	// which is never outdated.
-	Ordinal uint64
-	// Supersedable is copied to the lease: a newer request may ask its holder to stop. The caller has
-	// derived it from the policies and the operation.
-	Supersedable bool
-	// Rollback lets Ordinal be lower than one that has succeeded. Such a grant is audited.
-	Rollback bool `json:",omitempty"`
-
-	// Reservation is the id of the reservation that the grant consumes. Empty: none.
-	Reservation string
-	// Override is the reason to bypass freezes, for the audit log. It bypasses no drain. Empty: they apply.
-	Override string
-
-	// Live asks for a grant that needs no claim. It gets one only for Work without a Reservation, and only
-	// if the scope opens again without an operator when the response is lost.
-	Live bool `json:",omitempty"`
-	// Covered says that the node has recorded the lease on its disk in advance. So it can later report
-	// which writes were sent under the lease, even if it never gets the response. It matters only with Live,
-	// and is false for a request that has waited in a queue.
-	Covered bool `json:",omitempty"`
-	// IfKept refuses the request unless the scope is kept for Lineage. While a job of that lineage still
-	// holds the scope the request is busy instead, because the release may make a keep.
-	IfKept bool `json:",omitempty"`
-	// Finishing says that the request continues work that has begun: a handover to another site waits for
-	// its operation, or a scope was kept for it. A handover therefore must not delay it (S7). The authority
-	// sets it, never the caller.
-	Finishing bool `json:",omitempty"`
-	// GivenBackBy names who has given the scope back while the request waited. The scope is
-	// then not kept for the pipeline when this lease is released. Empty: nobody has.
-	GivenBackBy string `json:",omitempty"`
-
-	// Options are as the job has sent them. Zero: it has sent none.
-	Options RequestOptions `json:",omitzero"`
-
-	// Confined says that the job has no network but its sidecar, and OneJob that the sidecar ends with the job.
-	// They matter only with Policy.CoversInterruptions.
-	Confined bool `json:",omitempty"`
-	OneJob   bool `json:",omitempty"`
-}
-
-// RequestOptions holds the options of a request that have no field of their own in the messages. Each layer between
-// the job and the rules carries it as a whole, so a new option needs no code there.
-//
-// It must stay comparable. Its JSON is stored and hashed, so a field needs the tag omitempty, keeps its name, and is
-// added at the end. The zero value of a field must ask for what happened before the field existed.
-type RequestOptions struct {
-	// Unknown has the ignorable options of a newer sender: their bytes on the wire, in hexadecimal. No rule
-	// reads it. It is carried because the next receiver may know them.
-	Unknown string `json:"unknown,omitempty"`
-	// EndsWithJob says that the lease ends when its job does, so a lost runner gets the timed block. A receiver
-	// that ignores it asks for a check instead.
-	EndsWithJob bool `json:"ends_with_job,omitempty"`
-	// Shared asks for an exclusive scope beside other shared holders. See [Lease.IsShared].
-	Shared bool `json:"shared,omitempty"`
-}
-
-// Decisive returns o without the options that a receiver may ignore. Only the rest counts for whether two
-// requests ask for the same.
-func (o RequestOptions) Decisive() RequestOptions {
-	o.Unknown = ""
-	o.EndsWithJob = false
-	return o
-}
 
 // canSkipClaim reports whether the lease is live at its grant. Without a claim, the authority cannot tell
 // a lost response from running work, so the lease may end uncleanly although nothing ran. Such an end
@@ -200,12 +102,13 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 		return &a
 	}
 	s := c.Sessions[r.Session]
+	needsVersion := p.Requirement == Optimistic && r.Purpose == Work
 	switch {
 	case s.TTL < p.MinTTL || s.TTL > p.MaxTTL:
 		return refuse(TTLOutOfBounds, "session ttl %s: the scope allows %s to %s", s.TTL, p.MinTTL, p.MaxTTL)
 	case r.IfKept && !c.isHeldByLineage(r):
 		return refuse(NotKept, "the scope is not kept for %s, so others may have changed it", r.Lineage)
-	case r.Expected == nil && p.Requirement == Optimistic && r.Purpose == Work:
+	case needsVersion && r.Expected == nil:
 		return refuse(InvalidRequest,
 			"expected_version is missing: an optimistic scope needs the epoch that you have read while it was free; the present epoch is %d",
 			c.Scope.Epoch)
@@ -232,19 +135,15 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 // CheckSession authenticates a request. It returns nil if the session id is alive and belongs to the
 // process with this nonce, and otherwise the refusal. s is the stored record of that session.
 func (f Facts) CheckSession(s Session, id, nonce string) *Answer {
-	refuse := func(r Reason, detail string) *Answer {
-		a := newRejection(r, detail)
-		return &a
-	}
 	switch {
 	case s.ID == "":
-		return refuse(SessionUnknown, unknownSessionDetail(id))
+		return new(newRejection(SessionUnknown, unknownSessionDetail(id)))
 	case s.End != SessionOpen:
-		return refuse(SessionEnded, fmt.Sprintf("session %s was %s", id, s.End))
+		return new(newRejection(SessionEnded, fmt.Sprintf("session %s was %s", id, s.End)))
 	case s.Nonce != nonce:
-		return refuse(WrongNonce, "another process of node "+s.Node+" resumed session "+id)
+		return new(newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+id))
 	case !f.Alive(s):
-		return refuse(SessionExpired, "session "+id+" has expired; it needs a heartbeat first")
+		return new(newRejection(SessionExpired, "session "+id+" has expired; it needs a heartbeat first"))
 	}
 	return nil
 }
@@ -345,7 +244,7 @@ func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
 		until = l.DrainUntil
 	}
 	left := until.Add(wait).Sub(f.Now)
-	left = min(left, f.maxDeadlineAhead(s)+wait) // the clock may have been set back
+	left = min(left, f.maxDeadlineAhead(s)+wait) // The clock may have been set back.
 	pauseLeft := f.expiryPauseLeft(s.TTL, wait)
 	return max(left, pauseLeft, 0)
 }
@@ -402,8 +301,8 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 		Ordinal:      r.Ordinal,
 		Supersedable: r.Supersedable,
 	}
-	if r.isShared() { // its success says nothing about what the scope has deployed
-		l.Ordinal = 0
+	if r.isShared() {
+		l.Ordinal = 0 // Its success says nothing about what the scope has deployed.
 	}
 	if r.GivenBackBy != "" {
 		l.setMark(markGivenBack, r.GivenBackBy)
@@ -426,17 +325,13 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	return ch, a
 }
 
-// A scope with a capacity has that many numbered slots; a lease of k units
-// takes the k lowest that are free (DESIGN 3, Epoch 5). An exclusive one has
-// slot 0. Units in use are always counted from the leases, never stored (FC-14).
-
 // needsWholeScope reports whether the request needs the scope for itself alone.
 func (r AcquireRequest) needsWholeScope(p Policy) bool {
 	admitsOthers := r.Beside || r.isShared()
 	return r.Purpose != Work || (p.Requirement == Exclusive && !admitsOthers)
 }
 
-// unitsNeeded is what the request takes of the scope; 0: it runs beside others.
+// unitsNeeded is what the request takes of the scope. A request that runs beside others takes 0.
 func (r AcquireRequest) unitsNeeded(p Policy) int {
 	if r.Purpose == Work && (r.Beside || p.Slots() == 0) {
 		return 0
@@ -444,8 +339,10 @@ func (r AcquireRequest) unitsNeeded(p Policy) int {
 	return max(r.Units, 1)
 }
 
-// pickFreeSlots returns what the request would take now; ok is false while it has to
-// wait for a lease to end.
+// pickFreeSlots returns the slots that the request would take now. ok is false while it has to wait for a lease to end.
+//
+// A scope with a capacity has that many numbered slots, and a lease takes the lowest free ones. An exclusive scope has
+// only slot 0. The slots in use are counted from the leases and never stored, so no counter can drift (FC-14).
 func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 	units := r.unitsNeeded(p)
 	if units == 0 {
@@ -456,7 +353,8 @@ func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 	}
 	used := map[int]bool{}
 	for _, l := range c.Leases {
-		if l.Exclusive || l.IsShared() { // also after the policy has got a capacity
+		// The lease decides this and not the policy, which may have got a capacity since the grant.
+		if l.Exclusive || l.IsShared() {
 			return nil, false
 		}
 		for _, slot := range l.Slots {
@@ -485,57 +383,11 @@ func (c Case) blockingLease() Lease {
 
 func (r AcquireRequest) checkUnits(p Policy) *Answer {
 	if r.Units < 0 {
-		a := newRejection(InvalidRequest, fmt.Sprintf("units %d: must be above 0", r.Units))
-		return &a
+		return new(newRejection(InvalidRequest, fmt.Sprintf("units %d: must be above 0", r.Units)))
 	}
 	units := r.unitsNeeded(p)
 	if r.Purpose == Work && units > p.Slots() {
-		a := newRejection(NeverFits, fmt.Sprintf("units %d: the scope has only %d", units, p.Slots()))
-		return &a
+		return new(newRejection(NeverFits, fmt.Sprintf("units %d: the scope has only %d", units, p.Slots())))
 	}
 	return nil
-}
-
-// markMayCleanUp says that the holder of a superseded lease may start effects until it releases.
-const markMayCleanUp Mark = "may-clean-up"
-
-// MayCleanUp reports whether the holder of a superseded lease may still start effects. That is as safe as
-// before, because nobody is granted until the lease has ended.
-func (l Lease) MayCleanUp() bool { return l.hasMark(markMayCleanUp) }
-
-// Supersede asks the holder of l to stop for a newer request (DESIGN 3, Group
-// modes). Nobody is granted by this: the holder starts no new effect unless the
-// policy lets it clean up. It settles and releases, and its receipt is the confirmation (FC-37).
-// After the policy's supersede timeout the lease is ended early, like any other. A grant that
-// nothing runs under ends at once, and so does a keep. The mark is final.
-func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
-	s := c.Sessions[l.Session]
-	switch {
-	case l.State == Granted, l.IsKeep():
-		return f.endLease(p, c, l, s, Superseded, endDetails{by: Authority, detail: "by " + HolderOf(by).String(), clean: true})
-	case l.State == Ended || l.IsEnding() || l.SupersededBy != "":
-		return Change{}
-	case l.IsDelegation(): // it is recalled instead
-		return Change{}
-	}
-	l.SupersededBy = by
-	l.SupersedeUntil = f.Now.Add(p.SupersedeTimeout)
-	if p.SupersedeCleanup {
-		l.setMark(markMayCleanUp, "")
-	}
-	s.SetVersion++
-	return Change{
-		Leases:   []Lease{l},
-		Sessions: []Session{s},
-		Audit:    []Audit{f.newAuditLine(Authority, auditaction.LeaseSuperseded, l, "by "+HolderOf(by).String())},
-	}
-}
-
-// hasSupersedeTimedOut reports whether a marked holder has had its time to stop. A clock that was stepped
-// back gives it no more time.
-func (f Facts) hasSupersedeTimedOut(p Policy, l Lease, s Session) bool {
-	if l.SupersededBy == "" {
-		return false
-	}
-	return f.isExpiryPauseOver(s.TTL, 0) && !f.isDeadlinePending(l.SupersedeUntil, p.SupersedeTimeout+f.LockDelay)
 }

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -13,20 +12,31 @@ import (
 // Facts are what a transaction knows besides the records of a scope. The transaction
 // reads all of them while it holds its locks, and reads Now last.
 type Facts struct {
-	Now        time.Time        // the store's clock
-	Generation epoch.Generation // read after the scopes are locked, because it can rise during that wait (FC-94)
-	Pause      Pause
-	MaxTTL     time.Duration // the longest ttl that any session of this authority may have
-	LockDelay  time.Duration // the authority's lock delay; the policy of a scope may set a longer one
-	Switchover bool          // a planned change of the database is under way: nothing is granted
-	Failover   bool          // the last data loss is a failover, so holders may reclaim their leases
-	DataLoss   *DataLoss     // the last data loss; it may still list a tenant as awaited although its nodes have reported
+	// Now is by the clock of the store. No rule reads the clock of a replica or of a node.
+	Now time.Time
+	// Generation is read after the scopes are locked, because it can rise during that wait (FC-94).
+	Generation epoch.Generation
+	// Pause keeps sessions from expiring while they may not have been able to renew.
+	Pause Pause
+	// MaxTTL is the longest ttl that any session of this authority may have.
+	MaxTTL time.Duration
+	// LockDelay is how long a scope stays with its holder after the session has expired. It is the time for a
+	// write that has left the node to arrive. The policy of a scope may set a longer one.
+	LockDelay time.Duration
+	// Switchover says that a planned change of the database is under way, so nothing is granted.
+	Switchover bool
+	// Failover says that the last data loss is a failover, so holders may reclaim their leases.
+	Failover bool
+	// DataLoss is the last data loss. It may still list a tenant as awaited although its nodes have reported.
+	DataLoss *DataLoss
 
 	// Doubt says by how much Now may be wrong. Unlike the pause, it lasts for as long as the clocks differ.
 	Doubt reservation.ClockDoubt
 
-	Domains *domain.Map // the version that was read with Generation; nil if the authority owns every scope
-	Out     bool        // this replica grants nothing, because its site may have been down (S4)
+	// Domains is the version that was read with Generation. It is nil if the authority owns every scope.
+	Domains *domain.Map
+	// Out says that this replica grants nothing, because its site may have been down (S4).
+	Out bool
 
 	// FailoverAt is ignored.
 	//
@@ -34,15 +44,24 @@ type Facts struct {
 	FailoverAt time.Time
 }
 
-// Pause is the state of this replica's expiry pause (DESIGN 4.2).
+// Pause is the state of this replica's expiry pause. After a start, an outage or a step of the store's clock, a stored
+// deadline proves nothing. The replica then measures a whole ttl itself before any session expires (DESIGN 4.2).
 type Pause struct {
-	Elapsed time.Duration // time since the last pause began, by the replica's boottime
-	Whole   bool          // there was a data loss, so the pause lasts for the longest ttl, for every session
-	Cut     time.Duration // time since the data loss, by boottime; a later pause does not reset it
-	Longest time.Duration // the longest ttl of any session, stored or lost; above MaxTTL if that was lowered since
+	// Elapsed is the time since the last pause began, by the replica's boottime.
+	Elapsed time.Duration
+	// Whole says that there was a data loss. The pause then lasts for the longest ttl, for every session.
+	Whole bool
+	// Cut is the time since the data loss, by boottime. A later pause does not reset it.
+	Cut time.Duration
+	// Longest is the longest ttl of any session, stored or lost. It is above MaxTTL if that was lowered since.
+	Longest time.Duration
 
-	Served       ServedTime // time already served without a renewal counts toward a session's pause; may be nil
-	ClockTrusted bool       // the store's clock was not stepped and agrees with the replica's: reservations end on time
+	// Served has the time that was already served without a renewal, which counts toward a session's pause.
+	// It may be nil.
+	Served ServedTime
+	// ClockTrusted says that the store's clock was not stepped, and agrees with the replica's. Reservations
+	// then end on time.
+	ClockTrusted bool
 }
 
 // NoPause is a pause that ended long ago.
@@ -141,7 +160,8 @@ func (f Facts) Silent(s Session) bool { return f.isSessionSilent(s, f.LockDelay)
 
 // isSessionSilent reports whether the process behind s can no longer act. That is so if the process
 // has closed the session. It is also so once the ttl and the lock delay have passed, except during an
-// expiry pause.
+// expiry pause. The sidecar counts the same ttl from an earlier instant, the sending of its heartbeat. So
+// its gate has closed by then, even if the process was frozen and has learned nothing.
 func (f Facts) isSessionSilent(s Session, lockDelay time.Duration) bool {
 	if s.End == SessionClosed {
 		return true
@@ -151,65 +171,6 @@ func (f Facts) isSessionSilent(s Session, lockDelay time.Duration) bool {
 		return false
 	}
 	return !f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)
-}
-
-// MaxGrace is the longest grace of a session.
-const MaxGrace = time.Hour
-
-func (r RegisterRequest) boundedGrace() time.Duration { return min(max(r.Grace, 0), MaxGrace) }
-
-// isWithinGrace reports whether the node of s may still have suspended holds (DESIGN 4.9). An expiry
-// pause does not prolong the grace, and no safety depends on it.
-func (f Facts) isWithinGrace(s Session) bool {
-	if s.Grace <= 0 || s.End != SessionOpen {
-		return false
-	}
-	after := f.sessionLockDelay(s) + s.Grace
-	return f.isDeadlinePending(s.ExpiresAt.Add(after), f.maxDeadlineAhead(s)+after)
-}
-
-// IsInGrace reports whether l, a lease of s, has expired and stays until its scope is granted to
-// another request. Nothing acts under it, and its holder may continue if it stays.
-func (f Facts) IsInGrace(p Policy, l Lease, s Session) bool {
-	isLiveWork := l.State == Live && l.Purpose == Work
-	return isLiveWork && f.isWithinGrace(s) && f.isSessionSilent(s, f.scopeLockDelay(p))
-}
-
-// GraceLeft returns the time until the grace of l, a lease of s, is over. It is zero if l has no grace.
-func (f Facts) GraceLeft(l Lease, s Session) time.Duration {
-	if l.State != Live || l.Purpose != Work || !f.isWithinGrace(s) {
-		return 0
-	}
-	return f.graceEnd(s).Sub(f.Now)
-}
-
-func (f Facts) graceEnd(s Session) time.Time { return s.ExpiresAt.Add(f.sessionLockDelay(s) + s.Grace) }
-
-// expireLeasesForGrant ends leases in their grace, one by one, until r can be granted. If that is not
-// enough, it ends none. So a lease stays if its end would only close its scope.
-func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
-	isHealthCheck := r.Purpose == Clean && c.Scope.State == Open
-	if isHealthCheck { // ending a lease would block the scope, and the check would then be granted as a reset
-		return Change{}
-	}
-	inGrace := func(l Lease) bool { return f.IsInGrace(p, l, c.Sessions[l.Session]) }
-	if !slices.ContainsFunc(c.Leases, inGrace) {
-		return Change{}
-	}
-	var ch Change
-	left := filter(c.Leases, inGrace)
-	for {
-		current := c.Apply(ch)
-		if f.checkGrantable(p, current, r) == nil {
-			return ch
-		}
-		if len(left) == 0 {
-			return Change{}
-		}
-		l := left[0]
-		left = left[1:]
-		ch = ch.merge(f.expireLease(p, current, l, current.Sessions[l.Session]))
-	}
 }
 
 // ServedTime knows for how long replicas have served while a session was not renewed (DESIGN 4.2).

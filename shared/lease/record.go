@@ -12,18 +12,18 @@ import (
 // State is the state of a lease. States persist and travel as their text.
 type State string
 
-// The states of a lease (DESIGN 3, Lease). Only Ended is final.
+// A lease keeps others out of its scope in every state but Ended, which is final (DESIGN 3, Lease).
 const (
-	Granted  State = "granted"  // given, not yet claimed by its session; nothing runs under it
-	Live     State = "live"     // claimed
-	Draining State = "draining" // ended early while its session lives: still counts, nobody else is granted
-	Ended    State = "ended"    // tombstone
+	Granted  State = "granted"  // Its session has not claimed it yet, so nothing runs under it.
+	Live     State = "live"     // Its holder may act.
+	Draining State = "draining" // It was ended early, but its holder may not know that yet.
+	Ended    State = "ended"    // Its holder can no longer act. The record stays as a tombstone.
 )
 
 // Purpose says what a lease is for.
 type Purpose string
 
-// The purposes of a lease (DESIGN 3, Lease).
+// [Lease.Purpose] explains these purposes (DESIGN 3, Lease).
 const (
 	Work      Purpose = "work"
 	Reconcile Purpose = "reconcile"
@@ -33,21 +33,21 @@ const (
 // EndReason says why a lease ended or drains.
 type EndReason string
 
-// The reasons. All of them are shown to users.
+// All of these reasons are shown to users.
 const (
-	Released      EndReason = "released"       // by its holder, quiescent
-	CallerGone    EndReason = "caller-gone"    // the holder's process or stream ended first (FC-12)
-	Expired       EndReason = "expired"        // its session went silent
-	Unclaimed     EndReason = "unclaimed"      // granted, never claimed in time
-	ForceReleased EndReason = "force-released" // by an operator, with a reason
+	Released      EndReason = "released"       // Its holder has given it back, and nothing acts under it.
+	CallerGone    EndReason = "caller-gone"    // The holder's process or stream has ended first (FC-12).
+	Expired       EndReason = "expired"        // Its session has gone silent.
+	Unclaimed     EndReason = "unclaimed"      // It was granted, but not claimed in time.
+	ForceReleased EndReason = "force-released" // An operator has ended it, and has given a reason.
 	// ForcedUnreconciled is ForceReleased by an operator who also accepts, in the audit log, what the
 	// holder may have left behind: it closes no scope.
 	ForcedUnreconciled EndReason = "force-released-unreconciled"
-	Revoked            EndReason = "revoked" // by the authority
+	Revoked            EndReason = "revoked" // The authority has taken it back.
 	Superseded         EndReason = "superseded"
 	HandedOff          EndReason = "handed-off"
-	MaxHold            EndReason = "max-hold"    // longer than the policy allows
-	HistoryWasCut      EndReason = "history-cut" // the store had a data loss (DESIGN 5.8)
+	MaxHold            EndReason = "max-hold"    // It was held for longer than the policy allows.
+	HistoryWasCut      EndReason = "history-cut" // The store has had a data loss (DESIGN 5.8).
 	DoublyOwned        EndReason = "doubly-owned"
 )
 
@@ -58,7 +58,7 @@ const Authority = "authority"
 // HolderKind says what sort of thing holds a lease.
 type HolderKind string
 
-// The kinds of holders (DESIGN 3, Lease).
+// A request names one of these kinds (DESIGN 3, Lease).
 const (
 	HolderRun                 HolderKind = "run"
 	HolderJobAttempt          HolderKind = "job-attempt"
@@ -252,11 +252,11 @@ type Lease struct {
 	OnUncleanEnd OnUncleanEnd `json:"-"`
 }
 
-// Units is how much of its scope the lease takes; 0: it runs beside others.
+// Units is how much of its scope the lease takes. A lease that runs beside others takes 0.
 func (l Lease) Units() int { return len(l.Slots) }
 
-// ScopeState is what is stored of a scope; Free, Owned and Draining are
-// derived from its leases so that they cannot disagree (DESIGN 3, Scope 3).
+// ScopeState says whether a scope admits work. Whether it is free, owned or draining is not stored, but
+// derived from its leases, so that the two cannot disagree (DESIGN 3, Scope 3).
 type ScopeState string
 
 const (
@@ -337,12 +337,13 @@ type SessionEnd string
 
 const (
 	SessionOpen     SessionEnd = ""
-	SessionClosed   SessionEnd = "closed"   // by its own process, every gate closed: silent at once
-	SessionReplaced SessionEnd = "replaced" // its node registered anew after its time had passed
+	SessionClosed   SessionEnd = "closed"   // Its own process has closed every gate, so it is silent at once.
+	SessionReplaced SessionEnd = "replaced" // Its node has registered anew after its time had passed.
 	SessionRevoked  SessionEnd = "revoked"
 )
 
-// Session is the liveness record of one sidecar process.
+// Session records that one sidecar process is alive. Each heartbeat moves ExpiresAt, and so renews all leases
+// of the session together. A lease has no expiry of its own.
 type Session struct {
 	ID      string   `json:"id"`
 	Node    string   `json:"node"`

@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
-// RegisterRequest opens or resumes the session of a node. Session is a fresh
-// ULID, used when a new session is opened. Resume names the former one.
+// RegisterRequest opens or resumes the session of a node. Session is a fresh ULID, which a new session gets as its
+// id. Resume is the id of the former session, or empty. Grace counts up to MaxGrace.
 type RegisterRequest struct {
 	Session     string
 	Node        string
@@ -18,9 +18,9 @@ type RegisterRequest struct {
 	BootID      string
 	LockFile    LockFile
 	TTL         time.Duration
-	Resume      string // session id, or empty
+	Resume      string
 	ResumeNonce string
-	Grace       time.Duration `json:",omitempty"` // of the session; at most MaxGrace counts
+	Grace       time.Duration `json:",omitempty"`
 }
 
 // SameNode reports whether two nodes of one name, with these tenants, are the same node. A name is
@@ -36,10 +36,9 @@ func SameNode(tenants, others []string) bool {
 // Register gives a node its session. open is the node's session that has not
 // ended, or nil.
 //
-// While the former session has not run out it can only be resumed, by a
-// process that proves the former one dead: same boot, same locked file. In
-// every other case the node waits for that end (Wait), so that a cloned data
-// directory or a second instance takes nothing over (DESIGN 3, Session 8;
+// Until the former session is silent, it can only be resumed. For that, a process must prove that the
+// former one is dead: it runs in the same boot, and has locked the same file. Any other process gets Wait,
+// so that a cloned data directory or a second instance takes nothing over (DESIGN 3, Session 8;
 // FC-06, FC-99). Within its grace, an expired session can be resumed too.
 //
 // A retry of the request that opened or resumed the session gets the same response. So does a retry by
@@ -50,7 +49,8 @@ func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 		return Change{Sessions: []Session{s}}, f.sessionAnswer(Registered, s)
 	}
 	s := *open
-	if s.Nonce == r.Nonce && r.matchesBootLockAndTTL(s) {
+	isRetry := s.Nonce == r.Nonce && r.matchesBootLockAndTTL(s)
+	if isRetry {
 		var ch Change
 		if s.LockDelay < f.LockDelay {
 			s.LockDelay = f.LockDelay
@@ -89,8 +89,7 @@ func (f Facts) sessionAnswer(code Code, s Session) Answer {
 
 // provesPredecessorDead reports whether r comes from a process that can only run because the
 // one behind s is dead: it knows the nonce, runs in the same boot and has the
-// flock of the same file. A node that has no boot id or no lock file proves
-// nothing by both being absent.
+// flock of the same file. Without a boot id or a lock file, a node can prove nothing.
 func (r RegisterRequest) provesPredecessorDead(s Session) bool {
 	knowsSession := r.Resume == s.ID && r.ResumeNonce == s.Nonce
 	hasBootAndLock := r.BootID != "" && r.LockFile != LockFile{}
@@ -155,15 +154,19 @@ type Beat struct {
 	Nonce   string
 	Applied SetVersion
 
-	AcceptsProvisional bool // the sidecar knows the response Provisional
-
-	NotBefore time.Time // a store whose clock is earlier skips the heartbeat: the clock was set back
+	// AcceptsProvisional says that the sidecar knows the response Provisional.
+	AcceptsProvisional bool
+	// NotBefore makes a store with an earlier time skip the heartbeat, because its clock was set back.
+	NotBefore time.Time
 }
 
-// Heartbeat renews s for another ttl, whether or not it has run out, unless
-// somebody ended it or another process resumed it. It changes nothing else and
-// creates nothing (FC-02, FC-03). An Applied ahead of the row is ignored.
-// Stores run this rule in one statement; the conformance suite compares them.
+// Heartbeat renews s for another ttl, unless somebody has ended it or another process has resumed it.
+//
+// It renews an expired session too, but brings back no lease that has ended meanwhile. Each such end has raised the
+// set version in the response, and the sidecar trusts the renewal only when it has applied that set (FC-02, FC-03).
+//
+// An Applied that is ahead of the row is ignored. Stores run this rule in one statement, and the conformance
+// suite compares them with it.
 func Heartbeat(f Facts, s Session, b Beat) (Session, Answer) {
 	switch {
 	case s.End != SessionOpen:
@@ -191,10 +194,9 @@ func Outdate(f Facts, s Session, nonce string) (Change, Answer) {
 	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done}
 }
 
-// Close ends a session by its own process, which has closed its gates and cut
-// its connections before: everything it held is silent at once. The process
-// must never register with the same nonce again: a Close that is still on its
-// way would end what it holds by then.
+// Close ends a session at the request of its own process. That process has closed its gates and cut its
+// connections before, so the session is silent at once. The process must never register with the same nonce
+// again, because a Close that is still on its way would end what it holds by then.
 func Close(f Facts, s Session, nonce string) (Change, Answer) {
 	switch {
 	case s.End != SessionOpen:
@@ -232,14 +234,14 @@ func Revoke(f Facts, open *Session, r RevokeRequest) (Change, Answer) {
 	lockDelay := f.sessionLockDelay(s)
 	left := max(f.Remaining(s)+lockDelay, f.expiryPauseLeft(s.TTL, lockDelay))
 	s.End, s.EndedAt = SessionRevoked, f.Now
-	s.SetVersion++ // no set that it has applied is current any more
+	s.SetVersion++ // No set that it has applied is current any more.
 	reason := joinDetail("session "+s.ID, r.Reason)
 	line := Audit{At: f.Stamp(), Actor: r.Actor, Action: auditaction.SessionRevoked, Node: s.Node, Reason: reason}
 	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done, Session: &s, RetryAfter: left}
 }
 
-// endLeaseOfRevokedSession ends a live lease of a revoked session: early while its process may
-// still act, else at once.
+// endLeaseOfRevokedSession ends a live lease of a revoked session. While its process may still act, the
+// lease only begins to drain.
 func (f Facts) endLeaseOfRevokedSession(p Policy, c Case, l Lease, s Session) Change {
 	const detail = "its node was revoked"
 	if f.isSessionSilent(s, f.scopeLockDelay(p)) {

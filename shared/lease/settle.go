@@ -42,6 +42,7 @@ func (f Facts) settleLease(p Policy, c Case, l Lease, s Session) Change {
 		if s.End == SessionRevoked {
 			return f.endLeaseOfRevokedSession(p, c, l, s)
 		}
+		// A holder that was frozen, cut off or killed loses its lease here, and only when it can no longer act.
 		if f.isSessionSilent(s, f.scopeLockDelay(p)) && !f.IsInGrace(p, l, s) {
 			return f.expireLease(p, c, l, s)
 		}
@@ -88,7 +89,7 @@ func describeSilence(s Session) string {
 }
 
 // isPastMaxUntil reports whether the lease's own limit has passed. A limit has no
-// longest span, so a clock stepped back only delays it; that is safe.
+// longest span, so a clock that was stepped back only delays it, which is safe.
 func (f Facts) isPastMaxUntil(l Lease, s Session) bool {
 	return !l.MaxUntil.IsZero() && f.isExpiryPauseOver(s.TTL, 0) && f.timeUntilLimit(l) <= 0
 }
@@ -124,12 +125,16 @@ func (f Facts) hasDrainTimePassed(p Policy, l Lease, s Session) bool {
 	return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 
+// endDetails says how a lease has ended.
 type endDetails struct {
 	by, detail string
-	receipt    Quiescence // zero: its node has sent none
-	accounted  bool       // its node has reported what it leaves
-	clean      bool       // quiescent: nothing can be running or unknown under it
-	hook       hookResult
+	// receipt is zero if the node has sent none.
+	receipt Quiescence
+	// accounted says that the node has reported what the lease leaves.
+	accounted bool
+	// clean says that nothing can be running or unknown under the lease.
+	clean bool
+	hook  hookResult
 }
 
 // endLease makes the tombstone, raises the session's set version, and closes the
@@ -138,8 +143,8 @@ type endDetails struct {
 func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how endDetails) Change {
 	var ch Change
 	p = p.ForLease(l)
-	if l.IsShared() { // not even a process that has survived it blocks the scope
-		how.clean = true
+	if l.IsShared() {
+		how.clean = true // Not even a process that has survived it blocks the scope.
 	}
 	if l.State == Granted {
 		ch.Promises = f.restoreConsumedReservation(c, l)
@@ -157,8 +162,8 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		l.Accounted = true
 		l.setMark(markResetDue, "")
 	}
-	if l.hasSurvivors() && !how.clean { // whatever the policy says
-		l.Unsettled = true
+	if l.hasSurvivors() && !how.clean {
+		l.Unsettled = true // A process that still runs blocks the scope, whatever the policy says.
 	}
 	leftWork := l.Purpose == Work && l.Unsettled && !isResetDue
 	var scheduled []Audit
@@ -184,11 +189,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	case wasOpen && isResetDue:
 		ch = ch.merge(f.closeUntilReset(c.Scope, l))
 	case wasOpen && l.Unsettled:
-		rec := c.Scope
-		rec.State = Blocked
-		rec.Reason = describeBlockAtEnd(l, s, how)
-		ch.Scope = &rec
-		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, auditaction.ScopeBlockedByLease, l, rec.Reason))
+		ch = ch.merge(f.blockAfterUncleanEnd(c.Scope, l, describeBlockAtEnd(l, s, how)))
 	case awaitsOperator && leftWork:
 		ch = ch.merge(extendBlockReason(c.Scope, l, how.receipt))
 	}
@@ -199,7 +200,15 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	return ch
 }
 
-// startDrain ends l early: it keeps counting until its holder is provably silent.
+// blockAfterUncleanEnd keeps the next holder out, because a write of l may still take effect at its provider.
+func (f Facts) blockAfterUncleanEnd(rec Record, l Lease, reason string) Change {
+	rec.State = Blocked
+	rec.Reason = reason
+	line := f.newAuditLine(Authority, auditaction.ScopeBlockedByLease, l, reason)
+	return Change{Scope: &rec, Audit: []Audit{line}}
+}
+
+// startDrain ends l early. It still keeps others out, until hasDrained proves that its holder has stopped.
 func (f Facts) startDrain(l Lease, s Session, why EndReason, by, detail string) Change {
 	ch := Change{}
 	if s.ID != "" {

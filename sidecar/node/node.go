@@ -1,9 +1,7 @@
 package node
 
 import (
-	"cmp"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -58,7 +56,7 @@ type Node struct {
 	cfg    Config
 	now    Moment
 	random rand.ChaCha8
-	work   Work // of the present step
+	work   Work // It collects what the present step asks for.
 	timers timers
 
 	// Each part has one job, and a file of that name.
@@ -157,6 +155,9 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 }
 
 // Step lets time pass until m, and then applies e. Boottime must not go back.
+//
+// Time comes first. A process that wakes from a freeze therefore loses its holds before it reads a response that
+// has waited for it.
 func (n *Node) Step(m Moment, e Event) Work {
 	jump := m.Jump(n.now)
 	missed := m.Missed - n.now.Missed
@@ -190,8 +191,8 @@ func (n *Node) withHold(key ownership.Key, f func(*hold)) {
 
 // dispatchReply passes a response to the part that sent the message.
 func (n *Node) dispatchReply(r *Reply) {
-	if r.To.Number <= n.session.endedAt { // it was sent under a previous session
-		return
+	if r.To.Number <= n.session.endedAt {
+		return // The message was sent under a previous session.
 	}
 	c := r.To.Command
 	switch {
@@ -242,7 +243,7 @@ func (n *Node) dispatchEffectCount(c Counted) {
 		n.withHold(c.Of.hold, func(h *hold) {
 			h.unfenced = c.Unfenced
 			h.sentWrites = c.SentWrites
-			q.SentNoWrite = c.SentNoWrite && h.isFenced() && !h.shared // a step does not know the rest of its job
+			q.SentNoWrite = c.SentNoWrite && h.isFenced() && !h.shared // A step does not know the rest of its job.
 			n.releases.onEffectsCounted(h, q)
 		})
 	case toGiveBack:
@@ -272,116 +273,4 @@ func (n *Node) newID() string { return ulid.MustNew(ulid.Timestamp(n.now.Wall), 
 // randomJitter draws a duration from 0 to most.
 func (n *Node) randomJitter(most time.Duration) time.Duration {
 	return time.Duration(n.random.Uint64() % uint64(most+1))
-}
-
-// Status is what a node knows of its session.
-type Status struct {
-	Session    string // empty: none
-	Nonce      string
-	Detail     string           // what is wrong with it
-	Confirmed  boottime.Instant // the start of the session's present ttl; zero: never confirmed
-	Version    lease.SetVersion // of the applied set
-	Holds      int
-	Owed       int // ended leases for which the authority expects an account
-	Uncovered  int // the Owed leases for which the journal may lack effects
-	Working    int // holds that have ended, and whose command or reset hook may still act
-	Unrecorded int // results of leases that the authority may lack
-
-	LostCache      bool // the record of a command that ran under an earlier lease may be gone
-	IgnoresWitness bool // as in Trust
-}
-
-// KnowsWhatIsLeft reports whether the journal has all that the leases from before a data loss have left.
-// Until the session is confirmed, such a lease may not have ended here. And a command is recorded
-// as unknown only when the node stops waiting for it. Results that the store may have lost go first.
-func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
-	isConfirmed := s.Confirmed != 0 && now.Sub(s.Confirmed) < b.UncertainAfter
-	nothingIsPending := s.Working == 0 && s.Unrecorded == 0
-	return isConfirmed && nothingIsPending && !s.LostCache
-}
-
-func (n *Node) Status() Status {
-	detail := cmp.Or(n.session.detail, n.records.describeDiskProblem(), n.session.siteWaitReason, n.session.currentStoreFailure())
-	return Status{
-		Session:    n.session.id,
-		Nonce:      n.session.nonce,
-		Detail:     cmp.Or(detail, n.alarms.describeWait()),
-		Confirmed:  n.trust.confirmed,
-		Version:    n.versions.Applied,
-		Holds:      len(n.holds.byKey),
-		Owed:       len(n.accounts.owed),
-		Uncovered:  n.accounts.uncovered,
-		Working:    len(n.quiescence.active),
-		Unrecorded: len(n.results.unrecorded),
-
-		LostCache:      n.accounts.hasLostCache(),
-		IgnoresWitness: n.alarms.isIgnored,
-	}
-}
-
-// Registration returns what to send on a new connection, without the stored receipts. It reports
-// false until the first Write is done, and after Close.
-func (n *Node) Registration() (Registration, bool) {
-	s := &n.session
-	r := Registration{Nonce: s.nonce, BootID: n.cfg.BootID, LockFile: n.cfg.LockFile, TTL: n.cfg.Budget.TTL, Grace: n.cfg.Grace}
-	r.Resume = s.record.ID
-	if s.id == "" {
-		r.ResumeNonce = s.record.Nonce
-	}
-	return r, s.phase == running
-}
-
-// Notice returns the current state of a hold.
-func (n *Node) Notice(key ownership.Key) (Notice, bool) {
-	if h := n.holds.byKey[key]; h != nil {
-		return n.holds.buildNotice(h), true
-	}
-	return Notice{}, false
-}
-
-// Renewal returns the notice of a hold if it depends on the Trust.
-func (n *Node) Renewal(key ownership.Key) (Notice, bool) {
-	if r := n.requests.byKey[key]; r != nil && slices.ContainsFunc(r.holds, (*hold).isRenewed) {
-		return n.holds.buildNotice(r.holds[0]), true
-	}
-	if h := n.holds.byKey[key]; h != nil && h.isRenewed() {
-		return n.holds.buildNotice(h), true
-	}
-	return Notice{}, false
-}
-
-// Held returns a hold with its caller. Only the gate knows InFlight.
-func (n *Node) Held(key ownership.Key) (Held, bool) {
-	h := n.holds.byKey[key]
-	if h == nil {
-		return Held{}, false
-	}
-	r := h.request
-	needsRenewals := h.stage.isHeld() && r.needsRenewals()
-	return Held{
-		Term:      n.holds.currentTerm(h),
-		UID:       r.UID,
-		Binding:   r.Binding,
-		Process:   r.process(),
-		Lineage:   r.Lineage,
-		Job:       r.Job,
-		Link:      r.Origin.Link,
-		By:        r.Origin.By,
-		Survivors: n.survivors.nameRemainingProcesses(h),
-
-		IsController: r.IsController,
-		FreshPolicy:  h.policyFetch.result,
-
-		NeedsRenewals:  needsRenewals,
-		HasRunningStep: needsRenewals && r.hasRunningStep(),
-	}, true
-}
-
-// Keys lists all holds, the oldest first.
-func (n *Node) Keys() []ownership.Key {
-	keys := make([]ownership.Key, 0, len(n.holds.byKey))
-	for _, h := range n.holds.oldestFirst() {
-		keys = append(keys, h.term.Key)
-	}
-	return keys
 }

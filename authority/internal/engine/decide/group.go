@@ -24,12 +24,14 @@ func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission
 			Detail: "wait 0: mode cancel-previous needs a wait, because the former holder must stop first",
 		}
 	}
-	refusal, _, _ := s.checkAllScopes(f, w)
+	refusal, _ := s.checkAllScopes(f, w)
+	isRejected := refusal != nil && refusal.Code == lease.Rejected
+	isClosed := refusal != nil && refusal.Closed()
 	switch {
-	case refusal.Closed() && !s.waitsForClosedScopes(f, w, r):
+	case isClosed && !s.waitsForClosedScopes(f, w, r):
 		return nil // grantOrQueue refuses it like any other request
-	case refusal.Code == lease.Rejected && !refusal.Closed():
-		return &refusal
+	case isRejected && !isClosed:
+		return refusal
 	}
 	waiting, refused := s.listReplaceableWaiters(f, w)
 	if refused != nil {
@@ -37,7 +39,7 @@ func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission
 	}
 	by := fmt.Sprintf("%s %s", w.Holder.Kind, w.Holder.ID) // the format that lease.HolderOf parses
 	s.replaceWaiting(f, w, waiting)
-	if refusal.Closed() {
+	if isClosed {
 		return nil
 	}
 	for _, a := range w.Asks {

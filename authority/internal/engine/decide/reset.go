@@ -115,11 +115,11 @@ func (s *txState) preferScopeForOperator(f lease.Facts, w waitqueue.Waiter, refu
 	if at < 0 || w.Asks[at].Scope == closed {
 		return refusal, closed
 	}
-	other, ok := s.checkScopeAdmits(f, w, w.Asks[at])
-	if ok || !other.Closed() {
+	other := s.checkScopeAdmits(f, w, w.Asks[at])
+	if other == nil || !other.Closed() {
 		return refusal, closed
 	}
-	return other, w.Asks[at].Scope
+	return *other, w.Asks[at].Scope
 }
 
 // needsOperatorToOpen reports whether the scope of a is closed to it until an operator acts.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -51,6 +50,9 @@ func (p cleanCloseConn) CloseWrite() error {
 
 // connection links a holder to a provider. It is one effect, from the dial to the end of both
 // halves.
+//
+// The gate is asked before the connection is recorded, again before the dial, and by guard before each write to the
+// provider. At the hard deadline, guard resets both sides, so that the kernel drops what it has not sent.
 type connection struct {
 	f      *Forwarder
 	dest   destination
@@ -119,7 +121,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 		from.reject(w, c.explainFailedDial(err), err)
 		return
 	}
-	_ = cleanCloseConn{c.caller}.CloseWrite() // it may have ended, or was cut
+	_ = cleanCloseConn{c.caller}.CloseWrite() // It may have ended, or have been cut.
 	c.caller.Close()
 }
 
@@ -160,7 +162,8 @@ func (c *connection) explainFailedDial(err error) *gate.Refusal {
 
 func (w destination) newConnectEffect() effect.Effect {
 	operation := effect.ConnectOperation
-	if w.provider.isAnyHost() { // the provider does not tell an operator which host to check
+	if w.provider.isAnyHost() {
+		// The name of the provider does not tell an operator which host to check.
 		operation += fmt.Sprintf(" %.200s", w.address)
 	}
 	return effect.Effect{
@@ -206,9 +209,10 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	check := c.permit.Check
 	if c.permit.AwaitHeartbeat(c.ctx) {
-		check = c.permit.CheckRunning // its job may have released the hold meanwhile, and that release waits for it
+		// Its job may have released the hold meanwhile, and that release waits for this connection.
+		check = c.permit.CheckRunning
 	}
-	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && hasClosedBothHalves(c.caller) {
+	if c.hasCallerGivenUp() {
 		return false, errCallerLeft
 	}
 	if err := c.dialProvider(check); err != nil {
@@ -216,10 +220,16 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	}
 	defer c.provider.Close()
 	if err := c.acceptCaller(from); err != nil {
-		disableResetOnClose(c.provider) // nothing was sent
+		disableResetOnClose(c.provider) // Nothing was sent.
 		return false, err
 	}
 	return true, c.copyUntilDelivered()
+}
+
+// hasCallerGivenUp reports whether the caller has closed its socket during a long wait for the gate.
+func (c *connection) hasCallerGivenUp() bool {
+	hasWaitedLong := egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived)
+	return hasWaitedLong && c.caller != nil && hasClosedBothHalves(c.caller)
 }
 
 func (c *connection) acceptCaller(from caller) error {
@@ -230,7 +240,7 @@ func (c *connection) acceptCaller(from caller) error {
 	enableResetOnClose(accepted)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ctx.Err() != nil { // cut meanwhile
+	if c.ctx.Err() != nil { // The connection was cut meanwhile.
 		return net.ErrClosed
 	}
 	c.caller = accepted
@@ -262,7 +272,8 @@ func (c *connection) cancelIfNotAccepted() socketConn {
 func (c *connection) dialProvider(check func() *gate.Refusal) error {
 	resetOnClose := egress.ResetOnClose(c.f.cfg.TTL)
 	up, err := c.dest.dial(c.ctx, func(network, address string, raw syscall.RawConn) error {
-		if refused := check(); refused != nil && !refused.MayWait() { // then its first write waits
+		// A refusal that a heartbeat can lift lets the dial pass. The first write then waits for that heartbeat.
+		if refused := check(); refused != nil && !refused.MayWait() {
 			return refused
 		}
 		return resetOnClose(network, address, raw)
@@ -273,7 +284,7 @@ func (c *connection) dialProvider(check func() *gate.Refusal) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.provider = up
-	if c.ctx.Err() != nil { // cut meanwhile
+	if c.ctx.Err() != nil { // The connection was cut meanwhile.
 		c.provider.Close()
 		return net.ErrClosed
 	}
@@ -293,69 +304,10 @@ func (c *connection) resetBothSides() {
 	}
 }
 
-// closeAtRelease first gives an ssh client a moment to close by itself. A trap may just have told a tunnel to end,
-// and the client for a bastion ends after the one that has started it.
-func (c *connection) closeAtRelease() {
-	caller := c.cancelIfNotAccepted()
-	switch {
-	case caller == nil:
-	case c.observer.hasSSHSession() && !egress.HasPeerClosed(caller):
-		go func() {
-			c.observer.awaitGoodbye()
-			c.hangUpAtRelease(caller)
-		}()
-	default:
-		c.hangUpAtRelease(caller)
-	}
-}
-
-// awaitSSHGoodbye gives that moment at the release of a lease that is not the last one.
-func (c *connection) awaitSSHGoodbye(released gate.Permit) {
-	if c.hasOpenSSHOf(released) {
-		c.observer.awaitGoodbye()
-	}
-}
-
-// hasOpenSSHOf reports whether the client still has an ssh session that began under a lease. An older session, such
-// as a tunnel, is the work of another part of the job.
-func (c *connection) hasOpenSSHOf(lease gate.Permit) bool {
-	isOpen := c.observer.hasSSHSession() && !egress.HasPeerClosed(c.loadCaller())
-	return isOpen && slices.Contains(c.firstLeases, lease)
-}
-
-// hangUpAtRelease gives the provider a moment to end its half.
-func (c *connection) hangUpAtRelease(caller socketConn) {
-	wasClosedByJob := c.observer.isEndedByJob() || egress.HasPeerClosed(caller)
-	c.releasedSSH.Store(!wasClosedByJob && c.observer.hasSSHSession())
-	if !wasClosedByJob && c.observer.hasRequest() {
-		c.interrupted.Store(true)
-	}
-	c.permit.HangUpAtRelease(c.ctx, c.f.cfg.Clock, caller, func() {
-		if !c.isDelivered() || egress.HasUnreadData(caller) {
-			c.interrupted.Store(true)
-		}
-		c.lingered.Store(wasClosedByJob)
-		c.resetBothSides()
-	})
-}
-
 func (c *connection) isDelivered() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.provider == nil || !egress.HasUnackedBytes(c.provider)
-}
-
-// closeAtStop ends a connection that its job may still use.
-func (c *connection) closeAtStop() {
-	caller := c.cancelIfNotAccepted()
-	if caller == nil {
-		return
-	}
-	c.stopped.Store(!c.observer.hasCallerClosed())
-	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, func() {
-		c.stopped.Store(true) // also if the job had closed it, because the provider has not
-		c.resetBothSides()
-	})
 }
 
 func (c *connection) copyUntilDelivered() error {
@@ -370,7 +322,7 @@ func (c *connection) copyUntilDelivered() error {
 	written, err := egress.CopyDuplex(c.ctx, caller, provider, c.provider, c.guard, c.resetBothSides)
 	c.written = written
 	err = cmp.Or(err, c.observer.hangUpError())
-	if c.isAttached.Load() { // the output has ended, and the rest of the input may never be read
+	if c.isAttached.Load() { // The output has ended, and the rest of the input may never be read.
 		return err
 	}
 	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, err)
