@@ -15,7 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
+	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 

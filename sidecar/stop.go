@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 )
 
 // serveUntilDrained is serve, but serves beyond the end of ctx until nothing is in flight, if the program has set a

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
+	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 

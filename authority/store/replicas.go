@@ -102,12 +102,12 @@ func DeferIdleScopes(d *lease.DataLoss, raised epoch.Generation, sites domain.St
 }
 
 // EarliestOpenLoss returns the time of the earliest data loss that still waits for a report, or zero.
-// openCut is the result of Loaded.OpenCut.
-func EarliestOpenLoss(last *lease.DataLoss, openCut time.Time) time.Time {
-	if last.IsOpen() && (openCut.IsZero() || last.At.Before(openCut)) {
+// openLossAt is the result of Loaded.OpenCut.
+func EarliestOpenLoss(last *lease.DataLoss, openLossAt time.Time) time.Time {
+	if last.IsOpen() && (openLossAt.IsZero() || last.At.Before(openLossAt)) {
 		return last.At
 	}
-	return openCut
+	return openLossAt
 }
 
 // ClockSteps tells every replica of a step of the store's clock that one of them has seen (DESIGN 4.2).

@@ -7,8 +7,8 @@ func stopRules() []mutant {
 	const (
 		group   = "authority/internal/engine/decide/group.go"
 		late    = "./authority/internal/engine/decide -run=TestI9_ALateRequest"
-		work    = "sidecar/internal/process/drain/work.go"
-		endless = "./sidecar/internal/process/drain -run=EndlessConnection"
+		work    = "sidecar/internal/drain/work.go"
+		endless = "./sidecar/internal/drain -run=EndlessConnection"
 	)
 	return []mutant{
 		{"a late request cancels no newer job that runs", group, "case wouldHaveCancelled(l, w):", "case false:", story("restart-and-cancel-previous")},

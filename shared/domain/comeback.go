@@ -19,8 +19,8 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	if !e.InUse() {
 		return e.toChange(), nil
 	}
-	cut := lost || s.Missing != 0 || !s.CutAt.Equal(f.CutAt)
-	blind := s.Missing != 0 || (cut && !lost && lastSeen.Serial < s.Serial)
+	hasLostData := lost || s.Missing != 0 || !s.CutAt.Equal(f.CutAt)
+	blind := s.Missing != 0 || (hasLostData && !lost && lastSeen.Serial < s.Serial)
 	e.Serial = max(e.Serial, s.Missing)
 	e.Missing = 0
 	e.Unheard = joinNames(e.PeerNames())
@@ -28,11 +28,11 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	e.Starts++
 	e.Generation = f.Generation
 	e.CutAt = f.CutAt
-	if cut {
+	if hasLostData {
 		e.Resumed = max(s.Serial, lastSeen.Serial)
 	}
 	for _, r := range e.Rows {
-		if cut {
+		if hasLostData {
 			r = e.markRowAfterDataLoss(r, blind)
 		}
 		var err error
@@ -43,7 +43,7 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 		r.Nonce, r.Answered = f.Nonce, "" // a response from before says nothing about the time since
 		e.putRow(r)
 	}
-	if cut {
+	if hasLostData {
 		e.addEvent(CameBack, "", "", "start %d of site %s, after a cut of its history", e.Starts, e.Site)
 	} else {
 		e.addEvent(CameBack, "", "", "start %d of site %s", e.Starts, e.Site)

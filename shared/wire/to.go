@@ -215,9 +215,9 @@ func sanitizeText(text string) string {
 	if len(text) <= maxTextLength {
 		return text
 	}
-	cut := maxTextLength
-	for !utf8.RuneStart(text[cut]) {
-		cut--
+	end := maxTextLength
+	for !utf8.RuneStart(text[end]) {
+		end--
 	}
-	return text[:cut] + "..."
+	return text[:end] + "..."
 }

@@ -199,11 +199,11 @@ const maxWhyLength = 500
 // toPrintableLine returns a text as one line of limited length that is safe to print.
 func toPrintableLine(text string) string {
 	line := []rune(strings.Join(strings.Fields(text), " "))
-	cut := ""
+	ellipsis := ""
 	if len(line) > maxWhyLength {
-		line, cut = line[:maxWhyLength], "..."
+		line, ellipsis = line[:maxWhyLength], "..."
 	}
-	return plaintext.Visible(string(line)) + cut
+	return plaintext.Visible(string(line)) + ellipsis
 }
 
 func describeSupersedability(r policy.Resolution) string {

@@ -146,7 +146,7 @@ type Engine interface {
 	AddDeadlockCandidates(ctx context.Context, d *engine.DryRun) error
 	AddEffects(ctx context.Context, d *engine.DryRun, l lease.Lease) error
 	Domains() *domaincache.Cache
-	Cut(ctx context.Context, why string) error
+	HandleDataLoss(ctx context.Context, why string) error
 	History() engine.History
 	JudgeStore() storehealth.Status
 	DataLoss() *lease.DataLoss

@@ -180,8 +180,8 @@ func (f *findData) Shown() findData {
 	return findData{Scopes: firstN(f.Scopes, foundRows), Holders: firstN(f.Holders, foundRows), Waiters: firstN(f.Waiters, foundRows), Nodes: firstN(f.Nodes, foundRows)}
 }
 
-// Cut reports whether Shown leaves any out.
-func (f *findData) Cut() bool {
+// IsTruncated reports whether Shown leaves any out.
+func (f *findData) IsTruncated() bool {
 	return max(f.ScopeCount, len(f.Holders), len(f.Waiters), f.NodeCount) > foundRows
 }
 

@@ -30,9 +30,9 @@ var (
 	ErrOverloaded = errors.New("engine: overloaded")
 	// ErrClosed says that the engine is stopping: nothing was done.
 	ErrClosed = errors.New("engine: closed")
-	// ErrCut says that the store may have lost data and the generation is being raised: nothing was
+	// ErrDataLoss says that the store may have lost data and the generation is being raised: nothing was
 	// done.
-	ErrCut = errors.New("engine: history of the store changed")
+	ErrDataLoss = errors.New("engine: history of the store changed")
 )
 
 // Options of an Engine. Zero sizes and times take the defaults of withDefaults.

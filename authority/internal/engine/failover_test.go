@@ -289,7 +289,7 @@ func TestFC51_AFailoverIsRecoveredOnlyAfterThePauseOfTheLastDataLoss(t *testing.
 		t.Run(after.String(), func(t *testing.T) {
 			c := newCluster(t)
 			first, _, _, _ := c.startTwoReplicas()
-			require.NoError(t, first.Cut(t.Context(), "restored"))
+			require.NoError(t, first.HandleDataLoss(t.Context(), "restored"))
 			lostAt := first.History().LostAt
 			c.advanceTime(after)
 			c.failOver(c.db.Snapshot())

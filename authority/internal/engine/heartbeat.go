@@ -22,7 +22,7 @@ type beatCall struct {
 }
 
 // Beat renews a session. An error means that nothing is known to be renewed:
-// the next heartbeat tries again. Errors: ErrOverloaded, ErrClosed, ErrCut,
+// the next heartbeat tries again. Errors: ErrOverloaded, ErrClosed, ErrDataLoss,
 // the store's, or the caller's context error.
 func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
 	response := make(chan Reply, 1)
@@ -158,8 +158,8 @@ func (e *Engine) enqueueCommand(c *call) error {
 	return tryEnqueue(e, e.commands, c)
 }
 
-// Cut handles a data loss: the store lacks something that this replica has seen.
-func (e *Engine) Cut(ctx context.Context, why string) error {
+// HandleDataLoss raises the generation, because the store lacks something that this replica has seen.
+func (e *Engine) HandleDataLoss(ctx context.Context, why string) error {
 	g := e.highestGeneration()
 	return e.raiseGeneration(ctx, errors.New(why), g, g)
 }

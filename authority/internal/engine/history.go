@@ -158,15 +158,15 @@ func (e *Engine) KeptUntil() time.Time {
 // counts as a data loss.
 var errGenerationFell = errors.New("engine: generation fell")
 
-// dataLossError is ErrCut with the generation that was in force when it was seen.
+// dataLossError is ErrDataLoss with the generation that was in force when it was seen.
 type dataLossError struct {
 	used          epoch.Generation
 	otherIdentity bool // the store has another identity: it decides what that means
 	detail        string
 }
 
-func (e *dataLossError) Error() string        { return ErrCut.Error() + ": " + e.detail }
-func (e *dataLossError) Is(target error) bool { return target == ErrCut }
+func (e *dataLossError) Error() string        { return ErrDataLoss.Error() + ": " + e.detail }
+func (e *dataLossError) Is(target error) bool { return target == ErrDataLoss }
 
 // earliestStoreTime returns store.Batch.Earliest.
 func (e *Engine) earliestStoreTime(at boottime.Instant) time.Time {
@@ -197,7 +197,7 @@ func (e *Engine) expiryPauseFor(l store.Loaded, asked boottime.Instant) (lease.P
 	return h.watch.Pause(at), e.checkClockStepsStoredLocked()
 }
 
-// observeStoreReading records a reading of the store. It fails with ErrCut when the
+// observeStoreReading records a reading of the store. It fails with ErrDataLoss when the
 // identity is not the one that this process registered with, with errGenerationFell when
 // the generation is lower than one seen before.
 func (e *Engine) observeStoreReading(id store.Identity, g epoch.Generation, r storeclock.Reading) error {

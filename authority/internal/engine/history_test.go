@@ -62,7 +62,7 @@ func TestFC98_HeartbeatOverAnotherIdentityIsNotAnswered(t *testing.T) {
 	before := e.History().Generation
 	s.identity.Store(&store.Identity{System: "same", Timeline: "00000002"})
 	_, err := e.Beat(t.Context(), lease.Beat{Session: n.session, Nonce: n.nonce})
-	require.ErrorIs(t, err, engine.ErrCut)
+	require.ErrorIs(t, err, engine.ErrDataLoss)
 	a := sendHeartbeat(t, e, n)
 	require.Greater(t, a.Version.Generation, before, "after the raise the node must fetch its set")
 }

@@ -226,7 +226,7 @@ func (e *Engine) maintainRoster(ctx context.Context) error {
 		return fmt.Errorf("read the replicas: %w", err)
 	}
 	if m.wasSealedBefore(asked) && r.Identity == e.History().Identity && r.Generation == e.highestGeneration() {
-		return e.Cut(ctx, "the database is on its former timeline again, after a failover")
+		return e.HandleDataLoss(ctx, "the database is on its former timeline again, after a failover")
 	}
 	plan := func(r store.Roster) []store.ReplicaRow {
 		isOwnHistory := e.observeRoster(r, asked)

@@ -78,7 +78,7 @@ func TestFC98_ADataLossReachesEveryPageOfScopes(t *testing.T) {
 	}))
 	require.NoError(t, err)
 
-	require.NoError(t, e.Cut(t.Context(), "test"))
+	require.NoError(t, e.HandleDataLoss(t.Context(), "test"))
 	closed, err := s.Closed(t.Context(), 2*old)
 	require.NoError(t, err)
 	require.Equal(t, held+old, len(closed))

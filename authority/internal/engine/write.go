@@ -255,7 +255,7 @@ func isTransient(err error) bool {
 		return true // the store has failed this time
 	case errors.Is(err, domaincache.ErrOutdated), errors.Is(err, errClockStepNotStored):
 		return true // recoverFromError reads the domains, or counts the step
-	case errors.Is(err, ErrCut), errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
+	case errors.Is(err, ErrDataLoss), errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
 		return true // recoverFromError handles the data loss
 	}
 	return false
@@ -277,7 +277,7 @@ func errorClass(err error) string {
 		return "outcome-unknown"
 	case errors.Is(err, store.ErrUnavailable):
 		return "unavailable"
-	case errors.Is(err, ErrCut), errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
+	case errors.Is(err, ErrDataLoss), errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
 		return classDataLoss
 	case errors.Is(err, domaincache.ErrOutdated):
 		return classDomains

@@ -79,7 +79,7 @@ func grpcCodeOf(err error) codes.Code {
 		{store.ErrUnavailable, codes.Unavailable},
 		{store.ErrConflict, codes.Unavailable},
 		{store.ErrBehind, codes.Unavailable},
-		{engine.ErrCut, codes.Unavailable},
+		{engine.ErrDataLoss, codes.Unavailable},
 		{domaincache.ErrWaits, codes.Unavailable},
 		{domaincache.ErrOutdated, codes.Unavailable},
 		{store.ErrOutcomeUnknown, codes.Unknown},

@@ -334,7 +334,7 @@ func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
 		return err
 	}
 	if why := describeUnhandledDataLoss(r); why != "" { // the leases are as old as the domains
-		if err := s.replica.Engine.Cut(ctx, why); err != nil {
+		if err := s.replica.Engine.HandleDataLoss(ctx, why); err != nil {
 			return err
 		}
 		r, err = s.readRecords(ctx)

@@ -74,7 +74,7 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	st, d := f.Standing, Decision{CutAt: f.CutAt, UnsureAt: f.UnsureAt}
 	st.Now = st.Now.UTC()
 	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
-	cut, isDataLoss := f.detectDataLoss(inc, c, announced)
+	isSuspected, isDataLoss := f.detectDataLoss(inc, c, announced)
 	st.Cut = isDataLoss
 	st.Failover = isDataLoss && f.isFailover(inc, c)
 	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
@@ -87,7 +87,7 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	st.Switchover, st.CutAt = announced, laterOf(d.CutAt, d.UnsureAt)
 	st.Verified, st.Predecessor = c.doubt == "" && !st.Cut, last.Replica
 	st.Pausing = st.Pausing || st.Cut || st.Doubt != ""
-	if f.Others == 0 || cut {
+	if f.Others == 0 || isSuspected {
 		seen := max(inc.Witness, inc.Used, c.former)
 		isLossyFailover := st.Cut && f.Stored.Timeline != st.Identity.Timeline
 		if isLossyFailover && inc.Joins && st.Domains == "" {

@@ -54,7 +54,7 @@ func New(cfg Config) *Database {
 	never := time.Unix(0, 0).UTC()
 	db := &Database{
 		cfg:       cfg,
-		records:   newRecords(authorityRow{cutAt: never, unsureAt: never}),
+		records:   newRecords(authorityRow{dataLossAt: never, unsureAt: never}),
 		identity:  store.Identity{System: "1", Timeline: "1"},
 		histories: 1,
 		locks:     map[lockName]*call{},

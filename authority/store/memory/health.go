@@ -25,8 +25,8 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 			Sessions:   db.sessions.cloneRows(firstN(db.sessions.scan(isOpen), limit)),
 			Scopes:     db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)),
 		}
-		if db.authority.cutAt.Unix() != 0 {
-			v.CutAt = db.authority.cutAt
+		if db.authority.dataLossAt.Unix() != 0 {
+			v.CutAt = db.authority.dataLossAt
 		}
 		for _, l := range v.Unsettled {
 			left := filterRows(db.openEffects.of[l.Scope], func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })

@@ -18,19 +18,19 @@ const switchoverWindow = 10 * time.Minute
 
 // authorityRow is what the database knows of its own history.
 type authorityRow struct {
-	generation      epoch.Generation
-	registeredWith  store.Identity
-	cutAt, unsureAt time.Time
-	dataLoss        *lease.DataLoss
-	pausing         bool
-	reclaimsIn      epoch.Generation
-	longest         time.Duration
-	clockSteps      int64
-	switchover      string
-	switchoverAt    time.Time
-	sites           sitesRow
-	replication     replicationRow
-	servedTime      string
+	generation           epoch.Generation
+	registeredWith       store.Identity
+	dataLossAt, unsureAt time.Time
+	dataLoss             *lease.DataLoss
+	pausing              bool
+	reclaimsIn           epoch.Generation
+	longest              time.Duration
+	clockSteps           int64
+	switchover           string
+	switchoverAt         time.Time
+	sites                sitesRow
+	replication          replicationRow
+	servedTime           string
 }
 
 // replicaRow is the row of an incarnation.
@@ -225,7 +225,7 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 func (db *Database) registrationFacts(inc store.Incarnation, former string) enlist.Found {
 	a := db.authority
 	f := enlist.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
-	f.CutAt = a.cutAt
+	f.CutAt = a.dataLossAt
 	f.Pausing = a.pausing
 	f.ReclaimsIn = a.reclaimsIn
 	f.Silence.Stored = a.longest
@@ -291,7 +291,7 @@ func (r *records) saveAuthority(d enlist.Decision) {
 	a.generation = st.Generation
 	a.registeredWith = st.Identity
 	a.longest = st.Longest
-	a.cutAt = d.CutAt
+	a.dataLossAt = d.CutAt
 	a.unsureAt = d.UnsureAt
 	a.pausing = st.Pausing
 	a.reclaimsIn = st.ReclaimsIn
@@ -380,7 +380,7 @@ func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	d.Tenants = slices.Clone(d.Tenants)
 	return s.runWrite(ctx, "UpdateDataLoss", func(c *call) error {
-		if c.authority.cutAt.Equal(d.At) {
+		if c.authority.dataLossAt.Equal(d.At) {
 			c.authority.dataLoss = &d
 		}
 		return nil

@@ -27,7 +27,7 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	err := s.runTransaction(ctx, "ReadSites", store.ErrUnavailable, func(c *call) error {
 		a := &c.authority
 		r = store.SiteRecords{Standing: c.replicaStatus(), State: a.sites.state, Heard: map[string]time.Time{}}
-		r.CutAt, r.Pausing = a.cutAt, a.pausing
+		r.CutAt, r.Pausing = a.dataLossAt, a.pausing
 		maps.Copy(r.Heard, a.sites.heard)
 		return c.checkCommits()
 	})

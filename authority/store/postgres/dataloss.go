@@ -44,7 +44,7 @@ func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 // applyDataLoss makes the changes of a data loss to leases and the scopes that are not idle, and adds the
 // rest to writes. st has the data loss before this one.
 func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) (*lease.DataLoss, error) {
-	openCut, err := s.forgetScopes(ctx, conn, st, inc, why)
+	openLossAt, err := s.forgetScopes(ctx, conn, st, inc, why)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *p
 	if err != nil {
 		return nil, translateError(err)
 	}
-	since := store.EarliestOpenLoss(st.DataLoss, openCut)
+	since := store.EarliestOpenLoss(st.DataLoss, openLossAt)
 	loss := store.NewDataLoss(inc, st, since)
 	store.DeferIdleScopes(loss, st.Generation, sites, why)
 	writes.Queue(updateDataLoss, loss.At, sqlread.EncodeDataLoss(*loss))

@@ -98,12 +98,12 @@ type previousRun struct {
 func readPreviousRun(ctx context.Context, tx writeTx, lockDelay time.Duration) (previousRun, error) {
 	var p previousRun
 	var pausing bool
-	var cutAt, longest, replicas, sessions int64
+	var dataLossAt, longest, replicas, sessions int64
 	err := tx.QueryRowContext(ctx, `SELECT incarnation, renewals, cut_at, pausing, longest,
 		(SELECT coalesce(max(longest), 0) FROM incarnation), (SELECT coalesce(max(ttl + max(lock_delay, ?)), 0) FROM session) FROM authority`, lockDelay.Microseconds()).
-		Scan(&p.incarnation, &p.renewals, &cutAt, &pausing, &longest, &replicas, &sessions)
+		Scan(&p.incarnation, &p.renewals, &dataLossAt, &pausing, &longest, &replicas, &sessions)
 	span := func(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
-	p.silence = store.Silence{Stored: span(longest), LostAt: fromMicros(cutAt), Pausing: pausing, Replicas: span(replicas), Sessions: span(sessions)}
+	p.silence = store.Silence{Stored: span(longest), LostAt: fromMicros(dataLossAt), Pausing: pausing, Replicas: span(replicas), Sessions: span(sessions)}
 	if err != nil {
 		return p, translateError(err)
 	}

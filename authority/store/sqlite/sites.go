@@ -17,16 +17,16 @@ import (
 
 func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var r store.SiteRecords
-	var incarnation, cutAt, longest int64
+	var incarnation, dataLossAt, longest int64
 	var body, heard string
 	err := s.read.QueryRowContext(ctx, `SELECT id, incarnation, generation, domains, cut_at, pausing, longest,
 		coalesce((SELECT body FROM site_state WHERE version = domains), ''), (SELECT json_group_object(site, at) FROM site_heard) FROM authority`).
-		Scan(&r.Identity.System, &incarnation, &r.Generation, &r.Domains, &cutAt, &r.Pausing, &longest, &body, &heard)
+		Scan(&r.Identity.System, &incarnation, &r.Generation, &r.Domains, &dataLossAt, &r.Pausing, &longest, &body, &heard)
 	if err != nil {
 		return store.SiteRecords{}, translateError(err)
 	}
 	r.Now, r.Identity.Timeline = s.now(), strconv.FormatInt(incarnation, 10)
-	r.CutAt, r.Longest = fromMicros(cutAt), time.Duration(longest)*time.Microsecond
+	r.CutAt, r.Longest = fromMicros(dataLossAt), time.Duration(longest)*time.Microsecond
 	var times map[string]int64
 	if err := json.Unmarshal([]byte(heard), &times); err != nil {
 		return store.SiteRecords{}, fmt.Errorf("%w: decode the last contact with sites: %w", store.ErrUnavailable, err)

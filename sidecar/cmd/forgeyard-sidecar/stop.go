@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/sdnotify"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
+	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 )
 
 const (

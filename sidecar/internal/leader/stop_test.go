@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 )
 
 // pauseEntrance does what a stop does before it cuts what is in flight.

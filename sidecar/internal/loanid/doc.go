@@ -3,5 +3,5 @@
 //
 // To test it:
 //
-//	go test ./sidecar/internal/process/drain
+//	go test ./sidecar/internal/drain
 package loanid

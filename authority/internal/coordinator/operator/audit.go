@@ -79,7 +79,7 @@ func (c *Coordinator) readAuditPage(ctx context.Context, q AuditQuery, f store.A
 	if err != nil {
 		return none, err
 	}
-	found := page.Cut(list, lines, r.Limit, 0, store.AuditLine.Key)
+	found := page.FromRows(list, lines, r.Limit, 0, store.AuditLine.Key)
 	return page.WithTotal(ctx, found, r, func(ctx context.Context, most int) (int, error) {
 		return c.core.AuditLog().Count(ctx, f, cmp.Or(most, MaxAuditTotal))
 	})

@@ -81,17 +81,17 @@ func (s *DeviceScanner) Scan(ctx context.Context) error {
 	s.setCounts(counts)
 	s.setDownDevices(rows)
 	c.core.ReplaceDeviceOutages(outages)
-	c.core.ReplaceDeviceAvailability(inventory.NewAvailability(inv, listUses(rows)))
+	c.core.ReplaceDeviceAvailability(inventory.NewAvailability(inv, listOccupancies(rows)))
 	return nil
 }
 
-func listUses(rows []Device) []inventory.Use {
-	out := make([]inventory.Use, 0, len(rows))
+func listOccupancies(rows []Device) []inventory.Occupancy {
+	out := make([]inventory.Occupancy, 0, len(rows))
 	for _, row := range rows {
 		if row.isOutOfService {
 			continue
 		}
-		use := inventory.Use{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
+		use := inventory.Occupancy{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
 		if row.State == DeviceHeld && len(row.Leases) == 1 {
 			use.Holder = row.Leases[0].Holder
 			use.EndsAt = row.Leases[0].PlannedEnd()

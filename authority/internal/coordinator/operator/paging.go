@@ -40,7 +40,7 @@ func (pg paging) storeLimit() int { return pg.request.Limit + 1 }
 
 // buildPage makes the page from the rows that the store returned.
 func buildPage[T any](ctx context.Context, pg paging, rows []T, cursor func(T) store.Cursor, count page.CountFunc) (page.Of[T], error) {
-	found := page.Cut(pg.list, rows, pg.request.Limit, 0, func(row T) bookmark { return bookmark{pg.asOf, cursor(row)} })
+	found := page.FromRows(pg.list, rows, pg.request.Limit, 0, func(row T) bookmark { return bookmark{pg.asOf, cursor(row)} })
 	return page.WithTotal(ctx, found, pg.request, count)
 }
 

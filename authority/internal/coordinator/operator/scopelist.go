@@ -99,7 +99,7 @@ func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, lis
 	if err != nil {
 		return none, err
 	}
-	found := page.Cut(list, names, r.Limit, 0, func(name string) string { return name })
+	found := page.FromRows(list, names, r.Limit, 0, func(name string) string { return name })
 	return page.WithTotal(ctx, found, r, func(context.Context, int) (int, error) { return total, nil })
 }
 

@@ -37,9 +37,9 @@ func Map[T, U any](p Of[T], f func(T) U) Of[U] {
 	return out
 }
 
-// Cut makes a page from rows that a store has read. Ask the store for limit+1 rows: the last one
+// FromRows makes a page from rows that a store has read. Ask the store for limit+1 rows: the last one
 // only shows that there is a next page. A limit of 0 or less keeps all rows.
-func Cut[T, K any](l List, rows []T, limit, total int, key func(T) K) Of[T] {
+func FromRows[T, K any](l List, rows []T, limit, total int, key func(T) K) Of[T] {
 	if limit <= 0 || len(rows) <= limit {
 		return Of[T]{Rows: rows, Total: total}
 	}
@@ -66,5 +66,5 @@ func Slice[T, K any](l List, r Request, rows []T, key func(T) K, compare func(a,
 	if r.Count == CountNone {
 		total = 0
 	}
-	return Cut(l, rows[start:], r.Limit, total, key), nil
+	return FromRows(l, rows[start:], r.Limit, total, key), nil
 }

@@ -226,9 +226,9 @@ func RestoreLease(s scope.Scope, r lease.LostLease) Action {
 	}
 }
 
-// ReopenAfterCut opens a scope on which every node has reported since the data loss that rec
+// ReopenAfterDataLoss opens a scope on which every node has reported since the data loss that rec
 // describes.
-func ReopenAfterCut(rec lease.Record) Action {
+func ReopenAfterDataLoss(rec lease.Record) Action {
 	return Action{
 		Verb:     VerbRestoreLease,
 		Scope:    rec.Scope,

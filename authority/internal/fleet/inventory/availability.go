@@ -17,8 +17,8 @@ import (
 // maxNamedHosts bounds the hosts in the reason of a wait.
 const maxNamedHosts = 5
 
-// Use says what keeps a device that is in service from a job. With only Device set, it is free.
-type Use struct {
+// Occupancy says what keeps a device that is in service from a job. With only Device set, it is free.
+type Occupancy struct {
 	Device  *Device
 	IsBusy  bool
 	KeptFor string       // the id of the request for any device for which it is set aside
@@ -26,21 +26,21 @@ type Use struct {
 	EndsAt  time.Time    // the planned end of its lease; zero: none
 }
 
-// Availability has the use of each device that is in service. It may be some seconds old, so it is only for messages.
+// Availability has the occupancy of each device that is in service. It may be some seconds old, so it is only for messages.
 type Availability struct {
-	inventory *Inventory
-	uses      map[*Device]Use
-	idle      map[scope.Scope][]*Device // by queue: the free and the kept ones
+	inventory   *Inventory
+	occupancies map[*Device]Occupancy
+	idle        map[scope.Scope][]*Device // by queue: the free and the kept ones
 }
 
-// NewAvailability takes the uses of those devices of inv that are in service.
-func NewAvailability(inv *Inventory, uses []Use) *Availability {
-	a := &Availability{inventory: inv, uses: make(map[*Device]Use, len(uses)), idle: map[scope.Scope][]*Device{}}
-	for _, use := range uses {
-		a.uses[use.Device] = use
-		if !use.IsBusy || use.KeptFor != "" {
-			queue := inv.QueueOf(use.Device)
-			a.idle[queue] = append(a.idle[queue], use.Device)
+// NewAvailability takes the occupancies of those devices of inv that are in service.
+func NewAvailability(inv *Inventory, occupancies []Occupancy) *Availability {
+	a := &Availability{inventory: inv, occupancies: make(map[*Device]Occupancy, len(occupancies)), idle: map[scope.Scope][]*Device{}}
+	for _, occupancy := range occupancies {
+		a.occupancies[occupancy.Device] = occupancy
+		if !occupancy.IsBusy || occupancy.KeptFor != "" {
+			queue := inv.QueueOf(occupancy.Device)
+			a.idle[queue] = append(a.idle[queue], occupancy.Device)
 		}
 	}
 	return a
@@ -97,24 +97,24 @@ func (a *Availability) listLacking(rules Rules, w waitqueue.Waiter) []device.Sel
 }
 
 func (a *Availability) isFreeFor(w waitqueue.Waiter, d *Device) bool {
-	use, isInService := a.uses[d]
-	return isInService && (!use.IsBusy || use.KeptFor == w.ID)
+	occupancy, isInService := a.occupancies[d]
+	return isInService && (!occupancy.IsBusy || occupancy.KeptFor == w.ID)
 }
 
 // describeNextEnd names the lease that ends first. It returns "" if a busy device has no planned end, because
 // that one may be free much sooner.
 func (a *Availability) describeNextEnd(rules Rules, w waitqueue.Waiter, wanted device.Selector) string {
-	var first Use
+	var first Occupancy
 	for d := range a.inventory.OfferPool(w.Asks[0].Scope)(wanted) {
-		use, isInService := a.uses[d]
+		occupancy, isInService := a.occupancies[d]
 		if !isInService || a.isFreeFor(w, d) || !rules.MayUse(w, d) {
 			continue
 		}
-		if use.EndsAt.IsZero() {
+		if occupancy.EndsAt.IsZero() {
 			return ""
 		}
-		if first.Device == nil || use.EndsAt.Before(first.EndsAt) {
-			first = use
+		if first.Device == nil || occupancy.EndsAt.Before(first.EndsAt) {
+			first = occupancy
 		}
 	}
 	if first.Device == nil {

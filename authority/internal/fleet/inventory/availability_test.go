@@ -33,19 +33,19 @@ func TestExplainShortage_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
 		Asks:    []waitqueue.Ask{{Scope: inv.QueueOf(devices[0])}},
 		Devices: []waitqueue.DeviceAsk{{Labels: "model=imx8"}},
 	}
-	describe := func(uses ...inventory.Use) string {
+	describe := func(uses ...inventory.Occupancy) string {
 		for i := range uses {
 			uses[i].Device = devices[i]
 		}
 		return inventory.NewAvailability(inv, uses).ExplainShortage(rules, w, inventory.DescribeShortage(w))
 	}
-	loanUntil := func(hour int) inventory.Use {
-		return inventory.Use{IsBusy: true, Holder: lease.Holder{Kind: lease.HolderRun, ID: "desk"}, EndsAt: time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC)}
+	loanUntil := func(hour int) inventory.Occupancy {
+		return inventory.Occupancy{IsBusy: true, Holder: lease.Holder{Kind: lease.HolderRun, ID: "desk"}, EndsAt: time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC)}
 	}
-	job := inventory.Use{IsBusy: true}
+	job := inventory.Occupancy{IsBusy: true}
 	const shortage = "no device with model=imx8 is free"
 	const elsewhere = "; devices with model=imx8 are free on other hosts (lab-2), and only a job that starts there gets them"
-	free := inventory.Use{}
+	free := inventory.Occupancy{}
 
 	require.Equal(t, shortage+elsewhere, describe(job, job, free))
 	require.Equal(t, shortage+elsewhere, describe(job, free, free), "a job has taken b2 since the scan")

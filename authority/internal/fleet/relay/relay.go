@@ -234,14 +234,14 @@ func (r *Relay) respondToQuestion(m message) error {
 		return err
 	}
 	reports := r.inspectOwnNodes(context.Background(), q.Nodes, q.Question, q.Timeout)
-	cutEffects(reports)
+	truncateEffects(reports)
 	ctx, cancel := context.WithTimeout(context.Background(), sendTimeout)
 	defer cancel()
 	return r.sendMessage(ctx, q.ID, response{Incarnation: r.cfg.Incarnation, Replica: r.cfg.Replica, Reports: reports})
 }
 
-// cutEffects keeps an equal share of the newest effects of each node, if all of them together are too many.
-func cutEffects(reports []connections.Report) {
+// truncateEffects keeps an equal share of the newest effects of each node, if all of them together are too many.
+func truncateEffects(reports []connections.Report) {
 	total, nodes := 0, 0
 	for _, report := range reports {
 		total += len(report.Effects)

@@ -207,7 +207,7 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 		}
 		reported := complete[of] || r.Epoch == 0
 		if r.State == lease.Blocked && reported && !owed[r.Scope] {
-			settled = append(settled, decide.Command{Action: decide.ReopenAfterCut(r)})
+			settled = append(settled, decide.Command{Action: decide.ReopenAfterDataLoss(r)})
 		}
 	}
 	return c.reopenAndServe(ctx, settled, func(s scope.Scope) {

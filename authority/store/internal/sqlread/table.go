@@ -2,28 +2,28 @@ package sqlread
 
 import "strings"
 
-// Use says how the stores treat a column. The flags can be combined.
-type Use int
+// ColumnFlags say how the stores treat a column. They can be combined.
+type ColumnFlags int
 
-// The uses of a column.
+// The flags of a column.
 const (
-	Fixed    Use = 0      // written only by the insert
-	Updated  Use = 1 << 0 // also written by an update
-	Derived  Use = 1 << 1 // computed from other columns for an index, and never read back
-	Required Use = 1 << 2 // a time that is never NULL; of other times, the zero time is NULL
+	Fixed    ColumnFlags = 0      // written only by the insert
+	Updated  ColumnFlags = 1 << 0 // also written by an update
+	Derived  ColumnFlags = 1 << 1 // computed from other columns for an index, and never read back
+	Required ColumnFlags = 1 << 2 // a time that is never NULL; of other times, the zero time is NULL
 )
 
 // Column is one column of a table whose rows have the type W.
 type Column[W any] struct {
-	Name string
-	Use  Use
+	Name  string
+	Flags ColumnFlags
 	// Field returns a pointer to the value: to a string, bool, int, int64, uint64, epoch.Generation,
 	// time.Time, time.Duration, []byte, []int or []string.
 	Field func(*W) any
 }
 
 // Has reports whether the column has the flag.
-func (c Column[W]) Has(flag Use) bool { return c.Use&flag != 0 }
+func (c Column[W]) Has(flag ColumnFlags) bool { return c.Flags&flag != 0 }
 
 // Table lists the columns of a record R once, for reading, inserting and updating. W is the record with
 // the values that need a conversion. Queries are constants, so each table also has a constant with the
