@@ -4,7 +4,7 @@ import "testing"
 
 // graceGuards let a paused command outlast its hard deadline (DESIGN 4.9).
 func graceGuards() []mutant {
-	const suspension, rule = "sidecar/node/suspension.go", "shared/lease/facts.go"
+	const suspension, rule = "sidecar/node/suspension.go", "shared/lease/grace.go"
 	return []mutant{
 		{"a hold continues only under the same history token", suspension, "n.loseAllHolds(historyGap)", "", storyBreaks("grace-forgotten-successor", "I5")},
 		{"search: a hold continues only under the same history token", suspension, "n.loseAllHolds(historyGap)", "", model + "suspended"},

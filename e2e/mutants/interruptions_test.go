@@ -24,7 +24,7 @@ func cancelGuards() []mutant {
 		node  = nodeTest + "TestInterruption_"
 	)
 	return []mutant{
-		{"a cancel gets the time", "shared/lease/release.go", "if f.needsTime(p, c.Scope, l) {", "if false {", storyBreaks("cancel-between-calls-gets-the-time", "I6")},
+		{"a cancel gets the time", "shared/lease/release.go", "if f.needsTime(p, rec, l) {", "if false {", storyBreaks("cancel-between-calls-gets-the-time", "I6")},
 		{"an account of an interrupted job gets the time", "shared/lease/evidence.go", " || needsTime\n", " || needsTime && false\n", storyBreaks("reboot-between-calls-gets-the-time", "expect")},
 		{"a cancel gets the time only with the second key", rule, "return p.CoversInterruptions && ", "return ", storyBreaks("cancel-between-calls-with-one-key", "expect")},
 		{"a cancel blocks nothing without a time", rule, " && p.AllowsTimedBlocks() }", " }", unit + "LeavesTheScopeFree"},

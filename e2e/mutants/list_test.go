@@ -182,7 +182,7 @@ func all() []mutant {
 		{"search: no duration counts for more than was given (DESIGN 4.4)", "sidecar/node/trust.go", "p.sentAt.Add(min(p.remaining-n.cfg.Budget.TTL, 0))", "p.sentAt", model + "FC22"},
 		{"search: a release closes the gate first", "sidecar/node/releases.go", "n.holds.setState(h, shown, why, detail)", "", model + "FC10"},
 		{"search: a grant over an expired lease ends it (FC-100)", "authority/internal/engine/decide/grant.go", "s.applyChange(Action{Scope: sc}, ch, c.Apply(ch))", "s.active[s.scopeID(sc)] = c.Apply(ch).Leases", model + "FC22"},
-		{"search: a call that runs ends at the hard deadline (DESIGN 4.7)", "sidecar/gate/gate.go", "if t.State == ownership.Lost || (t.Deadline != 0 && !p.gate.clock.Boot().Before(t.Deadline)) {", "if t.State == ownership.Lost {", model + "FC22"},
+		{"search: a call that runs ends at the hard deadline (DESIGN 4.7)", "sidecar/gate/gate.go", "t.Deadline != 0 && !p.gate.clock.Boot().Before(t.Deadline)", "false", model + "FC22"},
 		{"search: a held scope is busy", "shared/lease/acquire.go", "if units == 0 {\n\t\treturn []int{}, true", "if units >= 0 {\n\t\treturn []int{0}, true", model + "FC90"},
 		torture("search: a drain waits for the holder's silence (FC-90)", "drain-wait", model+"FC90"),
 		{"search: a time pause lets no time decide (FC-101)", "shared/lease/facts.go", "return f.expiryPauseLeft(ttl, lockDelay) == 0", "return true", model + "FC101"},

@@ -40,7 +40,7 @@ func restoreRules() []mutant {
 func loweringRules() []mutant {
 	const state = "shared/lease/ordinal.go"
 	return []mutant{
-		{"FC-38: a lowered ordinal does not come back", "shared/lease/release.go", " && !rec.Lowering.TakesBack(r.Epoch)", "", storyBreaks("restore-keeps-a-lowered-ordinal", "acknowledged")},
+		{"FC-38: a lowered ordinal does not come back", "shared/lease/result.go", " && !rec.Lowering.TakesBack(r.Epoch)", "", storyBreaks("restore-keeps-a-lowered-ordinal", "acknowledged")},
 		{"FC-38: a lowering moves with its domain", "shared/lease/domain.go", "rec := c.Scope.WithOrdinalState(after)", "rec := c.Scope.WithOrdinalState(OrdinalState{Ordinal: after.Ordinal, Lowering: Lowering{Count: 1}})", storyBreaks("sites-lowered-ordinal-returns", "acknowledged")},
 		{"FC-38: a lowered ordinal is no success of a holder", state, "for at > 0 && !lowering.TakesBack(at) {", "for false {", storyBreaks("failover-between-two-lowerings", "acknowledged")},
 		{"FC-38: the success of a holder outlives a lowering", state, "lowering = lowering.withHolder(l)", "_ = l", rules + " -run=TestLowerOrdinal"},

@@ -36,7 +36,7 @@ func reclaimRules() []mutant {
 		{"nobody waits for a node that was dead before a failover", "authority/internal/coordinator/evidence.go", " && !w.wasDeadBefore(r)", "", story("reports-of-a-node-that-was-dead")},
 		{"a scope that a failover has lost waits for no dead node", "shared/lease/unseen.go", "r.ForgottenAt = f.DataLoss.At", "", story("reports-on-a-scope-that-was-lost")},
 		{"a node that was alive at a failover is waited for", "authority/internal/coordinator/evidence.go", "s.ExpiresAt.Before(loss.StoredUntil)", "s.ExpiresAt.Before(loss.At)", storyBreaks("reports-of-a-node-that-died-too", "I6")},
-		{"a node with a damaged cache gives no final report", "sidecar/node/node.go", " && !s.LostCache", "", storyBreaks("reports-after-a-damaged-cache", "I6")},
+		{"a node with a damaged cache gives no final report", "sidecar/node/status.go", " && !s.LostCache", "", storyBreaks("reports-after-a-damaged-cache", "I6")},
 		{"the end of a lease removes its marks", "shared/lease/marks.go", "l.Marks = l.Marks.without(exclusiveMarks...)", "", rules + " -run=TestRules_WriteEachMark"},
 		{"what an older replica has written wins over the marks", "shared/lease/legacy.go", `if l.EndedBy == "" {`, `if l.EndedBy == "" || l.Marks != nil {`, rules + " -run=TestReclaim_RejectsALeaseThatRelease03"},
 		{"an older replica can read a mark", "shared/lease/marks.go", "l.writeLegacyMark(mark, value)", "", rules + " -run=TestRules_WriteEachMark"},

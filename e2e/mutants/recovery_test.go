@@ -39,7 +39,7 @@ func recoveryRules() []mutant {
 		// The hidden replica merges what it has stored, so no story shows the harm.
 		{"a data loss may hide a replica", dir + "recovery/membership.go", "if p.lostAt != 0 &&", "if false &&", engine + "/recovery -run=TestJudge_CompletesNoRecovery"},
 		{"a failover after the pause is recovered", dir + "recovery/membership.go", " && now.Sub(p.lostAt) < c.maxAbsence()", "", story("failover-just-after-a-pause")},
-		{"no pause keeps the request of a node that cannot return", dir + "decide/grant.go", "v.TTL > f.MaxTTL &&", "false &&", storyBreaks("failover-locks-a-node-out", "I9")},
+		{"no pause keeps the request of a node that cannot return", dir + "decide/waiting.go", "v.TTL > f.MaxTTL &&", "false &&", storyBreaks("failover-locks-a-node-out", "I9")},
 		{"a declaration needs a member", dir + "membership.go", "err := e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)", startAsRecovered, storyBreaks("failover-declared-without-a-member", "I11")},
 		{"lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", storyBreaks("failover-replays-grants", "I11")},
 		{"search: lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", model + "FC51"},

@@ -26,7 +26,7 @@ func sharedGuards() []mutant {
 		{"the end of a shared lease makes no reset due", rule, "p.ResetHook = NoResetHook", "", unit + "EndBlocksNothing"},
 		{"a deadlock through a waiting deployment ends", "authority/internal/replica/sweeper/deadlock.go", "slices.Concat(waiting, between)", "slices.Concat(waiting, between[:0])", storyBreaks(deadlock, "expect")},
 		{"a shared lease is not handed on", "authority/internal/engine/decide/swap.go", "if slices.ContainsFunc(s.leasesOf(s.scopeID(sc)), lease.Lease.IsShared) {", "if false {", nodes + "IsNotHandedOn"},
-		{"a shared lease records no ordinal", acquire, "l.Ordinal = 0\n", "\n", unit + "RecordsNoOrdinal"},
+		{"a shared lease records no ordinal", acquire, "l.Ordinal = 0", "", unit + "RecordsNoOrdinal"},
 		{"a shared lease runs no hook", "shared/lease/reset.go", " || l.IsShared() }", " }", unit + "RecordsNoOrdinal"},
 		{"a shared lease takes no warning", "shared/lease/timedblock.go", " && !l.IsShared()", "", unit + "LeavesTheWarning"},
 		{"a shared lease makes no keep", "shared/lease/keep.go", "case l.IsShared():", "case false:", nodes + "MakesNoKeep"},
