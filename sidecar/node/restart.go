@@ -35,7 +35,7 @@ func (n restart) restoreState() {
 		n.quiescence.previousMaxDeadline = n.fromNow(n.stored.Session.TTL - n.cfg.Budget.Margin)
 	}
 	longestTTL := max(n.stored.Session.TTL, n.cfg.Budget.TTL)
-	n.remoteWork.latestDeadline = n.fromNow(longestTTL - n.cfg.Budget.Margin) // a reboot ends no remote work
+	n.remoteWork.latestDeadline = n.fromNow(longestTTL - n.cfg.Budget.Margin) // the cache lacks the last heartbeats
 	records := slices.Clone(n.stored.Holds)
 	slices.SortStableFunc(records, func(a, b HoldRecord) int { return a.Place - b.Place })
 	requestsBySet := map[string]*request{}
