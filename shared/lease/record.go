@@ -105,8 +105,8 @@ func HolderOf(text string) Holder {
 	return Holder{Kind: HolderKind(text[:at]), ID: text[at+1:]}
 }
 
-// SetVersion orders the sets of leases of one session: (generation, version),
-// compared in that order (DESIGN 3, Session 4).
+// SetVersion is the version of a set, which is the list of the leases of one session. It rises when one of them is
+// granted, drains or ends. Generations are compared first (DESIGN 3, Session 4).
 type SetVersion struct {
 	Generation epoch.Generation `json:"generation"`
 	Version    uint64           `json:"version"`
@@ -362,7 +362,7 @@ type Session struct {
 	Applied SetVersion `json:"applied"`
 	EndedAt time.Time  `json:"ended_at"`
 	End     SessionEnd `json:"end"`
-	// Grace is how long after their expiry its leases are ended only to grant their scopes.
+	// Grace is how long an expired lease of the session stays, unless another request needs its scope.
 	Grace time.Duration `json:"grace,omitempty"`
 }
 

@@ -46,7 +46,7 @@ type ReleaseRequest struct {
 // lost a lease still settles and releases it (DESIGN 4.7).
 //
 // The end is clean if no effect is Unknown and the journal reaches back to the grant. That also holds
-// if the holder's process has died, because the receipt says that every write got a response. Under
+// if the holder's process has died, because its report says that every write got a response. Under
 // the policy clean, the holder must also have asked for the release. With Policy.CoversInterruptions, its job
 // must have ended by itself.
 //

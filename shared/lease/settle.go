@@ -9,8 +9,8 @@ import (
 
 // Settle ends every lease of the scope whose session has gone silent, that was not
 // claimed in time, or that has drained. A lease that was held for longer than the policy
-// allows starts to drain. The sweeper calls Settle, and so does every other rule before
-// it decides: an expired lease blocks nobody even when no sweeper runs (FC-08). A lease
+// allows starts to drain. The sweeper calls Settle, and so does every request for the scope before
+// it is decided. So an expired lease blocks nobody even when no sweeper runs (FC-08). A lease
 // within its grace stays: only a grant ends it.
 func (f Facts) Settle(p Policy, c Case) Change {
 	var ch Change

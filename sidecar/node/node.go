@@ -59,7 +59,7 @@ type Node struct {
 	work   Work // It collects what the present step asks for.
 	timers timers
 
-	// Each part has one job, and a file of that name.
+	// Each part has one job.
 	holds         holds
 	records       records
 	session       session
@@ -156,8 +156,8 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 
 // Step lets time pass until m, and then applies e. Boottime must not go back.
 //
-// Time comes first. A process that wakes from a freeze therefore loses its holds before it reads a response that
-// has waited for it.
+// Time comes first. A process that wakes from a freeze therefore loses or suspends its holds before it reads a
+// response that has waited for it.
 func (n *Node) Step(m Moment, e Event) Work {
 	jump := m.Jump(n.now)
 	missed := m.Missed - n.now.Missed

@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// silentSessionRecheck is the delay before a waiter with a silent session is checked again. A
+// expiredSessionRecheck is the delay before a waiter with an expired session is checked again. A
 // heartbeat may renew that session, and heartbeats serve no queue.
-const silentSessionRecheck = time.Second
+const expiredSessionRecheck = time.Second
 
 // tryGrant grants everything that w asks for, or nothing (I8). It returns whether w has
 // left the queue, waits in it, or lets others pass.
@@ -26,7 +26,7 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	if v, _ := s.lookupSession(w.Session); !f.Alive(v) {
 		// During an expiry pause the waiter keeps its place, but it gets nothing before the next heartbeat.
 		for _, a := range w.Asks {
-			s.scheduleQueueCheck(a.Scope, f.Now.Add(silentSessionRecheck))
+			s.scheduleQueueCheck(a.Scope, f.Now.Add(expiredSessionRecheck))
 		}
 		return waitqueue.Stays
 	}

@@ -52,7 +52,11 @@ func (p cleanCloseConn) CloseWrite() error {
 // halves.
 //
 // The gate is asked before the connection is recorded, again before the dial, and by guard before each write to the
-// provider. At the hard deadline, guard resets both sides, so that the kernel drops what it has not sent.
+// provider. At the hard deadline, guard resets both sides, so that the kernel drops what it has not sent. Only a
+// connection with nothing to send may stay open, through the grace.
+//
+// A frozen sidecar cannot reset anything, and may have been frozen between a check and its write. So guard arms the
+// watchdog first: a timer of the kernel that kills the sidecar after the deadline, which resets its sockets too.
 type connection struct {
 	f      *Forwarder
 	dest   destination
