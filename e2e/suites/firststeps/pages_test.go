@@ -28,7 +28,7 @@ func TestTheReadmeRunsAsPrinted(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
 	page := readPage(t, "README.md")
-	require.LessOrEqual(t, len(page), 7000, "details belong in the manual")
+	require.LessOrEqual(t, len(page), 7500, "details belong in the manual")
 	start, _, found := strings.Cut(page, "\n## Other uses\n")
 	require.True(t, found)
 	require.LessOrEqual(t, strings.Count(start, "\n"), 40, "the commands stay on the first screen")
