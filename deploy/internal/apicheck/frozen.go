@@ -21,7 +21,7 @@ func listFrozenNames(m module) []string {
 	for _, p := range m.packages {
 		for _, name := range p.Scope().Names() {
 			if o := p.Scope().Lookup(name); o.Exported() && f.isListed(p) {
-				f.names[f.qualify(o)] = true
+				f.names[f.qualifyName(o)] = true
 				f.visitType(o.Type())
 			}
 		}
@@ -37,7 +37,7 @@ func (f *frozenNames) isListed(p *types.Package) bool {
 	return strings.HasPrefix(path, f.module+"/") && !strings.HasPrefix(path, f.module+"/proto/")
 }
 
-func (f *frozenNames) qualify(o types.Object) string {
+func (f *frozenNames) qualifyName(o types.Object) string {
 	return strings.TrimPrefix(o.Pkg().Path(), f.module+"/") + "." + o.Name()
 }
 
@@ -70,7 +70,7 @@ func (f *frozenNames) addMembers(t *types.Named) {
 		return
 	}
 	f.visited[t.Obj()] = true
-	name := f.qualify(t.Obj())
+	name := f.qualifyName(t.Obj())
 	f.names[name] = true
 	for _, member := range listMembers(t) {
 		f.names[name+"."+member.Name()] = true

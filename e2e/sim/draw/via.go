@@ -19,7 +19,8 @@ func (a *generator) useRemoteCommands() {
 	}
 	for i, line := range a.lines {
 		v, isRun := line.Do.(story.Run)
-		if isRun && mayRunVia(v) && !hasJobInside[v.Job] && a.OneIn(2) {
+		canBeRemote := isRun && mayRunVia(v) && !hasJobInside[v.Job]
+		if canBeRemote && a.OneIn(2) {
 			v.Via = true
 			v.CutOff = a.OneIn(2)
 			a.lines[i].Do = v

@@ -124,8 +124,8 @@ func (c *command) terminate(why string, now time.Duration) {
 	c.sendSignal(syscall.SIGTERM)
 }
 
-// update ends what is due. It reports whether no process is left.
-func (c *command) update(now time.Duration) (hasEnded bool) {
+// endWhatIsDue sends the signals whose time has come. It reports whether no process is left.
+func (c *command) endWhatIsDue(now time.Duration) (hasEnded bool) {
 	state := c.group.poll()
 	c.noteState(state, now)
 	hasOnlyZombies := state.mayBeZombies && c.killedAt != 0 && now-c.killedAt >= zombieTime

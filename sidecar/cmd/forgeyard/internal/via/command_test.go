@@ -37,13 +37,13 @@ func TestCommand_EndsWithItsPermit(t *testing.T) {
 	c, g, stops := startCommand()
 	require.Equal(t, pingedAt+92*time.Second, g.deadline)
 
-	c.update(pingedAt + 46*time.Second - 1)
+	c.endWhatIsDue(pingedAt + 46*time.Second - 1)
 	require.Empty(t, g.signals)
-	c.update(pingedAt + 46*time.Second)
-	c.update(pingedAt + 92*time.Second - 1)
+	c.endWhatIsDue(pingedAt + 46*time.Second)
+	c.endWhatIsDue(pingedAt + 92*time.Second - 1)
 	require.Equal(t, []os.Signal{syscall.SIGTERM}, g.signals)
 	require.Equal(t, []Stop{{}}, *stops)
-	c.update(pingedAt + 92*time.Second)
+	c.endWhatIsDue(pingedAt + 92*time.Second)
 	require.Equal(t, []os.Signal{syscall.SIGTERM, syscall.SIGKILL}, g.signals)
 	require.Equal(t, End{WasTerminated: true, WasKilled: true, HasExpired: true}, c.end)
 }
@@ -51,7 +51,7 @@ func TestCommand_EndsWithItsPermit(t *testing.T) {
 func TestCommand_IsKilledAtOnceAfterASleep(t *testing.T) {
 	t.Parallel()
 	c, g, _ := startCommand()
-	c.update(pingedAt + time.Hour)
+	c.endWhatIsDue(pingedAt + time.Hour)
 	require.Equal(t, []os.Signal{syscall.SIGKILL}, g.signals)
 }
 
@@ -68,13 +68,13 @@ func TestCommand_EndsOnlyWithItsLastProcess(t *testing.T) {
 			t.Parallel()
 			c, g, stops := startCommand()
 			g.state = groupState{hasExited: true, code: test.code}
-			c.update(pingedAt)
+			c.endWhatIsDue(pingedAt)
 
-			require.False(t, c.update(pingedAt+leftoverGrace))
+			require.False(t, c.endWhatIsDue(pingedAt+leftoverGrace))
 			require.Equal(t, []os.Signal{syscall.SIGTERM}, g.signals)
 			require.Equal(t, test.stops, *stops)
 			g.state.isEmpty = true
-			require.True(t, c.update(pingedAt+leftoverGrace))
+			require.True(t, c.endWhatIsDue(pingedAt+leftoverGrace))
 			require.Equal(t, End{Code: test.code}, c.end)
 		})
 	}
@@ -85,11 +85,11 @@ func TestCommand_MayCleanUpAfterACancel(t *testing.T) {
 	c, g, _ := startCommand()
 	c.cancel(syscall.SIGINT, pingedAt)
 	g.state = groupState{hasExited: true, code: exitInterrupted}
-	c.update(pingedAt)
+	c.endWhatIsDue(pingedAt)
 
-	c.update(pingedAt + untoldGrace - 1)
+	c.endWhatIsDue(pingedAt + untoldGrace - 1)
 	require.Equal(t, []os.Signal{syscall.SIGINT}, g.signals)
-	c.update(pingedAt + untoldGrace)
+	c.endWhatIsDue(pingedAt + untoldGrace)
 	require.Equal(t, []os.Signal{syscall.SIGINT, syscall.SIGTERM}, g.signals)
 	require.False(t, c.end.WasKilled)
 

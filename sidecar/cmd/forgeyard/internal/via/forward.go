@@ -81,8 +81,8 @@ func (f *forwarder) forwardAddresses(variables map[string]string) (map[string]st
 	return local, nil
 }
 
-// finish closes the ports, and returns the number of connections. Those still send what the command has written.
-func (f *forwarder) finish() int {
+// closePorts returns the number of connections. Those still send what the command has written.
+func (f *forwarder) closePorts() int {
 	f.noteEnd()
 	f.accepting.Wait()
 	return int(f.connections.Load())

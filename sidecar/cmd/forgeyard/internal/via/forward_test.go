@@ -24,7 +24,7 @@ func forwardTo(t *testing.T, target, granted string) string {
 	t.Cleanup(func() { client.Close() })
 	go (&link{session: server}).serveConnections(map[string]string{"URL": "http://" + granted + "/base"}, func() {})
 	f := newForwarder(&link{session: client})
-	t.Cleanup(func() { f.finish() })
+	t.Cleanup(func() { f.closePorts() })
 	local, err := f.forwardAddresses(map[string]string{"ADDR": target})
 	require.NoError(t, err)
 	return local["ADDR"]

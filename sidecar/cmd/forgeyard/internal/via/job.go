@@ -58,7 +58,7 @@ func (j Job) Run() Result {
 	}
 	l.send(message{Request: &j.Request})
 	s := &session{Job: j, link: l, forwarder: newForwarder(l), received: l.received, heardAt: readClock()}
-	return s.watch(signals)
+	return s.watchCommand(signals)
 }
 
 // findProgram also looks in the current folder where a shell would, as on Windows.
@@ -126,7 +126,7 @@ func (s *session) say(format string, args ...any) {
 
 func (s *session) isRunning() bool { return s.command != nil && s.end == nil }
 
-func (s *session) watch(signals <-chan os.Signal) Result {
+func (s *session) watchCommand(signals <-chan os.Signal) Result {
 	checks := time.NewTicker(checkInterval)
 	defer checks.Stop()
 	for {
@@ -138,7 +138,7 @@ func (s *session) watch(signals <-chan os.Signal) Result {
 			s.handleMessage(m, isOpen)
 		}
 		now := readClock()
-		if s.isRunning() && s.command.update(now) {
+		if s.isRunning() && s.command.endWhatIsDue(now) {
 			s.reportEnd(s.command.end)
 		}
 		if now-s.pingedAt >= pingInterval {
@@ -225,7 +225,7 @@ func (s *session) startCommand(times permitTimes) {
 }
 
 func (s *session) reportEnd(end End) {
-	end.Connections = s.forwarder.finish()
+	end.Connections = s.forwarder.closePorts()
 	s.end = &end
 	s.link.send(message{End: s.end})
 }

@@ -23,7 +23,8 @@ func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string
 	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
 		name, _, _ := strings.Cut(line, "=")
 		_, replaced := own[name]
-		return replaced || isExtraScopeVariable(name) || isLabelVariable(name) && hasOuterScope
+		isOuterLabel := isLabelVariable(name) && hasOuterScope
+		return replaced || isExtraScopeVariable(name) || isOuterLabel
 	})
 	for name, value := range own {
 		env = append(env, name+"="+value)
@@ -71,7 +72,8 @@ func addScopeVariables(own map[string]string, prefix string, p client.Part) {
 // of a run.
 func isExtraScopeVariable(name string) bool {
 	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
-	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
+	beginsWithDigit := rest != "" && rest[0] >= '0' && rest[0] <= '9'
+	return ok && beginsWithDigit
 }
 
 func isLabelVariable(name string) bool { return strings.HasPrefix(trimVariablePrefix(name), "LABEL_") }
