@@ -190,7 +190,8 @@ func (s *Stream) readMore() error {
 	text := make([]byte, 1024)
 	oob := make([]byte, unix.CmsgLen(4)) // the kernel closes further descriptors (unix(7))
 	n, oobn, _, _, err := s.ReadMsgUnix(text, oob)
-	if errors.Is(err, io.EOF) {
+	// The kernel reports a reset if the peer has closed with a message of ours unread. All of its own have arrived.
+	if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) {
 		return io.EOF
 	}
 	if err != nil {

@@ -46,6 +46,19 @@ func TestStream_GivesEachSocketToItsOwnMessage(t *testing.T) {
 	}
 }
 
+func TestStream_EndsInOrderWhenThePeerLeavesAMessageUnread(t *testing.T) {
+	t.Parallel()
+	ends := newStreamPair(t)
+	require.NoError(t, ends[0].SendFlush())
+	require.NoError(t, ends[1].Send("last"))
+	require.NoError(t, ends[1].Close())
+
+	var message string
+	require.NoError(t, ends[0].Receive(&message))
+	require.Equal(t, "last", message)
+	require.Equal(t, io.EOF, ends[0].Receive(&message))
+}
+
 // FuzzStream sends bytes, of which one carries a descriptor. Each complete line must arrive as it would alone, also
 // after a malformed one, and only the line of that byte may get the descriptor.
 func FuzzStream(f *testing.F) {
