@@ -76,6 +76,9 @@ func (a *generator) isLossless() bool {
 func (a *generator) loseGrants() {
 	t := a.drawTarget()
 	a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })
+	if !a.OneIn(4) {
+		a.letHoldsOutlastRecoveries()
+	}
 	f := story.Failover{
 		Authority: t.authority.Name,
 		Lag:       time.Second + a.UpTo(8*time.Second),
@@ -89,6 +92,18 @@ func (a *generator) loseGrants() {
 	}
 	a.deployTwoBuilds("environment:stored", max(at-time.Second, a.begin), t.job.On)
 	a.deployTwoBuilds("environment:lost", at+a.UpTo(f.Lag/2), t.job.On)
+}
+
+// letHoldsOutlastRecoveries makes a recovery give up before the deadline of a hold. Only then can a node reclaim.
+func (a *generator) letHoldsOutlastRecoveries() {
+	const ttl = 30 * time.Second
+	a.changeAuthorities(func(s *story.Authority) { s.Sweep, s.MaxTTL = time.Second, ttl })
+	for i, l := range a.lines {
+		if n, ok := l.Do.(story.Node); ok {
+			n.TTL = ttl
+			a.lines[i].Do = n
+		}
+	}
 }
 
 // jobOutlastingRecovery returns a job that still works when a recovery has given up.
