@@ -7,6 +7,8 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // Is reports whether this process is the first one of its PID namespace.
@@ -46,10 +48,8 @@ func reapUntilChildExits(child int) (int, error) {
 		case errors.Is(err, syscall.EINTR):
 		case err != nil:
 			return 0, fmt.Errorf("wait for process %d: %w", child, err)
-		case pid == child && status.Signaled():
-			return 128 + int(status.Signal()), nil
 		case pid == child:
-			return status.ExitStatus(), nil
+			return shell.ExitCode(status), nil
 		}
 	}
 }

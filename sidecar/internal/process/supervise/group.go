@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // Spec is what to run.
@@ -255,10 +256,7 @@ func (g *Group) Done() <-chan struct{} { return g.done }
 func (g *Group) Code() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.status.Signaled() {
-		return 128 + int(g.status.Signal())
-	}
-	return g.status.ExitStatus()
+	return shell.ExitCode(syscall.WaitStatus(g.status))
 }
 
 // Interrupted reports whether INT itself has ended the command. Call it after Exited.

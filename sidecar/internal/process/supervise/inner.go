@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // ErrOrphaned says that the outer supervisor was gone before the command
@@ -40,7 +42,7 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 	}
 	select {
 	case early := <-signals:
-		return 128 + int(early.(syscall.Signal)), nil
+		return shell.CodeOfSignal(early.(syscall.Signal)), nil
 	default:
 	}
 	if s.Keep != 0 {
@@ -70,7 +72,7 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 		case got := <-signals:
 			if os.Getppid() != outer {
 				g.Kill()
-				return 128 + int(syscall.SIGKILL), nil
+				return shell.CodeOfSignal(syscall.SIGKILL), nil
 			}
 			if got == syscall.SIGINT {
 				_ = unix.Kill(outer, interruptNotice) // if it has died just now, TERM tells of that
@@ -92,8 +94,7 @@ func takeLateInterrupt(signals <-chan os.Signal) bool {
 	return false
 }
 
-// startWithShellFallback finds and starts the command. As with execvp(3), a file that is no program and does
-// not begin with "#!" is a script for /bin/sh.
+// startWithShellFallback finds and starts the command, which may be a script without "#!".
 func startWithShellFallback(s Spec) (g *Group, err error) {
 	if s.Path, err = Find(s.Args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
@@ -101,6 +102,7 @@ func startWithShellFallback(s Spec) (g *Group, err error) {
 	if g, err = Start(s); !errors.Is(err, unix.ENOEXEC) {
 		return g, err
 	}
-	s.Path, s.Args = "/bin/sh", append([]string{"/bin/sh", s.Path}, s.Args[1:]...)
+	s.Args = shell.AsScript(s.Path, s.Args[1:])
+	s.Path = s.Args[0]
 	return Start(s)
 }

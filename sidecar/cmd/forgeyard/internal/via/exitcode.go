@@ -3,13 +3,14 @@ package via
 import (
 	"math"
 	"syscall"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // Exit codes as a POSIX shell has them.
 const (
-	exitOfSignal    = 128
-	exitInterrupted = exitOfSignal + int(syscall.SIGINT)
-	exitKilled      = exitOfSignal + int(syscall.SIGKILL)
+	exitInterrupted = shell.ExitOfSignal + int(syscall.SIGINT)
+	exitKilled      = shell.ExitOfSignal + int(syscall.SIGKILL)
 	exitFailed      = 255
 )
 

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // group is the process group that the command leads. It uses only POSIX, so that Linux tests what macOS runs.
@@ -96,19 +98,12 @@ func (g *group) reap(pid int) {
 			g.handleStop(child, status.StopSignal())
 		case child == g.id:
 			g.state.hasExited = true
-			g.state.code = toExitCode(status)
+			g.state.code = shell.ExitCode(status)
 			g.state.ownCode = g.state.code
-		case child == g.terminal.listenerPID && toExitCode(status) == exitInterrupted:
+		case child == g.terminal.listenerPID && shell.ExitCode(status) == exitInterrupted:
 			g.state.wasInterrupted = true
 		}
 	}
-}
-
-func toExitCode(status syscall.WaitStatus) int {
-	if status.Signaled() {
-		return exitOfSignal + int(status.Signal())
-	}
-	return status.ExitStatus()
 }
 
 // signal also continues the group, because a stopped process handles no signal.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/apparmor"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // The first arguments with which a job starts this program again.
@@ -53,8 +54,9 @@ func execWhenTold(pipeFD string, command []string) error {
 	}
 	apparmor.LeaveProfile()
 	err = syscall.Exec(path, command, os.Environ())
-	if errors.Is(err, syscall.ENOEXEC) { // a script without #!, as execvp starts it
-		err = syscall.Exec("/bin/sh", append([]string{"sh", path}, command[1:]...), os.Environ())
+	if errors.Is(err, syscall.ENOEXEC) {
+		script := shell.AsScript(path, command[1:])
+		err = syscall.Exec(script[0], script, os.Environ())
 	}
 	return fmt.Errorf("start %s: %w", command[0], err)
 }

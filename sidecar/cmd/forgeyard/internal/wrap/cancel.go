@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 const (
@@ -122,7 +123,7 @@ func (w *Watcher) noteRepeatedSignal() {
 // watcher has killed a process that counts as the command.
 func CodeOfWork(exitCode int, wasKilled bool) int {
 	if wasKilled {
-		return ExitOfSignal + int(syscall.SIGKILL)
+		return shell.CodeOfSignal(syscall.SIGKILL)
 	}
 	return exitCode
 }
@@ -172,7 +173,7 @@ func (w *Watcher) noteExit() {
 
 // noteCancelByOthers counts it as a cancel if the command has died of a signal that no run has sent.
 func (w *Watcher) noteCancelByOthers(code int) {
-	_, diedOfStopSignal := DescribeStopSignal(syscall.Signal(code - ExitOfSignal))
+	_, diedOfStopSignal := DescribeStopSignal(syscall.Signal(code - shell.ExitOfSignal))
 	hasTimedOut := code == ExitTimedOut // timeout(1) hides its signal behind this code
 	if (diedOfStopSignal || hasTimedOut) && len(w.cancel.times) == 0 {
 		w.cancel.hasTimedOut = hasTimedOut

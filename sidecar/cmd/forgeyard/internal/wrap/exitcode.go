@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -26,7 +27,6 @@ import (
 const (
 	ExitTimedOut   = 124
 	exitNotAllowed = 126
-	ExitOfSignal   = 128 // and the number of the signal; alone it is git's for all that goes wrong on the way
 )
 
 // ExitCodePrefix begins the text about an exit code. Data 0.1: the record of a failed
@@ -41,8 +41,8 @@ func DescribeExitCode(code int) string {
 		return said + " (it ran out of time)"
 	case code == exitNotAllowed || code == cli.ExitNotStarted:
 		return said + " (shells have it for a command that cannot be started)"
-	case code > ExitOfSignal:
-		return fmt.Sprintf("%s (signal %d ended it)", said, code-ExitOfSignal)
+	case code > shell.ExitOfSignal:
+		return fmt.Sprintf("%s (signal %d ended it)", said, code-shell.ExitOfSignal)
 	}
 	return said
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -118,7 +119,7 @@ func (w *Watcher) Watch() {
 // noteKillBySidecar counts a command as killed with its hold if KILL has ended it, and the hard
 // deadline has passed. The sidecar does that while this process is paused, and when a suspended hold is lost.
 func (w *Watcher) noteKillBySidecar() {
-	mayBeKilled := w.Group.Code() == ExitOfSignal+int(syscall.SIGKILL) || w.Timeline.outlived != 0
+	mayBeKilled := w.Group.Code() == shell.CodeOfSignal(syscall.SIGKILL) || w.Timeline.outlived != 0
 	if w.Timeline.exited == 0 && mayBeKilled && hasPassed(w.Timeline.Hold.Deadline, w.Clock.Boot()) {
 		w.Lost, w.Killed = true, true
 	}

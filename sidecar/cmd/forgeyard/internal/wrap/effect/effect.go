@@ -25,6 +25,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -94,7 +95,7 @@ func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) 
 	if err := cmp.Or(wrap.CheckName("--provider", f.what.Provider), wrap.CheckName("--operation", f.what.Operation)); err != nil {
 		return nil, err
 	}
-	if f.failed.AnyOutside(1, wrap.ExitOfSignal-1) {
+	if f.failed.AnyOutside(1, shell.ExitOfSignal-1) {
 		return nil, errors.New("--failed: must be exit codes from 1 to 127. 0 means success, and a command that a signal ended may have done part of its work")
 	}
 	if !slices.Contains(effect.Declarable(), effect.Safety(f.safety)) {
@@ -184,7 +185,7 @@ const lossNoticeTimeout = time.Second
 // watchAndRecordOutcome watches the command until its end, and records the outcome.
 func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
 	w.WatchStep(u.app)
-	if w.Group.Code() == wrap.ExitOfSignal+int(syscall.SIGKILL) && !w.Lost { // the sidecar kills before it tells of the loss
+	if w.Group.Code() == shell.CodeOfSignal(syscall.SIGKILL) && !w.Lost { // the sidecar kills before it tells of the loss
 		w.Lost = clock.Wait(w.Hold.Ctx, u.clock, lossNoticeTimeout) != nil
 	}
 	var ended error

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // resultVariable names the file into which the command writes its result.
@@ -54,10 +55,11 @@ func (r resultFile) remove() { _ = os.Remove(r.path) } // the command may have d
 // nothing was done.
 func classifyExit(code int, told string, unclear wrap.CodeRanges) (effect.State, string) {
 	said := wrap.DescribeExitCode(code)
+	isSignalOrGitFailure := code >= shell.ExitOfSignal // git exits with 128 for all that goes wrong on the way
 	switch {
 	case told != "":
 		return effect.Unknown, told
-	case unclear.Contains(code) || code == wrap.ExitTimedOut || code >= wrap.ExitOfSignal:
+	case unclear.Contains(code) || code == wrap.ExitTimedOut || isSignalOrGitFailure:
 		return effect.Unknown, said + ", which does not say whether it was done"
 	case code == 0:
 		return effect.Succeeded, said

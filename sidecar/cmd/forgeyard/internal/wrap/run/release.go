@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -241,7 +242,7 @@ const lastSignal = 64
 // that it waited for: a shell, docker and kubectl exit with 128+n then. A command that was asked to
 // end could clean up, and counts as ended by itself.
 func isKilledExitCode(code int) bool {
-	n := code - wrap.ExitOfSignal
+	n := code - shell.ExitOfSignal
 	_, asked := wrap.DescribeStopSignal(syscall.Signal(n))
 	return 0 < n && n <= lastSignal && !asked
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -226,7 +227,7 @@ func (r *scopeRun) finishWithCommandCode(code int) error {
 
 // describeSignalExit says which signal an exit code stands for. It is empty for any other code.
 func describeSignalExit(code int) string {
-	name := unix.SignalName(syscall.Signal(code - wrap.ExitOfSignal))
+	name := unix.SignalName(syscall.Signal(code - shell.ExitOfSignal))
 	if name == "" {
 		return ""
 	}
