@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,6 +100,19 @@ func (a *App) exportSocketToEnv() error {
 	}
 	a.Environ = append(Without(a.Environ, SocketVariable+"="), SocketVariable+"="+socket)
 	return nil
+}
+
+// With returns env with these variables. It removes their former lines, because most programs take the first of two.
+func With(env []string, variables map[string]string) []string {
+	out := slices.DeleteFunc(slices.Clone(env), func(line string) bool {
+		name, _, _ := strings.Cut(line, "=")
+		_, isReplaced := variables[name]
+		return isReplaced
+	})
+	for name, value := range variables {
+		out = append(out, name+"="+value)
+	}
+	return out
 }
 
 // Without returns env without the lines that begin with prefix.

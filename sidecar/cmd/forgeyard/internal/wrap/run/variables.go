@@ -15,21 +15,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// buildCommandEnv is the command's environment. What a run around this one set is
-// replaced: most programs take the first of two.
+// buildCommandEnv is the command's environment. It replaces what a run around this one has set.
 func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
-	own := r.commandVariables(h, parts)
 	hasOuterScope := r.app.Env(cli.OwnPrefix+"SCOPE", "") != ""
 	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
 		name, _, _ := strings.Cut(line, "=")
-		_, replaced := own[name]
 		isOuterLabel := isLabelVariable(name) && hasOuterScope
-		return replaced || isExtraScopeVariable(name) || isOuterLabel
+		return isExtraScopeVariable(name) || isOuterLabel
 	})
-	for name, value := range own {
-		env = append(env, name+"="+value)
-	}
-	return env
+	return cli.With(env, r.commandVariables(h, parts))
 }
 
 func (r *scopeRun) commandVariables(h *client.Hold, parts []client.Part) map[string]string {

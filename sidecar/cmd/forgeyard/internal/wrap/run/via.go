@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -97,13 +96,5 @@ func buildViaEnv(a *cli.App, g via.Grant) []string {
 	own := maps.Clone(g.Variables)
 	maps.DeleteFunc(own, func(name, _ string) bool { return !strings.HasPrefix(name, cli.OwnPrefix) })
 	maps.Copy(own, wrap.NoProxyVariables(a.Environ, own))
-	env := slices.DeleteFunc(slices.Clone(a.Environ), func(line string) bool {
-		name, _, _ := strings.Cut(line, "=")
-		_, isReplaced := own[name]
-		return isReplaced
-	})
-	for name, value := range own {
-		env = append(env, name+"="+value)
-	}
-	return env
+	return cli.With(a.Environ, own)
 }
