@@ -160,7 +160,8 @@ func (n *turns) isQueuedBehind(waiter, r *request) bool {
 		if h == nil || !h.stage.isHeld() {
 			continue
 		}
-		excludesWaiter := h.term.Grant.Fence == ownership.FenceToken || h.term.Grant.Shared && !waiter.Options.Shared
+		waitsForShared := h.term.Grant.Shared && !waiter.Options.Shared
+		excludesWaiter := h.term.Grant.Fence == ownership.FenceToken || waitsForShared
 		if excludesWaiter && slices.Contains(waiter.sentScopes(), h.term.Scope) {
 			return true
 		}

@@ -91,12 +91,12 @@ func listOccupancies(rows []Device) []inventory.Occupancy {
 		if row.isOutOfService {
 			continue
 		}
-		use := inventory.Occupancy{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
+		occupancy := inventory.Occupancy{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
 		if row.State == DeviceHeld && len(row.Leases) == 1 {
-			use.Holder = row.Leases[0].Holder
-			use.EndsAt = row.Leases[0].PlannedEnd()
+			occupancy.Holder = row.Leases[0].Holder
+			occupancy.EndsAt = row.Leases[0].PlannedEnd()
 		}
-		out = append(out, use)
+		out = append(out, occupancy)
 	}
 	return out
 }

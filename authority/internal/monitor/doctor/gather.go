@@ -368,7 +368,8 @@ func compareHolds(f *facts, reports []connections.Report) (disputed, doubtful []
 				continue
 			}
 			leases := f.held[s]
-			if at := slices.IndexFunc(leases, func(l lease.Lease) bool { return l.ID == h.Lease && l.Node == report.Node }); at >= 0 {
+			isReported := func(l lease.Lease) bool { return l.ID == h.Lease && l.Node == report.Node }
+			if at := slices.IndexFunc(leases, isReported); at >= 0 {
 				if h.Unknown > 0 && f.policy(s).ForLease(leases[at]).OnUncleanEnd != lease.FreeAfter {
 					doubtful = append(doubtful, hold{Node: report.Node, Scope: s, Epoch: h.Epoch, Unknown: h.Unknown})
 				}

@@ -127,7 +127,8 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 		g.Header(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
 			why := formatEndWithDetail(l)
-			cells := []any{lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
+			holder := lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared())
+			cells := []any{holder, l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
 			g.Row(withHistoryCells(l, cells...)...)
 		}
 	}
