@@ -93,8 +93,18 @@ func (j *Judge) checkTimeAfterInterruption(next *Grant) {
 		return
 	}
 	j.notes.Count(story.InterruptionTimed)
-	waited := j.now() - max(former.endedAt, former.remote.timeBeginsAt)
-	if waited < policy.ReopenAfter {
+	if j.now()-j.findBeginOfTime(former) < policy.ReopenAfter {
 		j.Break("I6", "%s is granted before the time, and the job under %s did not end by itself", next, former)
 	}
+}
+
+// findBeginOfTime returns when the time after an interrupted job begins. That of a lost runner counts from the end
+// of its lease, until the authority has its report. A paused machine can wake just before the time is over, and no
+// authority can know that its job ends only then.
+func (j *Judge) findBeginOfTime(g *Grant) time.Duration {
+	isLostRunner := j.requests[g.lease.ID].needsNoReport && !g.lease.Accounted
+	if isLostRunner {
+		return g.endedAt
+	}
+	return max(g.endedAt, g.remote.timeBeginsAt)
 }
