@@ -19,5 +19,5 @@ func ExitCode(status syscall.WaitStatus) int {
 // AsScript returns the command for a file whose start has failed with ENOEXEC. As with execvp(3), a file that is no
 // program and does not begin with "#!" is a script for /bin/sh.
 func AsScript(path string, arguments []string) []string {
-	return append([]string{"/bin/sh", path}, arguments...)
+	return append([]string{"/bin/sh", "--", path}, arguments...)
 }

@@ -23,11 +23,29 @@ func TestExitCode_IsThatOfAShell(t *testing.T) {
 
 func TestAsScript_RunsAFileThatIsNoProgram(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "script")
-	require.NoError(t, os.WriteFile(path, []byte(`echo "$0 $2"`), 0o600))
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "-script"), []byte(`echo "$0 $2"`), 0o600))
 
-	script := shell.AsScript(path, []string{"first", "the second"})
-	out, err := exec.Command(script[0], script[1:]...).Output()
+	script := shell.AsScript("-script", []string{"first", "the second"})
+	command := exec.Command(script[0], script[1:]...)
+	command.Dir = dir
+	out, err := command.Output()
 	require.NoError(t, err)
-	require.Equal(t, path+" the second\n", string(out))
+	require.Equal(t, "-script the second\n", string(out))
+}
+
+func TestFind_SaysWhyAFileCannotBeStarted(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "text"), nil, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "crlf"), []byte("#!/bin/sh\r\n"), 0o700))
+	for name, want := range map[string]string{
+		"text":    "the file is not executable",
+		"crlf":    `the interpreter "/bin/sh\r", which does not exist`,
+		"missing": "no such file",
+		".":       "is a directory",
+	} {
+		_, err := shell.Find(filepath.Join(dir, name))
+		require.ErrorContains(t, err, want)
+	}
 }

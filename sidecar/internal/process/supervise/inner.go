@@ -96,7 +96,7 @@ func takeLateInterrupt(signals <-chan os.Signal) bool {
 
 // startWithShellFallback finds and starts the command, which may be a script without "#!".
 func startWithShellFallback(s Spec) (g *Group, err error) {
-	if s.Path, err = Find(s.Args[0]); err != nil {
+	if s.Path, err = shell.Find(s.Args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
 	}
 	if g, err = Start(s); !errors.Is(err, unix.ENOEXEC) {

@@ -1,18 +1,16 @@
 package via
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 const (
@@ -61,13 +59,13 @@ func (j Job) Run() Result {
 	return s.watchCommand(signals)
 }
 
-// findProgram also looks in the current folder where a shell would, as on Windows.
+// findProgram says for users why a command cannot be started.
 func findProgram(name string) (string, error) {
-	path, err := exec.LookPath(name)
-	if errors.Is(err, exec.ErrDot) {
-		return filepath.Abs(path)
+	path, err := shell.Find(name)
+	if err != nil {
+		return "", fmt.Errorf("start %s: %w", name, err)
 	}
-	return path, err
+	return path, nil
 }
 
 var interrupted = Result{Code: cli.ExitInterrupted, Text: cli.InterruptedText}

@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -96,7 +97,7 @@ func StartSupervised(args, env []string, keep uintptr, options ...func(*supervis
 
 // Start is StartSupervised with this supervisor.
 func (s Supervisor) Start(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
-	if _, err := supervise.Find(args[0]); err != nil {
+	if _, err := shell.Find(args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
 	spec := supervise.Spec{

@@ -1,4 +1,6 @@
-package supervise
+//go:build unix
+
+package shell
 
 import (
 	"bytes"
