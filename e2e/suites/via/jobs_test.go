@@ -240,6 +240,7 @@ func testTerminal(l *laptop) {
 }
 
 func testRefusals(l *laptop) {
+	l.write("crlf", "#!/bin/sh\r\ntrue\r\n")
 	for _, refusal := range []struct {
 		line, says string
 		exitCode   int
@@ -250,7 +251,9 @@ func testRefusals(l *laptop) {
 		{"--via gate --patient --scope S -- true", "--patient: needs --wait", exitUsage},
 		{"--via gate --scope " + confined + "prod -- true", "only for confined jobs", exitRefused},
 		{"--via gate --scope S -- forgeyard run --via gate --scope S -- true", "inside another run", exitUsage},
-		{"--via gate --scope S -- no-such-command", "no-such-command", 127},
+		{"--via gate --shared --scope S --scope " + free + "second -- true", "can share only one scope", exitUsage},
+		{"--via gate --confine=false --scope S -- no-such-command", "start no-such-command: no such command", 127},
+		{"--via gate --scope S -- ./crlf", `names the interpreter "/bin/sh\r"`, 127},
 		{"--via nobody@gate --scope S -- true", "ssh cannot connect to nobody@gate", exitUnreachable},
 	} {
 		args := strings.Fields("run " + strings.ReplaceAll(refusal.line, " S ", " "+free+"refusals "))

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -53,7 +54,7 @@ func runVia(a *cli.App, f runFlags, remote viaFlags, given *pflag.FlagSet, args 
 
 // buildViaRequest adds what only this machine knows of the job. The Linux machine checks how the flags combine.
 func buildViaRequest(a *cli.App, f runFlags, remote viaFlags, given *pflag.FlagSet, args []string) (via.Request, error) {
-	if err := checkViaArguments(a, remote, given, args); err != nil {
+	if err := cmp.Or(checkViaFlags(given), checkViaArguments(a, f, remote, args)); err != nil {
 		return via.Request{}, err
 	}
 	name := commandName(filepath.Base(args[0]))
@@ -68,20 +69,25 @@ func buildViaRequest(a *cli.App, f runFlags, remote viaFlags, given *pflag.FlagS
 	return via.Request{Flags: append(remote.forwarded, local...), Command: name, OuterLineage: a.Env(wrap.LineageVariable, "")}, nil
 }
 
-func checkViaArguments(a *cli.App, remote viaFlags, given *pflag.FlagSet, args []string) error {
-	var refusal error
+// checkViaFlags refuses the first flag that a job may not send.
+func checkViaFlags(given *pflag.FlagSet) (refusal error) {
 	given.Visit(func(f *pflag.Flag) {
-		if f.Name != "via" && refusal == nil {
-			refusal = via.CheckFlag(f.Name)
+		isTurnedOff := f.Value.Type() == "bool" && f.Value.String() == "false"
+		if f.Name != "via" && !isTurnedOff {
+			refusal = cmp.Or(refusal, via.CheckFlag(f.Name))
 		}
 	})
+	return refusal
+}
+
+func checkViaArguments(a *cli.App, f runFlags, remote viaFlags, args []string) error {
 	switch {
-	case refusal != nil:
-		return refusal
 	case remote.destination == "":
 		return errors.New("--via: must name a machine as ssh does, for example ci@gate.example.com")
 	case len(args) == 0:
 		return errNoCommand
+	case f.shared && len(f.scopes) > 1:
+		return errors.New("--shared: a job with --via can share only one scope; leave --shared out, or run the command on a Linux machine with a sidecar")
 	case a.Env(cli.OwnPrefix+"LEASE", "") != "":
 		return errors.New("--via: cannot be used inside another run, or after `forgeyard acquire`; give all scopes to one run, with --scope for each")
 	}
