@@ -47,7 +47,7 @@ var closedCases = []closedCase{
 		scope:   "acme/environment:timed",
 		close:   closedBench.crash,
 		verdict: "unknown-outcome await-time nobody",
-		says:    "can stop the time: forgeyard reconcile",
+		says:    "can keep the scope blocked: forgeyard reconcile",
 	},
 	{
 		name:    "a stopped time",

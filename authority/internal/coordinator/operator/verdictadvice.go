@@ -141,7 +141,7 @@ func (c Closure) listAlternatives() []string {
 	var out []string
 	switch c.Verdict.Step {
 	case StepAwaitTime:
-		out = append(out, "If remote work still runs, an operator can stop the time: forgeyard reconcile "+name+` --reason "<why>"`)
+		out = append(out, "If remote work still runs, an operator can keep the scope blocked: forgeyard reconcile "+name+` --reason "<why>"`)
 	case StepUndrain:
 		out = append(out, "To continue the retries: forgeyard undrain "+name+` --reason "<why>"`)
 	case StepRepairDevice:

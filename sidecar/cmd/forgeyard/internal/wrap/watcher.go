@@ -9,9 +9,10 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -225,8 +226,10 @@ func (w *Watcher) forwardSignal(s syscall.Signal) {
 
 // DescribeStopSignal reports whether a signal asks a command to end, and says so for users.
 func DescribeStopSignal(s os.Signal) (why string, ends bool) {
-	ends = slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
-	return "it was told to end by " + strings.ToLower(s.String()), ends
+	if !slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s) {
+		return "", false
+	}
+	return "it was told to end by " + unix.SignalName(s.(syscall.Signal)), true
 }
 
 // applyDueActions freezes, terminates or kills the command. It reports whether no process is left.
