@@ -12,7 +12,7 @@ import (
 // Facts are what a transaction knows besides the records of a scope. The transaction
 // reads all of them while it holds its locks, and reads Now last.
 type Facts struct {
-	// Now is by the clock of the store. No rule reads the clock of a replica or of a node.
+	// Now is by the clock of the store. No rule reads the wall clock of a replica or of a node.
 	Now time.Time
 	// Generation is read after the scopes are locked, because it can rise during that wait (FC-94).
 	Generation epoch.Generation

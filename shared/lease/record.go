@@ -343,7 +343,7 @@ const (
 )
 
 // Session records that one sidecar process is alive. Each heartbeat moves ExpiresAt, and so renews all leases
-// of the session together. A lease has no expiry of its own.
+// of the session together. A lease needs no renewal of its own.
 type Session struct {
 	ID      string   `json:"id"`
 	Node    string   `json:"node"`
