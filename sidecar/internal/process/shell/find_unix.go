@@ -16,9 +16,9 @@ import (
 // defaultPath is searched without a variable PATH, as confstr(_CS_PATH) of the GNU C library has it.
 const defaultPath = "/bin:/usr/bin"
 
-// Find returns the file of a command as execvp(3) finds it, or says why it cannot be started. Unlike
+// findFile returns the file of a command as execvp(3) finds it, or says why it cannot be started. Unlike
 // exec.LookPath, it accepts relative and empty entries of PATH, and works without PATH.
-func Find(name string) (string, error) {
+func findFile(name string) (string, error) {
 	if strings.Contains(name, "/") {
 		return name, checkExecutable(name)
 	}

@@ -1,6 +1,9 @@
 package shell
 
-import "syscall"
+import (
+	"fmt"
+	"syscall"
+)
 
 // ExitOfSignal is what a shell adds to the number of the signal that has ended a command.
 const ExitOfSignal = 128
@@ -14,6 +17,15 @@ func ExitCode(status syscall.WaitStatus) int {
 		return CodeOfSignal(status.Signal())
 	}
 	return status.ExitStatus()
+}
+
+// Find returns the file of a command. Its error names the command, and says why that cannot be started.
+func Find(name string) (string, error) {
+	path, err := findFile(name)
+	if err != nil {
+		return "", fmt.Errorf("start %s: %w", name, err)
+	}
+	return path, nil
 }
 
 // AsScript returns the command for a file whose start has failed with ENOEXEC. As with execvp(3), a file that is no

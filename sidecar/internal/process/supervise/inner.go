@@ -2,7 +2,6 @@ package supervise
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -97,7 +96,7 @@ func takeLateInterrupt(signals <-chan os.Signal) bool {
 // startWithShellFallback finds and starts the command, which may be a script without "#!".
 func startWithShellFallback(s Spec) (g *Group, err error) {
 	if s.Path, err = shell.Find(s.Args[0]); err != nil {
-		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
+		return nil, err
 	}
 	if g, err = Start(s); !errors.Is(err, unix.ENOEXEC) {
 		return g, err

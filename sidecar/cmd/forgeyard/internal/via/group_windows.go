@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/windows"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // group is a job object. Windows kills its processes when this process ends, so it needs no watchdog for that.
@@ -25,7 +27,7 @@ type group struct {
 var resumeProcess = windows.NewLazySystemDLL("ntdll.dll").NewProc("NtResumeProcess")
 
 func startGroup(command, env []string, _ time.Duration, say func(string, ...any)) (processGroup, error) {
-	path, err := findProgram(command[0])
+	path, err := shell.Find(command[0])
 	if err != nil {
 		return nil, err
 	}

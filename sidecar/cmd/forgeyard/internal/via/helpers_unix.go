@@ -48,7 +48,7 @@ func execWhenTold(pipeFD string, command []string) error {
 		return nil
 	}
 	pipe.Close()
-	path, err := findProgram(command[0])
+	path, err := shell.Find(command[0])
 	if err != nil {
 		return err
 	}

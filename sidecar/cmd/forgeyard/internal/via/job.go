@@ -39,7 +39,7 @@ type Job struct {
 
 // Run holds the scopes and runs the command. It returns when no process of the command is left.
 func (j Job) Run() Result {
-	if _, err := findProgram(j.Command[0]); err != nil {
+	if _, err := shell.Find(j.Command[0]); err != nil {
 		return Result{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
 	signals := make(chan os.Signal, 64) // so that no cancel is lost among others
@@ -57,15 +57,6 @@ func (j Job) Run() Result {
 	l.send(message{Request: &j.Request})
 	s := &session{Job: j, link: l, forwarder: newForwarder(l), received: l.received, heardAt: readClock()}
 	return s.watchCommand(signals)
-}
-
-// findProgram says for users why a command cannot be started.
-func findProgram(name string) (string, error) {
-	path, err := shell.Find(name)
-	if err != nil {
-		return "", fmt.Errorf("start %s: %w", name, err)
-	}
-	return path, nil
 }
 
 var interrupted = Result{Code: cli.ExitInterrupted, Text: cli.InterruptedText}

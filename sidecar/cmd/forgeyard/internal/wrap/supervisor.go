@@ -6,7 +6,6 @@ import (
 	"context"
 	gobuildinfo "debug/buildinfo"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -98,7 +97,7 @@ func StartSupervised(args, env []string, keep uintptr, options ...func(*supervis
 // Start is StartSupervised with this supervisor.
 func (s Supervisor) Start(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if _, err := shell.Find(args[0]); err != nil {
-		return nil, fmt.Errorf("start %s: %w", args[0], err)
+		return nil, err
 	}
 	spec := supervise.Spec{
 		Path:     string(s),
