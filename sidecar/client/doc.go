@@ -9,7 +9,7 @@
 //   - [Hold.Context] ends when the work has to stop.
 //   - [Part.HTTPClient] sends fenced writes, and [Part.Token] returns the fencing token for
 //     other writes. A Hold has both methods.
-//   - [Hold.ReleaseChecked] ends the hold, and returns an error if it was lost.
+//   - [Hold.Release] ends the hold, and returns an error if it was lost.
 //
 // The guide docs/guides/go.md has a whole controller with replicas and shards.
 //

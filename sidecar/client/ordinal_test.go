@@ -28,5 +28,6 @@ func TestFC38_Release_FailsForTheSuccessOfAnOrdinalUnderALostHold(t *testing.T) 
 	require.ErrorContains(t, err, "ordinal 42 may not be recorded")
 
 	_, err = grantedBy(t, lostAtRelease{}).Release(within(t), client.Succeeded())
-	require.NoError(t, err, "there is no ordinal to lose")
+	require.ErrorAs(t, err, new(*client.LostError))
+	require.NotContains(t, err.Error(), "ordinal", "there is no ordinal to lose")
 }

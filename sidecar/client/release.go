@@ -22,15 +22,13 @@ import (
 // Release releases the scope. No new effect starts, and Release blocks until the current
 // ones have an outcome. It returns the number of effects with an unknown outcome. If the
 // sidecar does not respond, Release retries until the hard deadline, when the lease expires
-// anyway. With Succeeded and an Ordinal, nil means that the success is stored. Errors:
-// ErrUnreachable, *RefusedError, ctx's, and with such a success *LostError.
-//
-// Otherwise a lost lease is no error of Release, even with Succeeded. ReleaseChecked returns that too.
+// anyway. nil means that the hold has lasted until its release, and with Succeeded and an Ordinal
+// that the success is stored. Errors: *LostError, ErrUnreachable, *RefusedError, ctx's.
 //
 // With a ctx that has ended, the hold ends uncleanly. To release after a signal, pass context.WithoutCancel(ctx).
 //
-// With Grace, Release retries until the end of the grace. It waits until a suspended hold is confirmed, and
-// returns a *LostError for a hold that was lost. If ctx ends during that wait, the hold is lost.
+// With Grace, Release retries until the end of the grace. It waits until a suspended hold is confirmed or
+// lost. If ctx ends during that wait, the hold is lost.
 func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err error) {
 	ctx, span := tracing.Of(ctx).Call(tracing.Continue(ctx, h.trace), tracing.Release)
 	unknown, err = h.release(ctx, how)
@@ -38,14 +36,9 @@ func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err err
 	return unknown, err
 }
 
-// ReleaseChecked is Release, and also returns the error of LostBeforeRelease. So nil means that the hold
-// has lasted until its release.
+// ReleaseChecked is another name for Release.
 func (h *Hold) ReleaseChecked(ctx context.Context, how ...Ending) (unknown int, err error) {
-	unknown, err = h.Release(ctx, how...)
-	if _, hasLoss := errors.AsType[*LostError](err); hasLoss {
-		return unknown, err
-	}
-	return unknown, errors.Join(h.LostBeforeRelease(), err)
+	return h.Release(ctx, how...)
 }
 
 func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err error) {
@@ -60,14 +53,16 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 	}
 	h.cancelContext(nil)
 	defer h.cancel()
-	if !h.request.GetGrace() {
+	deadline := before.Deadline
+	if h.request.GetGrace() {
+		deadline = before.finalDeadline()
+		defer h.markEnded() // until then a restarted sidecar gets the stream, or it would take the caller for dead
+	} else {
 		h.markEnded()
-		return h.sendRelease(ctx, r, repeat, before.Deadline)
 	}
-	defer h.markEnded() // until then a restarted sidecar gets the stream, or it would take the caller for dead
-	unknown, err = h.sendRelease(ctx, r, repeat, before.finalDeadline())
-	if lost := h.lostBefore.Load(); lost != nil {
-		return unknown, cmp.Or(h.checkOrdinalRecorded(r), fmt.Errorf("release %s: %w", h.scope, lost))
+	unknown, err = h.sendRelease(ctx, r, repeat, deadline)
+	if lost := h.checkNotLost(r); lost != nil {
+		return unknown, errors.Join(lost, err)
 	}
 	return unknown, err
 }
@@ -84,10 +79,11 @@ func (h *Hold) sendRelease(ctx context.Context, r *pb.LocalReleaseRequest, repea
 			}
 			h.recordReleasing()
 			unknown, err = h.readReleaseResult(m)
-			return unknown, cmp.Or(err, h.recordKeepResult(r, m), h.checkOrdinalRecorded(r))
+			return unknown, cmp.Or(err, h.recordKeepResult(r, m))
 		}
 		if status.Code(err) == codes.NotFound && !repeat { // no earlier attempt has ended it
 			h.lostBefore.Store(h.newLostError(h.unknownHoldEvent()))
+			return 0, nil // the loss is the error
 		}
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
 			return 0, fmt.Errorf("release %s: %w", h.scope, toCallError(ctx, err))
@@ -108,13 +104,16 @@ func (h *Hold) recordReleasing() {
 	}
 }
 
-// checkOrdinalRecorded fails for the success of an ordinal under a hold that was lost before its release.
-func (h *Hold) checkOrdinalRecorded(r *pb.LocalReleaseRequest) error {
-	lost := h.lostBefore.Load()
-	if lost == nil || !r.GetSucceeded() || h.request.GetOrdinal() == 0 {
+// checkNotLost fails for a hold that was lost before its release r.
+func (h *Hold) checkNotLost(r *pb.LocalReleaseRequest) error {
+	lost := h.LostBeforeRelease()
+	if lost == nil {
 		return nil
 	}
-	return fmt.Errorf("ordinal %d may not be recorded: %w", h.request.GetOrdinal(), lost)
+	if ordinal := h.request.GetOrdinal(); ordinal != 0 && r.GetSucceeded() {
+		return fmt.Errorf("ordinal %d may not be recorded: %w", ordinal, lost)
+	}
+	return fmt.Errorf("release %s: %w", h.scope, lost)
 }
 
 // unknownHoldEvent returns the loss of a hold that the sidecar no longer knows, with its reason if that

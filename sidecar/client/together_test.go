@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -110,7 +111,7 @@ func TestFC27_TheLossOfOneScopeEndsTheContextAndLeavesTheOthersToTheHolder(t *te
 	default:
 	}
 	_, err = h.Release(within(t))
-	require.NoError(t, err)
+	require.ErrorIs(t, err, context.Cause(h.Context()))
 	r := <-s.Authority.Releases()
 	require.Equal(t, prod(t), r.Scope)
 	require.Equal(t, lease.Released, r.Why)

@@ -331,7 +331,7 @@ func (e *EndedHold) ReplayRelease(again Ending) (Notice, error) {
 	if n.State == ownership.Lost {
 		return n, nil
 	}
-	if !isResultOfRelease(n.Reason) {
+	if !n.Reason.IsResultOfRelease() {
 		return Notice{}, fmt.Errorf("%w: it had ended before its release (%s)", ErrNoHold, n.Reason)
 	}
 	addsSuccess := again.Succeeded && !e.Succeeded
@@ -340,15 +340,6 @@ func (e *EndedHold) ReplayRelease(again Ending) (Notice, error) {
 		return Notice{}, fmt.Errorf("%w: it was released already, without this succeeded or hand_on_to", ErrNoHold)
 	}
 	return n, nil
-}
-
-// isResultOfRelease reports whether a hold with this reason was released by its caller.
-func isResultOfRelease(why ownership.Reason) bool {
-	switch why {
-	case ownership.ReleasedByCaller, ownership.Kept, ownership.NotKept, ownership.NoSuccessor:
-		return true
-	}
-	return false
 }
 
 func (e *EndedHold) toNotice() Notice {

@@ -129,7 +129,7 @@ func TestHTTPGuide_CallsReportALoss(t *testing.T) {
 	o.awaitFile("finished")
 	require.Contains(t, poll.ReadText(o.script.Log), "returned error: 412")
 	require.Equal(t, "1", o.readFile("verdict"))
-	require.Equal(t, "lost\n", o.runShell("jq -r .state release"))
+	require.Equal(t, "lost\n", o.runShell("jq -r .details[0].state release"))
 	o.runShell("jq -e .code effect")
 	require.NotEqual(t, epoch+"\n", o.runShell("jq -r .epoch shared"))
 	o.awaitEvent(`"lost"`)

@@ -145,7 +145,7 @@ func runGoHolder(name string) error {
 		}
 		fmt.Println(commands.Text(), "ok")
 	}
-	if _, err := hold.ReleaseChecked(context.Background()); err != nil {
+	if _, err := hold.Release(context.Background()); err != nil {
 		return err
 	}
 	fmt.Println("end released")

@@ -53,7 +53,7 @@ func holdUntilDone(ctx context.Context, sidecar *client.Client, name string) err
 	case <-hold.Context().Done():
 		return context.Cause(hold.Context())
 	case <-ctx.Done():
-		_, err = hold.ReleaseChecked(context.WithoutCancel(ctx))
+		_, err = hold.Release(context.WithoutCancel(ctx))
 		return err
 	}
 }

@@ -3,6 +3,7 @@ package clienttest_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,20 +73,23 @@ func TestContext_HasTheCallersValuesAndOutlivesItsContext(t *testing.T) {
 	})
 }
 
-func TestReleaseChecked_ReturnsTheLossThatReleaseDoesNot(t *testing.T) {
-	clienttest.Run(t, clienttest.Config{}, func(t *testing.T, c *clienttest.Cluster) {
-		acquireAndLose := func(name string) *client.Hold {
-			hold := acquire(t, c, name)
-			c.ForceRelease(c.Scope(name), "it hangs")
-			return hold
-		}
-		_, err := acquireAndLose(lock).Release(t.Context(), client.Succeeded())
-		require.NoError(t, err, "programs rely on that")
+func TestRelease_ReturnsTheLossOnce(t *testing.T) {
+	type release func(*client.Hold, context.Context, ...client.Ending) (int, error)
+	for name, release := range map[string]release{
+		"Release":        (*client.Hold).Release,
+		"ReleaseChecked": (*client.Hold).ReleaseChecked,
+	} {
+		t.Run(name, func(t *testing.T) {
+			clienttest.Run(t, clienttest.Config{}, func(t *testing.T, c *clienttest.Cluster) {
+				hold := acquire(t, c, lock)
+				c.ForceRelease(c.Scope(lock), "it hangs")
+				_, err := release(hold, t.Context())
+				require.ErrorAs(t, err, new(*client.LostError))
+				require.Equal(t, 1, strings.Count(err.Error(), "was lost"), err)
 
-		_, err = acquireAndLose(lock+"-2").ReleaseChecked(t.Context(), client.Succeeded())
-		require.ErrorAs(t, err, new(*client.LostError))
-
-		_, err = acquire(t, c, prod).ReleaseChecked(t.Context(), client.Succeeded())
-		require.NoError(t, err)
-	})
+				_, err = release(acquire(t, c, prod), t.Context(), client.Succeeded())
+				require.NoError(t, err)
+			})
+		})
+	}
 }

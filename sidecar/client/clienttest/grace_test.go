@@ -73,7 +73,7 @@ func TestGrace_IsOnlyForThoseWhoAsk(t *testing.T) {
 		plain := acquire(t, c, lock)
 		hold := suspend(t, c, prod)
 		requireLost(t, context.Cause(plain.Context()))
-		require.NoError(t, release(t, plain)())
+		requireLost(t, release(t, plain)())
 
 		watcher := c.Node("build-1").Client()
 		readFirstEvent := func(follow func(context.Context, string, func(client.Event)) error) (first client.Event) {

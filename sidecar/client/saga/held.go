@@ -43,21 +43,11 @@ func (h *Held) Of(p Place) (*client.Hold, error) {
 // but neither its deadline nor its cancellation.
 func (h *Held) Context() context.Context { return h.ctx }
 
-// ReleaseChecked is Release, and also returns the *client.LostError of each place that was lost before.
-func (h *Held) ReleaseChecked(ctx context.Context) (unknown int, err error) {
-	unknown, err = h.Release(ctx)
-	errs := []error{err}
-	for place, hold := range h.holds {
-		lost := hold.LostBeforeRelease()
-		if lost != nil && !errors.Is(err, lost) {
-			errs = append(errs, fmt.Errorf("%s: %w", place, lost))
-		}
-	}
-	return unknown, errors.Join(errs...)
-}
+// ReleaseChecked is another name for Release.
+func (h *Held) ReleaseChecked(ctx context.Context) (unknown int, err error) { return h.Release(ctx) }
 
-// Release releases everything that is still held, in parallel, and returns how many effects
-// have an unknown outcome. Its errors name the places. A loss alone is no error: see ReleaseChecked.
+// Release releases everything that is still held, in parallel, and returns how many effects have an unknown
+// outcome. Its errors name the places. They include a *client.LostError for each place that was lost before.
 func (h *Held) Release(ctx context.Context) (unknown int, err error) {
 	h.lose(nil)
 	var (
@@ -66,11 +56,8 @@ func (h *Held) Release(ctx context.Context) (unknown int, err error) {
 		errs []error
 	)
 	for place, hold := range h.holds {
-		if lost := new(client.LostError); errors.As(context.Cause(hold.Context()), &lost) {
-			continue // there is nothing to release
-		}
 		all.Go(func() {
-			n, err := hold.Release(ctx)
+			n, err := releaseUnlessLost(ctx, hold)
 			mu.Lock()
 			defer mu.Unlock()
 			unknown += n
@@ -81,4 +68,12 @@ func (h *Held) Release(ctx context.Context) (unknown int, err error) {
 	}
 	all.Wait()
 	return unknown, errors.Join(errs...)
+}
+
+// releaseUnlessLost returns a known loss at once, because there is nothing to release.
+func releaseUnlessLost(ctx context.Context, hold *client.Hold) (unknown int, err error) {
+	if lost := hold.LostBeforeRelease(); lost != nil {
+		return 0, lost
+	}
+	return hold.Release(ctx)
 }

@@ -178,5 +178,8 @@ func (p *part) releaseHold(ctx context.Context) error {
 		return nil
 	}
 	_, err := p.hold.Release(ctx)
+	if p.hold.LostBeforeRelease() != nil { // no work has run under it, and nothing is left behind
+		return nil
+	}
 	return err
 }

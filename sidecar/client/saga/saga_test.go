@@ -143,7 +143,8 @@ func TestFC27_TheLossOfOnePartEndsTheContextOfAll(t *testing.T) {
 	require.ErrorContains(t, context.Cause(h.Context()), "acme/environment:prod in west: ")
 	require.Equal(t, 1, b.east.holds(t), "until it is released")
 	_, err = h.Release(within(t))
-	require.NoError(t, err)
+	require.ErrorIs(t, err, lost)
+	require.ErrorContains(t, err, "acme/environment:prod in west: ")
 	require.Equal(t, lease.Released, (<-b.east.sidecar.Authority.Releases()).Why)
 }
 
@@ -174,7 +175,7 @@ func TestContext_HasTheCallersValuesAndOutlivesItsContext(t *testing.T) {
 		require.Equal(t, "logger", held.Value(loggerKey{}))
 		require.NoError(t, held.Err())
 	}
-	_, err = h.ReleaseChecked(within(t))
+	_, err = h.Release(within(t))
 	require.NoError(t, err)
 }
 

@@ -71,21 +71,22 @@ func toStatus(err error) error {
 	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &refused):
-		return statusWithEvent(err.Error(), refused.event)
+		return statusWithEvent(codes.FailedPrecondition, err.Error(), refused.event)
 	case errors.As(err, &blocked):
-		return statusWithEvent(string(blocked.Code)+": "+blocked.Detail, refusalToEvent(blocked))
+		return statusWithEvent(codes.FailedPrecondition, string(blocked.Code)+": "+blocked.Detail, refusalToEvent(blocked))
 	case errors.As(err, &malformed) && malformed.Reason != ownership.NoReason:
-		return statusWithEvent(malformed.Detail, &pb.HoldEvent{Reason: string(malformed.Reason), Detail: malformed.Detail})
+		event := &pb.HoldEvent{Reason: string(malformed.Reason), Detail: malformed.Detail}
+		return statusWithEvent(codes.FailedPrecondition, malformed.Detail, event)
 	}
 	return status.Error(grpcCode(err), plaintext.Visible(err.Error()))
 }
 
-// statusWithEvent returns a FailedPrecondition error that carries event as a detail for programs.
-func statusWithEvent(text string, event *pb.HoldEvent) error {
+// statusWithEvent returns an error that carries event as a detail for programs.
+func statusWithEvent(code codes.Code, text string, event *pb.HoldEvent) error {
 	text = plaintext.Visible(text)
-	st, err := status.New(codes.FailedPrecondition, text).WithDetails(protoadapt.MessageV1Of(event))
+	st, err := status.New(code, text).WithDetails(protoadapt.MessageV1Of(event))
 	if err != nil {
-		return status.Error(codes.FailedPrecondition, text)
+		return status.Error(code, text)
 	}
 	return st.Err()
 }

@@ -3,6 +3,7 @@ package localapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -20,7 +21,35 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/door"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
+
+// jsonService is LocalService over HTTP.
+type jsonService struct{ *service }
+
+// Release fails for a hold that had ended before, because many callers read only the status. That is 404, as for
+// a hold that the sidecar has forgotten. The detail is the event that gRPC returns.
+func (v jsonService) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.HoldEvent, error) {
+	last, err := v.service.Release(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	for _, part := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
+		wasReleased := ownership.Reason(part.GetReason()).IsResultOfRelease()
+		if part.GetState() == string(ownership.Lost) || !wasReleased {
+			return nil, statusWithEvent(codes.NotFound, describeLoss(part), last)
+		}
+	}
+	return last, nil
+}
+
+func describeLoss(e *pb.HoldEvent) string {
+	cause := e.GetReason()
+	if e.GetDetail() != "" {
+		cause += " (" + e.GetDetail() + ")"
+	}
+	return fmt.Sprintf("%s was lost before its release: %s. Another job may have had the scope meanwhile, so check the result of your work", e.GetScope(), cause)
+}
 
 // newNDJSONWriter writes events as newline-delimited JSON, each at once.
 func newNDJSONWriter[M proto.Message](w http.ResponseWriter) func(M) error {

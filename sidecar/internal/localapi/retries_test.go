@@ -88,12 +88,17 @@ func TestI7_ARetriedReleaseGetsItsFirstResult(t *testing.T) {
 			post(t, s, "/v1/watch?hold_key="+key, "")
 		}
 		release := `{"hold_key":"` + key + `","succeeded":true}`
-		first := post(t, s, "/v1/release", release)
+		firstStatus, first := call(t, s, "/v1/release", release)
+		require.Equal(t, strings.Contains(want, "revoked"), firstStatus != http.StatusOK, first)
 		require.Contains(t, first, want)
 		parsed, err := ownership.ParseKey(key)
 		require.NoError(t, err)
 		require.Eventually(t, func() bool { _, err := s.Keeper.Held(t.Context(), parsed); return err != nil }, patience, time.Millisecond)
-		nowAndAfterARestart(s, func() { require.Equal(t, first, post(t, s, "/v1/release", release)) })
+		nowAndAfterARestart(s, func() {
+			status, again := call(t, s, "/v1/release", release)
+			require.Equal(t, firstStatus, status)
+			require.JSONEq(t, first, again)
+		})
 	}
 }
 
