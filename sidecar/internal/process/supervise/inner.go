@@ -53,7 +53,9 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 		return 0, err
 	}
 	for during := len(signals); during > 0 && os.Getppid() == outer; during-- {
-		sendSignal((<-signals).(syscall.Signal), g.pid)
+		got := <-signals
+		sendSignal(got.(syscall.Signal), g.pid)
+		reportIfInterrupt(outer, got)
 	}
 	for {
 		select {
@@ -73,10 +75,14 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 				g.Kill()
 				return shell.CodeOfSignal(syscall.SIGKILL), nil
 			}
-			if got == syscall.SIGINT {
-				_ = unix.Kill(outer, interruptNotice) // if it has died just now, TERM tells of that
-			}
+			reportIfInterrupt(outer, got)
 		}
+	}
+}
+
+func reportIfInterrupt(outer int, got os.Signal) {
+	if got == syscall.SIGINT {
+		_ = unix.Kill(outer, interruptNotice) // if it has died just now, TERM tells of that
 	}
 }
 
