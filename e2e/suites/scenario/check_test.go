@@ -64,6 +64,9 @@ func TestI6_ACheckReopensAScopeOnlyIfItPasses(t *testing.T) {
 	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "echo succeeded "+id[1:]).requireExit(118), "ambiguous line")
 	w.waitForEvidence("an ambiguous line has resolved the effect", hasOneUnknownEffect)
 
+	w.startRun(w.other, "", "", "--scope", orders, "--check", "trap 'exit 0' INT; kill -INT 0; sleep 1000").requireExit(130) // as Ctrl-C does
+	w.waitForEvidence("a cancelled check has reopened the scope", hasOneUnknownEffect)
+
 	job := w.startRun(w.other, "", "", "--scope", orders, "--check", `echo "schema 42, key $FORGEYARD_HOLD_KEY"; echo succeeded `+id)
 	require.Empty(t, job.waitUntilStarted()[len("started"):], "standard output belongs to the job")
 	job.requireExit(0)

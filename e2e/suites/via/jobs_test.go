@@ -49,6 +49,7 @@ func TestVia_RunsAJobAsAnyRun(t *testing.T) {
 	}{
 		{"addresses lead to the fence", testAddresses},
 		{"exit codes and ordinals", testResults},
+		{"a cancelled command records no ordinal", testCancelledSuccess},
 		{"identity comes from the job", testIdentity},
 		{"a waiter leaves the queue", testWaiters},
 		{"a signal to every process is a cancel", testTreeSignal},
@@ -96,6 +97,17 @@ func testResults(l *laptop) {
 
 	require.Contains(l.t, l.runShell(scope, "kill -KILL $$").requireExit(137), "SIGKILL ended the command")
 	l.startOnOther("--scope", scope, "--", "true").requireExit(exitBlocked)
+}
+
+func testCancelledSuccess(l *laptop) {
+	const scope = free + "cancelled"
+	j := l.runShell(scope, `trap "exit 0" TERM; echo >planning; while :; do sleep 0.1; done`, "--ordinal", "42")
+	l.awaitFile("planning")
+
+	j.signal(syscall.SIGTERM)
+
+	require.Contains(l.t, j.requireExit(0), "no ordinal is recorded")
+	l.startOnOther("--scope", scope, "--ordinal", "41", "--", "true").requireExit(0)
 }
 
 func testIdentity(l *laptop) {

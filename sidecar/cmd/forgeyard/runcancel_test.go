@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // serveLikeSSH acknowledges a line, and closes when the client does.
@@ -77,6 +79,84 @@ func TestCancel_IsReportedOnlyForACommandThatWasToldToEnd(t *testing.T) {
 			s := sidecartest.Start(t, slow())
 			startRun(t, s.Socket, nil, "sh", "-c", script).end()
 			require.Equal(t, want, released(t, s).Result.Interruption)
+		})
+	}
+}
+
+// exitsCleanly exits with 0 when it is told to end.
+const exitsCleanly = `trap 'exit 0' INT TERM; echo command $$; while :; do sleep 0.05; done`
+
+// pressCtrlC signals the group of the command, as a terminal does. The wrapper gets no signal.
+func (p *program) pressCtrlC() {
+	group, err := unix.Getpgid(p.hearPID())
+	require.NoError(p.t, err)
+	require.NoError(p.t, unix.Kill(-group, unix.SIGINT))
+}
+
+func (p *program) terminateWhenStarted() {
+	p.hearPID()
+	require.NoError(p.t, p.cmd.Process.Signal(unix.SIGTERM))
+}
+
+func TestCancel_IsNoSuccessDespiteExitCode0(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		flags  []string
+		cancel func(*program)
+	}{
+		"ordinal":           {[]string{"--ordinal", "42"}, (*program).terminateWhenStarted},
+		"ordinal at Ctrl-C": {[]string{"--ordinal", "42"}, (*program).pressCtrlC},
+		"keep":              {[]string{"--lineage", "p1", "--keep-for", "1h"}, (*program).terminateWhenStarted},
+		"heir":              {[]string{"--lineage", "p1", "--hand-on-to", "01JF8Z6M000000000000000000"}, (*program).terminateWhenStarted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := sidecartest.Start(t, slow())
+			p := startRun(t, s.Socket, c.flags, "bash", "-c", exitsCleanly)
+			c.cancel(p)
+			code, line := p.end()
+			require.Zero(t, code, line)
+			require.Contains(t, line, "its exit code 0 is no success")
+			release := released(t, s)
+			require.Equal(t, node.Ending{Result: lease.JobResult{Interruption: lease.JobCancelled}}, release.Ending)
+			require.Zero(t, release.KeepFor)
+			require.Equal(t, "ended", p.status().Reason)
+			require.Zero(t, p.status().KeptUntil)
+		})
+	}
+}
+
+func TestCancel_OfAnInnerRunRecordsNoOrdinal(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	s := sidecartest.Start(t, slow())
+	const inner = `trap 'exit 0' TERM; echo run $(ps -o ppid= $PPID); while :; do sleep 0.05; done`
+	const outer = `"$0" run --scope ` + prod + ` --ordinal 42 -- bash -c "$1" && exit 3`
+	p := startRun(t, s.Socket, []string{"--ordinal", "42"}, "bash", "-c", outer, self, inner)
+	require.NoError(t, unix.Kill(p.hearPID(), unix.SIGTERM))
+	code, line := p.end()
+	require.Equal(t, 3, code, line)
+	require.False(t, released(t, s).Succeeded)
+}
+
+func TestCancel_ByCtrlCLeavesTheOutcomeOfAStepUnknown(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T, *sidecartest.Sidecar) *program{
+		"effect": func(t *testing.T, s *sidecartest.Sidecar) *program {
+			return startEffect(t, s, hold(t, s), nil, "bash", "-c", exitsCleanly)
+		},
+		"once": func(t *testing.T, s *sidecartest.Sidecar) *program {
+			return startOnce(t, s, "v1", nil, "bash", "-c", exitsCleanly)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := start(t, sidecartest.Start(t, slow()))
+			p.pressCtrlC()
+			code, line := p.end()
+			require.Equal(t, cli.ExitBlocked, code, line)
+			require.Contains(t, line, "is unknown (it was told to end by SIGINT)")
 		})
 	}
 }

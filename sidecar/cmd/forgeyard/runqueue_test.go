@@ -93,19 +93,18 @@ func TestRunHandsItsScopeOnWhenItSucceeds(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	file := filepath.Join(t.TempDir(), "next")
-	p := startRun(t, s.Socket, []string{"--lineage", "release-42", "--hand-on-to", "@" + file}, waiter("trap 'exit 0' TERM")...)
+	p := startRun(t, s.Socket, []string{"--lineage", "release-42", "--hand-on-to", "@" + file}, waiter("trap 'exit 0' USR1")...)
 	p.hearPID()
 	stranger := startRun(t, s.Socket, []string{"--wait", "10m"}, "true")
 	stranger.hear(stranger.errs)
 	heir := startRun(t, s.Socket, []string{"--wait", "10m"}, "true")
 	require.Contains(t, heir.hear(heir.errs), "number 2 in the queue, after run:true-")
 	require.NoError(t, os.WriteFile(file, []byte(heir.status().Request+"\n"), 0o600))
-	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGUSR1))
 	code, _ := p.end()
 	require.Zero(t, code, p.stderr())
-	// The command was told to end, so its result is unknown, but it has exited with 0.
-	cancelled := lease.JobResult{Interruption: lease.JobCancelled}
-	require.Equal(t, node.Ending{HandOnTo: heir.status().Request, Result: cancelled}, released(t, s).Ending)
+	succeeded := lease.JobResult{Status: lease.JobSucceeded}
+	require.Equal(t, node.Ending{HandOnTo: heir.status().Request, Result: succeeded}, released(t, s).Ending)
 	code, _ = heir.end()
 	require.Zero(t, code)
 	stranger.end()

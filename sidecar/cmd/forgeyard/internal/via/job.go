@@ -255,7 +255,7 @@ func (s *session) buildUnconfirmedResult() Result {
 		return Result{Code: cli.ExitUnreachable, Text: lost + "; the command was not started"}
 	case s.end.WasTerminated:
 		return Result{Code: cli.ExitLost, Text: lost + ", so the lease could not be confirmed; the command was ended"}
-	case s.NeedsResult && s.end.Code == 0:
+	case s.NeedsResult && s.command.hasSucceeded():
 		return Result{Code: cli.ExitUnreachable, Text: "the command has succeeded, but " + lost + ", so its ordinal or its keep may not be recorded. Run it again"}
 	}
 	s.say("the command has ended, but %s before the release was confirmed. The scope may be blocked; see `forgeyard blocked`", lost)

@@ -4,6 +4,7 @@ package wrap
 
 import (
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -29,4 +30,19 @@ func TestVerdict_IsALossIfTheCommandWasKilledAfterTheDeadline(t *testing.T) {
 	w.noteExit()
 	require.True(t, w.applyDueActions())
 	require.ErrorAs(t, w.Verdict(), new(*client.LostError))
+}
+
+// The watcher finds the exit and the signal at once. A select takes either one first, so the test repeats that.
+func TestWatch_TakesASignalThatComesWithTheExitForACancel(t *testing.T) {
+	for range 20 {
+		group, err := supervise.Start(supervise.Spec{Args: []string{"true"}, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
+		require.NoError(t, err)
+		<-group.Done()
+		signals := make(chan os.Signal, 1)
+		signals <- syscall.SIGTERM
+		w := &Watcher{Group: group, Clock: clocktest.New(time.Unix(100, 0)), Say: t.Logf, Signals: signals}
+
+		w.Watch()
+		require.True(t, w.WasCancelled())
+	}
 }

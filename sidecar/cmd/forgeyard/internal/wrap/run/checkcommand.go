@@ -29,7 +29,7 @@ import (
 const checkOutputTimeout = 10 * time.Second
 
 // runCheckCommand runs the check with the evidence on its standard input. It returns its output if it has
-// exited with 0 under the lease, and nobody has asked the run to stop.
+// succeeded under the lease, and nobody has asked the run to stop.
 func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *client.Hold, evidence *pb.Evidence, signals <-chan os.Signal) (*checkOutput, error) {
 	stop := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM} {
@@ -48,23 +48,27 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		return nil, err
 	}
 	group, err := r.startCommand(hold, parts, at, signals, func(s *supervise.Spec) { s.Files = files })
+	var end commandEnd
 	if err == nil {
-		err = r.watchCommand(group, hold, signals, at)
+		end = r.watchCommand(group, hold, signals, at)
+		err = end.verdict
 	}
 	if refusal := r.checkStarted(); refusal != nil {
 		err = &checkError{scope: hold.Scope(), why: "--confine: " + refusal.Error()}
 	}
 	closeFiles()
-	if err == nil && isKilledExitCode(group.Code()) && !r.recordUnknownOutcome(ctx, at.Client, parts, group.Code()) {
+	if err == nil && isKilledExitCode(end.code) && !r.recordUnknownOutcome(ctx, at.Client, parts, end.code) {
 		r.killed = true
 	}
-	switch {
+	switch result := r.judgeCommand(end); {
 	case takePendingSignal(stop):
 		return nil, errInterrupted
 	case err != nil:
 		return nil, err
-	case group.Code() != 0:
-		return nil, &checkError{scope: hold.Scope(), why: "the check ended with " + wrap.DescribeExitCode(group.Code())}
+	case result.Status == lease.JobFailed:
+		return nil, &checkError{scope: hold.Scope(), why: "the check ended with " + wrap.DescribeExitCode(result.ExitCode)}
+	case result.Status != lease.JobSucceeded: // as after Ctrl-C, which does not reach this process
+		return nil, errInterrupted
 	}
 	return output, nil
 }

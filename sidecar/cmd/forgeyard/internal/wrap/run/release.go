@@ -27,13 +27,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// releaseOptions returns the options for the release: whether the work has succeeded, and
-// which request is next. There are none after a command that failed.
-func (r *scopeRun) releaseOptions(err error, code int) []client.Ending {
+// buildSuccessOptions returns the options for the release after a success. They record the ordinal, make the keep,
+// and name the next request.
+func (r *scopeRun) buildSuccessOptions() []client.Ending {
 	var out []client.Ending
-	if err != nil || code != 0 {
-		return nil
-	}
 	if r.flags.ordinal > 0 || r.flags.keep.period.Given {
 		out = append(out, client.Succeeded())
 	}
@@ -184,6 +181,28 @@ func (f *runFlags) keepOptions() ([]client.Option, error) {
 	return []client.Option{client.KeepFor(f.keep.period.Time)}, nil
 }
 
+// finishSucceeded ends a run whose command has succeeded.
+func (r *scopeRun) finishSucceeded(ctx context.Context, h *client.Hold) error {
+	switch {
+	case r.flags.keep.period.Given:
+		return r.finishKept(h)
+	case r.flags.ordinal > 0:
+		return r.finishWithOrdinal(ctx, h)
+	}
+	return r.finishWithCommandCode(0)
+}
+
+// finishCancelled ends a run whose command was told to end, and has exited with 0. It prints nothing unless a flag
+// depends on a success, because a service ends like this at each stop.
+func (r *scopeRun) finishCancelled() error {
+	const detail = "the command was told to end, so its exit code 0 is no success"
+	needsSuccess := r.flags.ordinal > 0 || r.flags.keep.period.Given || r.flags.handOnTo != ""
+	if needsSuccess {
+		r.app.Say("%s: no ordinal is recorded, and %s is neither kept nor handed on. Run the job again to finish its work", detail, r.request)
+	}
+	return r.finishWithStatus(0, "ended", detail)
+}
+
 // finishKept ends a run whose command has succeeded and that was to keep its scopes. Without the keep
 // it fails, so that the pipeline stops before somebody approves a plan that nothing protects.
 func (r *scopeRun) finishKept(h *client.Hold) error {
@@ -262,18 +281,6 @@ func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, p
 		}
 	}
 	return true
-}
-
-// judgeCommand returns the result of a command that has exited with code. verdict is that of the watcher.
-// A command that was told to end and exits with 0 may have done only a part of its work.
-func judgeCommand(verdict error, code int, wasCancelled bool) lease.JobResult {
-	switch {
-	case code != 0:
-		return lease.JobResult{Status: lease.JobFailed, ExitCode: code}
-	case verdict != nil || wasCancelled:
-		return lease.JobResult{}
-	}
-	return lease.JobResult{Status: lease.JobSucceeded}
 }
 
 // hasSentNothing reports whether the sidecar knows that it has admitted no request under the leases of h.
