@@ -124,6 +124,15 @@ func AllThreads(pid int, matches func(Stat) bool) bool {
 	return true
 }
 
+// IsBusy reports whether a thread of a process is seen to run, or to wait for the CPU or the disk.
+func IsBusy(pid int) bool {
+	threads, _ := listIDs(procDir(pid) + "/task") // none for a process that has ended
+	return slices.ContainsFunc(threads, func(id int) bool {
+		stat, _ := readStatIn(procDir(pid)+"/task/"+strconv.Itoa(id), id) // no state for a thread that has ended
+		return stat.state == "R" || stat.state == "D"
+	})
+}
+
 // Environment returns the variables with which a process was started. There are none for a process of
 // another user, unless this one is root.
 func Environment(pid int) []string {

@@ -340,6 +340,16 @@ func (g *Group) RemainingPIDs() []int {
 	return g.remainingPIDsLocked()
 }
 
+// CommandPIDs is RemainingPIDs without the inner supervisor.
+func (g *Group) CommandPIDs() []int { return g.withoutInner(g.RemainingPIDs()) }
+
+func (g *Group) withoutInner(pids []int) []int {
+	return slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return g.inner && pid == g.pid })
+}
+
+// Names lists the processes of the command for users. It is empty if none is left.
+func (g *Group) Names() string { return observe.FormatNames(g.CommandPIDs()) }
+
 // Kill ends everything and returns when nothing is left. Without a cgroup it
 // cannot end what runs as another user, and waits for it. It returns what Names did before.
 func (g *Group) Kill() (names string) {
@@ -347,7 +357,7 @@ func (g *Group) Kill() (names string) {
 		g.cgroup.freeze() // nothing acts or ends while the names are read
 	}
 	left := g.RemainingPIDs()
-	names = g.formatProcessNames(left)
+	names = observe.FormatNames(g.withoutInner(left))
 	if g.isFrozenBySignals() { // children first: the kernel continues a stopped process group whose parent dies
 		slices.Reverse(left)
 	}

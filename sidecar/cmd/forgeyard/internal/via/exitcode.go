@@ -14,6 +14,10 @@ const (
 	exitFailed      = 255
 )
 
+// ExitUnfinishedWork ends a run whose command has exited with 0, and has left unfinished work. It is the code of any
+// other error, because those from 113 on say that the command did not start or has lost its lease.
+const ExitUnfinishedWork = 1
+
 // Exit codes of Windows. A process that dies of an exception has the code of that exception.
 const (
 	statusControlCExit = 0xC000013A

@@ -1,6 +1,7 @@
 package via
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -101,6 +102,8 @@ type session struct {
 
 	// env is nil until the grant.
 	env []string
+	// addresses are the base URLs and addresses on this machine that lead to the sidecar.
+	addresses []string
 	// command is nil until its start. end is nil until it is sent.
 	command *command
 	end     *End
@@ -185,6 +188,7 @@ func (s *session) acceptGrant(g Grant) {
 		s.reportEnd(End{StartError: err.Error()})
 		return
 	}
+	s.addresses = slices.Collect(maps.Values(local))
 	maps.Copy(local, g.Variables)
 	s.env = s.BuildEnv(Grant{Variables: local, Secrets: g.Secrets})
 	s.link.send(message{Ping: new(readClock())})
@@ -210,7 +214,7 @@ func (s *session) startCommand(times permitTimes) {
 		return
 	}
 	reportStop := func(stop Stop) { s.link.send(message{Stop: &stop}) }
-	s.command = &command{group: g, permit: times, say: s.say, reportStop: reportStop, end: End{WasStarted: true}}
+	s.command = &command{group: g, permit: times, say: s.say, reportStop: reportStop, addresses: s.addresses, end: End{WasStarted: true}}
 }
 
 func (s *session) reportEnd(end End) {
@@ -239,6 +243,7 @@ func (s *session) buildResult() Result {
 	switch {
 	case s.command != nil && result.Code == s.end.Code: // a code of Windows may have had to be translated
 		result.Code = s.command.ownCode
+		result.Text = cmp.Or(result.Text, s.command.unfinishedWork)
 	case s.command == nil && result.Code == cli.ExitUnreachable && result.Text != "": // its advice is for that machine
 		result.Text = "on " + s.Destination + ": " + result.Text
 	}
@@ -259,5 +264,5 @@ func (s *session) buildUnconfirmedResult() Result {
 		return Result{Code: cli.ExitUnreachable, Text: "the command has succeeded, but " + lost + ", so its ordinal or its keep may not be recorded. Run it again"}
 	}
 	s.say("the command has ended, but %s before the release was confirmed. The scope may be blocked; see `forgeyard blocked`", lost)
-	return Result{Code: s.command.ownCode}
+	return Result{Code: s.command.ownCode, Text: s.command.unfinishedWork}
 }

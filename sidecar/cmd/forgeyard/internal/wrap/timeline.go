@@ -34,6 +34,8 @@ type Timeline struct {
 	outlived    boottime.Instant // that end after a cancel, when what remains counts as the command; exited stays zero
 	endBy       boottime.Instant // the authority has ended the lease early, and the command is killed then; zero: it has not
 	pause       gracePause
+	// leftoversDue puts off the TERM for what the command has left behind, while that is still starting.
+	leftoversDue boottime.Instant
 }
 
 // dueActions names what must happen to the command at one moment.
@@ -103,7 +105,7 @@ func (t Timeline) sigtermTime() boottime.Instant {
 		}
 	}
 	if t.exited != 0 {
-		at = earliest(at, t.exited.Add(leftoverGrace))
+		at = earliest(at, t.leftoverTermTime())
 	}
 	return at
 }
@@ -113,7 +115,12 @@ func (t Timeline) sigkillTime() boottime.Instant {
 	if t.exited == 0 {
 		return deadline
 	}
-	return earliest(deadline, t.exited.Add(leftoverGrace+t.killGrace()))
+	return earliest(deadline, t.leftoverTermTime().Add(t.killGrace()))
+}
+
+// leftoverTermTime is valid only after the end of the command.
+func (t Timeline) leftoverTermTime() boottime.Instant {
+	return max(t.exited.Add(leftoverGrace), t.leftoversDue)
 }
 
 // killGrace returns the time between TERM and KILL.
