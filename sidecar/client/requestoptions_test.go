@@ -48,7 +48,7 @@ func TestRequestOptions_ArriveUnchangedAtTheRules(t *testing.T) {
 	defer stopWaiting()
 	job.Go(func() {
 		defer markQueued()
-		_, _ = c.Acquire(waiting, on, client.Wait(patience), client.WithRequestOptions(sent), onEvent)
+		_, _ = c.Acquire(waiting, on, client.Wait(patience), client.WithRequestOptions(proto.CloneOf(sent)), onEvent)
 	})
 	<-queued.Done()
 

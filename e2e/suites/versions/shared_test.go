@@ -5,11 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// Peer 0.7: it does not know shared leases, and takes each of them for a holder.
 func TestShared_KeepsADeploymentWaitingAfterARollback(t *testing.T) {
 	t.Parallel()
 	for name, openStore := range map[string]func(testing.TB) string{
@@ -59,31 +57,5 @@ func (m *machine) rollBackAllReplicas() {
 	for _, a := range m.Replicas {
 		require.NoError(m.t, a.Stop())
 		require.NoError(m.t, a.Restart(m.t.Context()))
-	}
-}
-
-// Peer 0.7: neither its sidecar nor its authority knows the option.
-func TestShared_IsRefusedWithWhatToUpgrade(t *testing.T) {
-	t.Parallel()
-	old, new := buildVersions(t, previousRelease(t))
-	for name, c := range map[string]struct{ authority, sidecar version }{
-		"authority": {authority: old, sidecar: new},
-		"sidecar":   {authority: new, sidecar: old},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := shortdir.NewForLogs(t)
-			a := startDev(t, c.authority, dir)
-			p := &pair{
-				user:  user{t: t, command: new, authority: a},
-				url:   "http://127.0.0.1:1", // nothing is sent there
-				nodes: c.sidecar.newStack(t, dir, a),
-				name:  name,
-			}
-			node := p.enrollNode("a")
-
-			said := p.startJob(node, prod, "true", "--shared", "--wait", "1m").requireExit(exitRefused)
-			require.Contains(t, said, "upgrade the "+name)
-			p.startJob(node, prod, "true", "--wait", "1m").requireExit(0)
-		})
 	}
 }

@@ -8,18 +8,12 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// passesGoClient reports whether the sidecar of r accepts every field that the Go client sends.
-// Peer 0.7: it has added no field that these releases refuse.
-func (r release) passesGoClient() bool { return r.version == "0.5.0" || r.version == "0.6.0" }
-
 func TestTooOld_ClientsRefuseTheSidecar(t *testing.T) {
 	t.Parallel()
 	withEachTooOldRelease(t, func(t *testing.T, from release) {
 		operator, node := startOldNode(t, from)
-		if !from.passesGoClient() {
-			said := operator.startJob(node, prod, "true").requireExit(exitRefused)
-			require.Contains(t, said, "upgrade the sidecar")
-		}
+		said := operator.startJob(node, prod, "true").requireExit(exitRefused)
+		require.Contains(t, said, "upgrade the sidecar")
 
 		out, err := pythonCommand(t, node, prod, "pass").CombinedOutput()
 		require.Error(t, err)

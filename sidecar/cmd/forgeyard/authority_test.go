@@ -223,14 +223,15 @@ func (scripted) ExplainScope(_ context.Context, r *pb.ExplainScopeRequest) (*pb.
 		return nil, status.Errorf(codes.NotFound, "scope %s: not found", r.GetScope())
 	}
 	return &pb.ExplainScopeResponse{
-		Scope:  prod,
-		State:  "owned",
-		Epoch:  18446744073709551615,
-		Holder: summary(),
-		Recent: []*pb.Lease{endedLease()},
-		Policy: &pb.Policy{Requirement: "strict", OnUncleanEnd: "block", Source: "rules[0]"},
-		Advice: []string{"wait for it: forgeyard run --wait 10m", "or end it: forgeyard concurrency force-release"},
-		Audit:  []*pb.AuditEntry{{At: at(3), Actor: "node node-a", Action: "ended", Epoch: 7, Reason: "caller-gone"}},
+		Scope:   prod,
+		State:   "owned",
+		Epoch:   18446744073709551615,
+		Holder:  summary(),
+		Holders: []*pb.Summary{summary()},
+		Recent:  []*pb.Lease{endedLease()},
+		Policy:  &pb.Policy{Requirement: "strict", OnUncleanEnd: "block", Source: "rules[0]"},
+		Advice:  []string{"wait for it: forgeyard run --wait 10m", "or end it: forgeyard concurrency force-release"},
+		Audit:   []*pb.AuditEntry{{At: at(3), Actor: "node node-a", Action: "ended", Epoch: 7, Reason: "caller-gone"}},
 	}, nil
 }
 

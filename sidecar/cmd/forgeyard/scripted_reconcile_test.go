@@ -27,6 +27,7 @@ func leftBehind() *pb.Evidence {
 	return &pb.Evidence{
 		Scope:       closed,
 		Holder:      mine,
+		Holders:     []*pb.Lease{mine},
 		Unsettled:   []*pb.Lease{unsettled},
 		SilentNodes: []string{"node-b", "node-c"},
 		Effects: []*pb.ReportedEffect{{Effect: e, ReportedAt: at(3)}, {

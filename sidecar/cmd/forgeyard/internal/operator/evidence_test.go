@@ -18,7 +18,7 @@ func TestEvidenceOfARunningJobWithoutEffects(t *testing.T) {
 	writeEvidence(g, &pb.Evidence{
 		Complete: true,
 		Scope:    &pb.ClosedState{Scope: prod, State: "open", Epoch: 8},
-		Holder:   &pb.Lease{Holder: &pb.Holder{Kind: "run", Id: "web-42"}, Epoch: 8},
+		Holders:  []*pb.Lease{{Holder: &pb.Holder{Kind: "run", Id: "web-42"}, Epoch: 8}},
 	})
 	require.Equal(t, prod+" is open (epoch 8)\n  held by run:web-42\n\neffects reported: none", strings.Join(g.Lines(), "\n"))
 }

@@ -73,21 +73,12 @@ func formatScopeState(r *pb.ExplainScopeResponse) string {
 	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch()) + show.Yes(r.GetShared(), ", in shared mode", "")
 }
 
-// listHolders returns all holders of a response.
-// Peer 0.7: its authority sends only the first.
-func listHolders[T any](all []*T, first *T) []*T {
-	if len(all) == 0 && first != nil {
-		return []*T{first}
-	}
-	return all
-}
-
 func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
 	g.Line("%s", formatScopeState(r))
 	if r.GetReason() != "" {
 		g.Line("  because: %s", r.GetReason())
 	}
-	for _, h := range listHolders(r.GetHolders(), r.GetHolder()) {
+	for _, h := range r.GetHolders() {
 		g.Line("  held by %s", formatHolderSummary(h))
 		if origin := wire.FromOrigin(h.GetOrigin()).String(); origin != "" {
 			g.Line("  its job: %s", origin)

@@ -52,20 +52,9 @@ func TestScopeExplanation_NamesEachHolderOnce(t *testing.T) {
 	t.Parallel()
 	first := &pb.Summary{Holder: &pb.Holder{Kind: "run", Id: "a"}, Epoch: 1}
 	second := &pb.Summary{Holder: &pb.Holder{Kind: "run", Id: "b"}, Epoch: 2}
-	for _, c := range []struct {
-		name    string
-		holders []*pb.Summary
-		want    int
-	}{
-		{"an authority of 0.7", nil, 1},
-		{"two holders", []*pb.Summary{first, second}, 2},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			g := &show.Grid{}
-			writeScopeExplanation(g, &pb.ExplainScopeResponse{Holder: first, Holders: c.holders, DrainReason: "force-released"})
-			out := strings.Join(g.Lines(), "\n")
-			require.Equal(t, c.want, strings.Count(out, "held by run:"), out)
-			require.Equal(t, 1, strings.Count(out, "is being ended"), out)
-		})
-	}
+	g := &show.Grid{}
+	writeScopeExplanation(g, &pb.ExplainScopeResponse{Holder: first, Holders: []*pb.Summary{first, second}, DrainReason: "force-released"})
+	out := strings.Join(g.Lines(), "\n")
+	require.Equal(t, 2, strings.Count(out, "held by run:"), out)
+	require.Equal(t, 1, strings.Count(out, "is being ended"), out)
 }

@@ -179,7 +179,7 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 	if s.GetReason() != "" {
 		g.Paragraph("  because: ", s.GetReason())
 	}
-	for _, h := range listHolders(e.GetHolders(), e.GetHolder()) {
+	for _, h := range e.GetHolders() {
 		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + lease.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
 		if left := h.GetMaxRemaining(); left != nil {
 			text += ", for " + show.Span(left) + " more"

@@ -150,8 +150,7 @@ func explainScopeAtSidecar(ctx context.Context, a *cli.App, c sidecarClient, nam
 func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	s := e.GetScope()
 	x := &pb.ExplainScopeResponse{Scope: s.GetScope(), State: s.GetState(), Epoch: s.GetEpoch(), Reason: s.GetReason()}
-	holder := e.GetHolder()
-	for _, l := range listHolders(e.GetHolders(), holder) {
+	for _, l := range e.GetHolders() {
 		x.Advice = append(x.Advice, "It is held by "+describeLeaseHolder(l))
 		x.Shared = x.GetShared() || l.GetShared()
 	}
@@ -160,7 +159,7 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 		x.Advice = append(x.Advice, fmt.Sprintf("Further holders: %d.", more))
 	}
 	if !isClosed(e) {
-		x.State = formatOpenState(holder)
+		x.State = formatOpenState(e.GetHolder())
 		x.Advice = append(x.Advice, "Only an operator sees its queue, its reservations and its history.")
 	}
 	for _, l := range e.GetUnsettled() {
