@@ -84,11 +84,12 @@ func renewAfterRefusal(t *testing.T, _ func()) {
 func TestEndsWithJob_WorksWithThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	checkout := shortdir.New(t)
-	require.NoError(t, readPreviousRelease(t).CheckOut(checkout))
+	require.NoError(t, readRelease(t, previousRelease).CheckOut(checkout))
 	for name, c := range map[string]struct{ copy, command, sidecar release }{
 		"previous-copy":     {previousRelease, thisRelease, thisRelease},
 		"previous-programs": {thisRelease, previousRelease, previousRelease},
 		"previous-sidecar":  {thisRelease, thisRelease, previousRelease},
+		"programs-of-0.7":   {thisRelease, release07, release07},
 	} {
 		for _, printed := range []printedJob{componentJob, actionJob} {
 			t.Run(name+"/"+printed.name, func(t *testing.T) {
@@ -99,7 +100,6 @@ func TestEndsWithJob_WorksWithThePreviousRelease(t *testing.T) {
 				text := d.readPrintedJob(printed.text)
 				if c.copy == previousRelease {
 					d.deployDir = filepath.Join(checkout, "deploy")
-					text = withoutInput(text)
 				}
 				if printed == componentJob {
 					d.startPipeline(packagedShell, text)
@@ -112,7 +112,7 @@ func TestEndsWithJob_WorksWithThePreviousRelease(t *testing.T) {
 
 				d.requireNextJobFollows(next, build, deploy, cleanUp)
 				require.EqualValues(t, lease.JobSucceeded, d.requireOneLease().GetMarks()["result"])
-				require.Equal(t, c.copy == thisRelease, strings.Contains(d.readLog(), "ends-with-job has no effect"))
+				require.Equal(t, c.command == release07, strings.Contains(d.readLog(), "ends-with-job has no effect"))
 			})
 		}
 	}

@@ -114,7 +114,7 @@ func outlastUpgrade(t *testing.T, ready func()) {
 	d.requireOutlasts(upgrade, ready)
 }
 
-// The job starts with the new command, at a sidecar that knows no renewals.
+// The job starts with the new command, at a sidecar of the previous release.
 func outlastUpgradeOfSidecar(t *testing.T, ready func()) {
 	d := newTeam(t, previousRelease).withRunner(t, installedSidecar()).newDeployment(t)
 	d.upgradeAuthority()

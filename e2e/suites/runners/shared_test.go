@@ -221,12 +221,12 @@ func TestAction_RejectsWhatCannotBeShared(t *testing.T) {
 func TestShared_SaysWhatToUpgrade(t *testing.T) {
 	t.Parallel()
 	for command, message := range map[release]string{
-		previousRelease: "shared: forgeyard is older than 0.8",
-		thisRelease:     "upgrade the sidecar",
+		release07:   "shared: forgeyard is older than 0.8",
+		thisRelease: "upgrade the sidecar",
 	} {
 		t.Run(string(command)+"-command", func(t *testing.T) {
 			t.Parallel()
-			m := newTeam(t, previousRelease).withRunner(t, installedSidecar())
+			m := newTeam(t, release07).withRunner(t, installedSidecar())
 			m.install(t, command)
 
 			action := m.newJob(t).startWorker([]inputs{sharedUse})

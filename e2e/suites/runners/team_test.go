@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,6 +41,8 @@ type release string
 const (
 	thisRelease     release = "this"
 	previousRelease release = "previous"
+	// release07 lacks the flags for the inputs shared and ends-with-job.
+	release07 release = "0.7.0"
 )
 
 // team is a site on which every executor can run confined jobs.
@@ -107,8 +110,8 @@ func sharePrograms(t *testing.T, r release) string {
 		return dir
 	}
 	source := fixture.Programs(t)
-	if r == previousRelease {
-		source, err = readPreviousRelease(t).Programs()
+	if r != thisRelease {
+		source, err = readRelease(t, r).Programs()
 		require.NoError(t, err)
 	}
 	runShell(t, `install -D -t "$2" "$1"/forgeyard*`, source, dir)
@@ -138,9 +141,16 @@ func (m *team) withRunner(t *testing.T, c cluster.SidecarConfig) *team {
 	return &team{site: &site{Stack: stack, runner: stack.StartSidecar(c), other: m.other}, link: link}
 }
 
-func readPreviousRelease(t *testing.T) released.Release {
+func readRelease(t *testing.T, r release) released.Release {
 	t.Helper()
-	release, err := released.Previous(root)
+	if r == previousRelease {
+		previous, err := released.Previous(root)
+		require.NoError(t, err)
+		return previous
+	}
+	all, err := released.List(root)
 	require.NoError(t, err)
-	return release
+	at := slices.IndexFunc(all, func(listed released.Release) bool { return listed.Version == string(r) })
+	require.NotEqual(t, -1, at, "releases.txt lacks %s", r)
+	return all[at]
 }
