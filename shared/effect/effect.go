@@ -78,6 +78,8 @@ type Effect struct {
 	OnlyReads bool `json:"only_reads,omitempty"`
 	// JudgedBy stands for the hold of a stream whose unknown outcome a success of its job settles. It is no secret.
 	JudgedBy string `json:"judged_by,omitempty"`
+	// Steps are the steps of its job that may have caused it. They never leave the journal.
+	Steps Steps `json:"steps,omitempty"`
 	// WriteLeftAt is when the client of a raw connection has left an HTTP write without a response. The client
 	// may have died with its job, and the sidecar can learn that later. It never leaves the journal.
 	WriteLeftAt time.Time `json:"write_left_at,omitzero"`

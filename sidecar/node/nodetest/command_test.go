@@ -38,6 +38,7 @@ func unsentFields() map[string]string {
 		".Left.OnlyReads.":                 "only the journal reads it",
 		".Left.WriteLeftAt.":               "only the journal reads it",
 		".Left.JudgedBy.":                  "only the journal reads it",
+		".Left.Steps.":                     "only the journal reads it",
 		".Left.Container.":                 "only the journal reads it",
 		".Left.SavedProbe.":                "only the journal reads it",
 		".Left.EngineSocket.":              "only the journal reads it",
