@@ -1571,7 +1571,11 @@ type WorkRequest struct {
 	Pausable bool `protobuf:"varint,1001,opt,name=pausable,proto3" json:"pausable,omitempty"`
 	// Not 0: the request only reports that all of these processes are paused, and stay so until the
 	// hold is owned again. The value is uncertain_since of the last event.
-	PausedFor     int64 `protobuf:"varint,1002,opt,name=paused_for,json=pausedFor,proto3" json:"paused_for,omitempty"`
+	PausedFor int64 `protobuf:"varint,1002,opt,name=paused_for,json=pausedFor,proto3" json:"paused_for,omitempty"`
+	// With work: a digest of its command line, as 32 hexadecimal digits. The call is refused with the reason
+	// unknown-attempt if earlier work with this digest has left an unknown outcome under a lease that the job still
+	// has, and whose policy is reconcile. It first waits for the writes of that work that are in flight.
+	Step          string `protobuf:"bytes,1003,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1653,6 +1657,13 @@ func (x *WorkRequest) GetPausedFor() int64 {
 		return x.PausedFor
 	}
 	return 0
+}
+
+func (x *WorkRequest) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
 }
 
 type WorkResponse struct {
@@ -3416,7 +3427,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +
 	"\x12LocalSettleRequest\x12\x19\n" +
-	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\xd5\x01\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\xea\x01\n" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
 	"\x04work\x18\x02 \x01(\tR\x04work\x12\x16\n" +
@@ -3427,7 +3438,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"supervised\x12\x1b\n" +
 	"\bpausable\x18\xe9\a \x01(\bR\bpausable\x12\x1e\n" +
 	"\n" +
-	"paused_for\x18\xea\a \x01(\x03R\tpausedFor\"\x0e\n" +
+	"paused_for\x18\xea\a \x01(\x03R\tpausedFor\x12\x13\n" +
+	"\x04step\x18\xeb\a \x01(\tR\x04step\"\x0e\n" +
 	"\fWorkResponse\"a\n" +
 	"\x0fGiveBackRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +

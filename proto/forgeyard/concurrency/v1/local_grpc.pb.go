@@ -50,7 +50,8 @@ type LocalServiceClient interface {
 	// detach. With neither, it lasts as long as the caller's process.
 	Acquire(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (*HoldEvent, error)
 	// Release ends a hold cleanly. It returns when running effects have an outcome. If the hold has asked for
-	// the grace and is suspended, the call first waits until it is confirmed or lost.
+	// the grace and is suspended, the call first waits until it is confirmed or lost. For a lost hold, gRPC returns
+	// the last event. HTTP responds with 404, and has that event in details.
 	Release(ctx context.Context, in *LocalReleaseRequest, opts ...grpc.CallOption) (*HoldEvent, error)
 	// Settle ends a cancelled operation cleanly. From now on no effect starts under
 	// the hold, and the call returns when running ones have an outcome. The scope
@@ -288,7 +289,8 @@ type LocalServiceServer interface {
 	// detach. With neither, it lasts as long as the caller's process.
 	Acquire(context.Context, *HoldRequest) (*HoldEvent, error)
 	// Release ends a hold cleanly. It returns when running effects have an outcome. If the hold has asked for
-	// the grace and is suspended, the call first waits until it is confirmed or lost.
+	// the grace and is suspended, the call first waits until it is confirmed or lost. For a lost hold, gRPC returns
+	// the last event. HTTP responds with 404, and has that event in details.
 	Release(context.Context, *LocalReleaseRequest) (*HoldEvent, error)
 	// Settle ends a cancelled operation cleanly. From now on no effect starts under
 	// the hold, and the call returns when running ones have an outcome. The scope
