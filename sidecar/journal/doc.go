@@ -36,6 +36,8 @@
 //     (TestRetractStreams_ReportsAnOpenStreamOnlyWithItsFinalCause).
 //   - An HTTP write on a raw connection counts as cut only if its client was still there when its job was
 //     ended (TestMarkWritesCut_SparesWhatTheJobHasGivenUp).
+//   - An unknown effect keeps the steps that may have caused it, also after a restart
+//     (TestFindUnknownAttempt_OutlastsARestart).
 //   - Changes returns every state that the authority may need, until it is acknowledged
 //     (TestI6_ChangesComeAgainUntilTheyAreAcknowledged). It omits effects that began and
 //     settled between two reports. AppendRecent lists the last of those for a release

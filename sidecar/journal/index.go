@@ -28,6 +28,8 @@ type record struct {
 	retraction string
 	// isJobInterrupted is set by MarkWritesCut if the client has left no write yet.
 	isJobInterrupted bool
+	// ended is closed when the open effect ends. It is nil if nobody waits for that.
+	ended chan struct{}
 }
 
 // unsettledEffects are the open and unknown effects of one lease.
@@ -95,6 +97,10 @@ func (x *index) put(e effect.Effect) *record {
 	}
 	old := r.Effect
 	r.Effect = e
+	if r.ended != nil && !e.Open() {
+		close(r.ended)
+		r.ended = nil
+	}
 	if e.Key != "" && !e.Refused {
 		x.byKey[toCallKey(e)] = e.ID
 	}
@@ -178,6 +184,16 @@ func (x *index) countUnsettled(lease string) (open, unknown int) {
 		return u.open, u.unknown
 	}
 	return 0, 0
+}
+
+// listUnsettled returns the open and unknown effects of a lease, the oldest first.
+func (x *index) listUnsettled(lease string) (records []*record) {
+	if u := x.unsettled[lease]; u != nil {
+		for _, id := range sortedKeys(u.ids) {
+			records = append(records, x.live[id])
+		}
+	}
+	return records
 }
 
 func (x *index) listOpenEffects() []effect.Effect {

@@ -24,6 +24,7 @@
 //	losses.go                   a lease counts as lost
 //	clients.go                  a frozen client loses its holds
 //	jobs.go                     a call belongs to every lease of its job
+//	steps.go                    and to the steps of that job which may have made it
 //	suspension.go               a hold with paused work outlasts its hard deadline
 //	delegations.go, uses.go     a scope stays on this node, which grants it and reports that
 //	releases.go, quiescence.go  a lease is released when nothing acts under it

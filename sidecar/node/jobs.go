@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -20,6 +21,8 @@ type StoredJob struct {
 	Members string      `json:"members,omitempty"` // secret: the keys of their holds, between spaces
 	Lost    []LostLease `json:"lost,omitempty"`
 	HasLeft bool        `json:"has_left,omitempty"`
+	// Killed has the leases of killed steps, as in AttemptLeases. Data 0.8: it is always empty.
+	Killed []string `json:"killed,omitempty"`
 }
 
 // LostLease is a lease that a part of a job may still count on.
@@ -60,6 +63,10 @@ type jobState struct {
 	hasTimedOut bool        // its caller has not come back after a restart
 	hasLeftJob  bool        // its command has ended, and it stays held only for debugging
 	isCancelled bool        // its caller has reported a cancel before its release
+	// steps is the result of listRunningSteps, as the gate has it.
+	steps effect.Steps
+	// killedLeases are the own leases of killed steps of its job, if their end blocks no scope.
+	killedLeases []string
 	// omitsUnfenced says that its holds do not report a missing fence: it shares a lease, or a member was confined,
 	// had a request fenced, or has made that report. It is not stored, because a restored hold reports nothing.
 	omitsUnfenced bool
@@ -364,10 +371,13 @@ func (n *jobs) storeRequest(r *request) {
 // publishLeases tells the gate what the calls of r belong to now.
 func (n *jobs) publishLeases(r *request) {
 	leases := r.listJobLeases()
-	if leases == nil && r.jobLeases == nil {
+	steps := r.listRunningSteps()
+	staysAlone := leases == nil && r.jobLeases == nil
+	if staysAlone && steps == r.steps {
 		return
 	}
 	r.jobLeases = leases
+	r.steps = steps
 	for _, h := range r.holds {
 		if h.stage != gone {
 			n.holds.markJobChanged(h)
@@ -411,7 +421,8 @@ func (r *request) listJobLeases() *JobLeases {
 
 // toStoredJob returns nil if there is nothing to store.
 func (r *request) toStoredJob() *StoredJob {
-	if len(r.members) == 0 && len(r.lostLeases) == 0 && !r.hasLeftJob {
+	remembersLeases := len(r.lostLeases) > 0 || len(r.killedLeases) > 0
+	if len(r.members) == 0 && !remembersLeases && !r.hasLeftJob {
 		return nil
 	}
 	var keys []string
@@ -420,7 +431,12 @@ func (r *request) toStoredJob() *StoredJob {
 			keys = append(keys, h.term.Key.Secret())
 		}
 	}
-	return &StoredJob{Members: strings.Join(keys, " "), Lost: slices.Clone(r.lostLeases), HasLeft: r.hasLeftJob}
+	return &StoredJob{
+		Members: strings.Join(keys, " "),
+		Lost:    slices.Clone(r.lostLeases),
+		HasLeft: r.hasLeftJob,
+		Killed:  slices.Clone(r.killedLeases),
+	}
 }
 
 // restoreMembers needs all holds to be restored.

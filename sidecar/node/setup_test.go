@@ -38,6 +38,7 @@ type testBed struct {
 	entries       map[ownership.Key]node.Entry // of the gate
 	successes     []node.JobSuccess
 	crashes       []string
+	endedSteps    []node.EndedStep
 	leftEffects   []effect.Effect
 	supersedable  bool // what the authority says of its grants
 	unknown       int  // effects of each lease without an outcome
@@ -110,6 +111,7 @@ func (b *testBed) performWork(w *node.Work) {
 	b.leftEffects = append(b.leftEffects, w.Leave...)
 	b.successes = append(b.successes, w.Succeeded...)
 	b.crashes = append(b.crashes, w.Crashed...)
+	b.endedSteps = append(b.endedSteps, w.EndedSteps...)
 	b.hooks += len(w.Reset)
 	b.kills += len(w.Kill)
 	for _, e := range w.Publish {

@@ -119,6 +119,8 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 
 		NeedsRenewals:  needsRenewals,
 		HasRunningStep: needsRenewals && r.hasRunningStep(),
+
+		Attempts: r.listAttemptLeases(),
 	}, true
 }
 

@@ -42,6 +42,8 @@ type Work struct {
 	Resolve []lease.Resolution
 	// Succeeded has the jobs that have succeeded. Settle their raw connections, unless the sidecar has cut them.
 	Succeeded []JobSuccess
+	// EndedSteps has an entry for each lease that the job of an ended step still has.
+	EndedSteps []EndedStep
 	// Failed has the leases whose job has failed. If an outage has stalled an ssh session of one, mark it as unknown.
 	Failed []string
 	// Crashed has the leases whose command has crashed. Settle that command, if the sidecar has read all else.
