@@ -86,6 +86,8 @@ func (x Effects) Begin(permit *Permit, e effect.Effect, r RetryPolicy) (life *Ru
 	id := e.ID
 	e = x.withHoldAndID(t, e)
 	e.State = effect.Started
+	call, _ := permit.loadLeases() // t can be a hold around the named one, with further steps
+	e.Steps = call.Gate.Term(call.Hold).Steps
 	asked := e // Take changes e
 	e.ID = cmp.Or(id, e.ID)
 	free, prior, refused := x.Keys.Take(&e, r, t)
