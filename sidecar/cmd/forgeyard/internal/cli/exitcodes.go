@@ -17,7 +17,7 @@ const (
 	ExitLost          = 115 // the lease was lost or not confirmed in time, and the command was stopped
 	ExitUnreachable   = 116 // the sidecar or the authority did not respond. Check `forgeyard sidecar status`
 	ExitRefused       = 117 // the request was rejected, for example by a freeze, a missing role or another site, or `--confine` cannot fence the command. `once`: also if the key belongs to another request
-	ExitBlocked       = 118 // the scope is blocked or quarantined. `once`, `effect`: the outcome is unknown. `reopen`: a scope stays closed
+	ExitBlocked       = 118 // the scope is blocked or quarantined. An inner `run`: the same command line has an unknown outcome in this job. `once`, `effect`: the outcome is unknown. `reopen`: a scope stays closed
 	ExitNeedsApproval = 119 // `force-release`: the request was recorded, and needs a second operator
 	ExitNotStarted    = 127 // the command was not found or could not start
 	ExitInterrupted   = 130 // interrupted before the command started

@@ -168,7 +168,10 @@ func (r *scopeRun) finishNotStarted(err error) error {
 	var lost *client.LostError
 	var superseded *client.SupersededError
 	var refused *confine.RefusedError
+	var bySidecar *client.RefusedError
 	switch {
+	case errors.As(err, &bySidecar) && bySidecar.Reason == string(ownership.UnknownAttempt):
+		return r.finishWithStatus(cli.ExitBlocked, bySidecar.Reason, bySidecar.Detail)
 	case errors.Is(err, errInterrupted):
 		return r.finishRefused(err)
 	case errors.As(err, &refused):
