@@ -63,6 +63,9 @@ func (h *Hold) isWaitingInGrace() bool {
 // nameWork is sendWork for a request that changes the work. After work that cancels the grace, it returns only
 // when the context of the hold ends at the hard deadline again, also if the sidecar dies at once.
 func (h *Hold) nameWork(ctx context.Context, r *pb.WorkRequest) error {
+	if r.GetWork() != "" {
+		r.Step = h.step
+	}
 	h.mu.Lock()
 	h.latestWork, h.hasUnpausedWork = r, false
 	h.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -40,6 +41,9 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 			return nil, toStatus(err)
 		}
 	}
+	if err := v.s.checkStep(ctx, held, effect.Step(r.GetStep())); err != nil {
+		return nil, toStatus(err)
+	}
 	err = v.s.changeBinding(ctx, key, held.UID, func(b node.Binding) (node.Binding, error) { return withWork(ctx, b, r) })
 	if err != nil {
 		return nil, toStatus(err)
@@ -57,6 +61,7 @@ func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Bind
 		return b, err
 	}
 	b.Work = r.GetWork()
+	b.Step = effect.Step(r.GetStep())
 	b.Remote = b.Work != "" && (b.Remote || r.GetRemote())
 	if b.Stream {
 		b = newStreamBinding(peer, b)
@@ -100,6 +105,7 @@ func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 	b := node.Binding{
 		Stream:           true,
 		Work:             before.Work,
+		Step:             before.Step,
 		Remote:           before.Remote,
 		Client:           before.Client,
 		SilenceNeedsFree: before.SilenceNeedsFree,

@@ -69,7 +69,10 @@ func toStatus(err error) error {
 	var refused *refusedError
 	var blocked *gate.Refusal
 	var malformed *node.MalformedError
+	var repeated *unknownAttemptError
 	switch {
+	case errors.As(err, &repeated):
+		return statusWithEvent(codes.FailedPrecondition, err.Error(), &pb.HoldEvent{Reason: string(ownership.UnknownAttempt)})
 	case errors.As(err, &refused):
 		return statusWithEvent(codes.FailedPrecondition, err.Error(), refused.event)
 	case errors.As(err, &blocked):

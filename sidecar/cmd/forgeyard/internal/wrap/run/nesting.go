@@ -66,7 +66,8 @@ func (r *scopeRun) findKeyOfSameJob(ctx context.Context, c *client.Client) strin
 
 // acquireInsideParent requests the scopes with the key of the parent.
 func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, onEvent client.Option) (*client.Hold, error) {
-	options, parent := append(slices.Clip(r.request.options), onEvent), r.parent
+	options := append(slices.Clip(r.request.options), onEvent, r.stepOption())
+	parent := r.parent
 	if r.mayBeAfterScript() {
 		parent = r.findKeyOfSameJob(ctx, c)
 	}
@@ -74,6 +75,14 @@ func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, on
 		return r.shareLeasesOfJob(ctx, c, parent, options)
 	}
 	return r.sendRequest(ctx, c, parent, options)
+}
+
+// stepOption lets the sidecar recognise a retry of this run. One script is another step for other scopes, but not
+// with other flags, such as a longer --wait.
+func (r *scopeRun) stepOption() client.Option {
+	targets := slices.Concat(r.request.scopeNames(), r.request.selectors)
+	slices.Sort(targets)
+	return client.Step(slices.Concat(targets, []string{"--"}, r.args)...)
 }
 
 // sendRequest asks again without the key of the parent if the sidecar does not know it: the hold has ended, or
