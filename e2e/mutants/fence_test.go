@@ -47,7 +47,7 @@ func fenceGuards() []mutant {
 		{"the longest path decides for every spelling", "sidecar/internal/egress/proxy/proxy.go", "p.checkSharedServer(&c)", "(*gate.Refusal)(nil)", proxy + "TestLeases_ABaseURL"},
 		{"a success settles no connection that the sidecar has cut", "sidecar/internal/egress/forward/outcome.go", " && !wasCut", "", forwarder + "TestJobSuccess_"},
 		{"a write after a read is unknown after a crash", "sidecar/internal/egress/forward/outcome.go", "case !isReading && r.isMarked:", "case false:", forwarder + "TestVisibleRead_Counts"},
-		{"only a stated success settles connections", "sidecar/node/releases.go", "if !h.statesSuccess || ", "if ", node + " -run=TestJobSuccess_"},
+		{"only a stated success settles connections", "sidecar/node/releases.go", "if !h.statesSuccess() || ", "if ", node + " -run=TestJobSuccess_"},
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
 		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "if stated.dest.provider.isPattern() {", "if false {", forwarder + "TestSelectTarget_"},
 		{"no address leads past a listed host that is unresolved", book, "if compareChecks(possible, chosen) < 0 {", "if possible.isUnlisted {", forwarder + "TestAddressBook_Refuses"},

@@ -52,6 +52,7 @@ func everyMutant() []mutant {
 		placeGuards(),
 		storeGuards(),
 		endingGuards(),
+		stepGuards(),
 		lateWriterGuards(),
 		checklistGuards(),
 	)
