@@ -23,7 +23,6 @@ func listSuccesses() []ending {
 		{name: "tunnel left behind", leaves: open, script: `open_tunnel; psql -h localhost -p 5433 -c 'select 1'`},
 		{name: "tunnel that a trap kills", leaves: open, script: `open_tunnel; trap "kill -9 $!" EXIT; psql -h localhost -p 5433 -c 'select 1'`},
 		{name: "ControlPersist", leaves: open, script: `open_master; open_master`},
-		{name: "pool left behind", leaves: open, script: `open_session db; open_session db; open_session db`},
 	}
 }
 
@@ -44,13 +43,12 @@ func listSuccessesWithRemoteWork() []ending {
 		// The sidecar can read these writes.
 		{name: "POST that the server drops", leaves: blocked, script: `curl -d v41 $PLAIN/drop || true`},
 		{name: "POST given up", leaves: blocked, script: `give_up curl -d v41 $PLAIN/hang || true`},
-		{name: "POST left behind", leaves: blocked, script: `curl -d v41 $PLAIN/hang & await_start`},
+		{name: "POST left behind", leaves: blocked, exitCode: exitUnfinishedWork, script: `curl -d v41 $PLAIN/hang & await_start`},
 		{name: "POST dropped after a GET on its connection", leaves: blocked, script: `curl $PLAIN/done --next -X POST $PLAIN/drop || true`},
 
 		// The price of trusting the exit code.
 		{name: "POST over TLS given up", leaves: open, script: `give_up curl -d v41 $TLS/hang || true`},
 		{name: "statement given up", leaves: open, script: `give_up psql -c "$LONG_STATEMENT" || true`},
-		{name: "ssh left behind", leaves: open, script: `ssh web1 "$LONG_COMMAND" & await_start`},
 	}
 }
 
@@ -170,8 +168,8 @@ func listDockerExits() []ending {
 		{name: "exec", leaves: open, script: `docker exec app true`},
 		{name: "exec that fails", leaves: open, exitCode: 3, script: `docker exec app sh -c 'exit 3'`},
 		{name: "detached exec", leaves: open, script: `docker exec -d app sleep 3600`},
-		{name: "logs left behind", leaves: open, script: `docker logs -f app >started & await_start`},
-		{name: "attached exec left behind", leaves: blocked, provider: "docker", script: execTool + ` >started & await_start`},
+		{name: "logs left behind", leaves: open, exitCode: exitUnfinishedWork, script: `docker logs -f app >started & await_start`},
+		{name: "attached exec left behind", leaves: blocked, exitCode: exitUnfinishedWork, provider: "docker", script: execTool + ` >started & await_start`},
 		{name: "attached exec given up", leaves: blocked, provider: "docker", script: `give_up ` + execTool + ` >started || true`},
 	}
 }

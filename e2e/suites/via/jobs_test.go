@@ -54,6 +54,7 @@ func TestVia_RunsAJobAsAnyRun(t *testing.T) {
 		{"a waiter leaves the queue", testWaiters},
 		{"a signal to every process is a cancel", testTreeSignal},
 		{"leftovers are ended", testLeftovers},
+		{"unfinished work fails the run", testUnfinishedWork},
 		{"a zombie does not keep the scope", testZombies},
 		{"the command starts as in a shell", testCommandStart},
 		{"the last data is delivered", testLastData},
@@ -169,6 +170,14 @@ func testLeftovers(l *laptop) {
 	require.Contains(l.t, log, "left processes behind")
 	require.Empty(l.t, l.listProcesses("sleep 987"))
 	l.startOnOther("--scope", checked+"leftovers", "--", "true").requireExit(0)
+}
+
+func testUnfinishedWork(l *laptop) {
+	const listens = `perl -MIO::Socket::IP -e '$s = IO::Socket::IP->new(Listen => 1, LocalHost => "0.0.0.0") or die; fork or sleep'`
+	const connects = `bash -c 'exec 3<>/dev/tcp/${FORGEYARD_ADDR_RAW/://}; sleep 987 &'`
+	require.Contains(l.t, l.runShell(free+"service", listens, "--ordinal", "42").requireExit(1), "that service is down")
+	l.startOnOther("--scope", free+"service", "--ordinal", "41", "--", "true").requireExit(0)
+	require.Contains(l.t, l.runShell(free+"client", connects).requireExit(1), "had an open connection through the sidecar")
 }
 
 func testZombies(l *laptop) {

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,34 +14,44 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // leaveRemoteWork leaves a process behind that has an open connection, as `ssh ... &` does.
 const leaveRemoteWork = startRemoteWork + `sleep 1000 & `
+
+// leaveDaemon does the same with a process in a session of its own, as `ssh -fNL` does.
+const leaveDaemon = startRemoteWork + `read -r _ < <(setsid sh -c 'echo; exec sleep 1000' &); `
 
 func TestLeftovers_CountAsCancelledOnlyAfterAFailure(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
 	require.NoError(t, err)
 	once := []string{self, "once", "--operation", "acme/release.publish", "--subject", "shop", "--key", "v1", "--"}
+	push := []string{self, "effect", "--provider", "git", "--operation", "push", "--failed", "3", "--"}
 	for name, c := range map[string]struct {
 		flags, wrapper []string
 		script         string
 		code, unknown  int
 	}{
-		"failed":                 {script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
-		"failed, confined":       {flags: []string{"--confine"}, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
-		"succeeded":              {script: leaveRemoteWork + `exit 0`},
-		"failed, no connection":  {script: `sleep 1000 & ` + startRemoteWork + `exit 3`, code: 3},
-		"failed in a nested run": {wrapper: []string{self, "run", "--scope", prod, "--"}, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
-		"failed in once":         {wrapper: once, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
-		"succeeded in once":      {wrapper: once, script: leaveRemoteWork + `exit 0`},
-		"failed in effect": { // the effect and the connection
-			wrapper: []string{self, "effect", "--provider", "git", "--operation", "push", "--failed", "3", "--"},
-			script:  leaveRemoteWork + `exit 3`, code: 3, unknown: 2,
-		},
+		"failed":                     {script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
+		"failed, confined":           {flags: []string{"--confine"}, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
+		"succeeded":                  {script: leaveDaemon + `exit 0`},
+		"failed with a daemon":       {script: leaveDaemon + `exit 3`, code: 3, unknown: 1},
+		"unfinished":                 {script: leaveRemoteWork + `exit 0`, code: 1, unknown: 1},
+		"unfinished, confined":       {flags: []string{"--confine"}, script: leaveRemoteWork + `exit 0`, code: 1, unknown: 1},
+		"unfinished in a nested run": {wrapper: []string{self, "run", "--scope", prod, "--"}, script: leaveRemoteWork + `exit 0`, code: 1, unknown: 1},
+		"unfinished in once":         {wrapper: once, script: leaveRemoteWork + `exit 0`, code: cli.ExitBlocked, unknown: 1},
+		"unfinished in effect":       {wrapper: push, script: leaveRemoteWork + `exit 0`, code: cli.ExitBlocked, unknown: 2},
+		"failed, no connection":      {script: `sleep 1000 & ` + startRemoteWork + `exit 3`, code: 3},
+		"failed in a nested run":     {wrapper: []string{self, "run", "--scope", prod, "--"}, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
+		"failed in once":             {wrapper: once, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 1},
+		"succeeded in once":          {wrapper: once, script: leaveDaemon + `exit 0`},
+		"failed in effect":           {wrapper: push, script: leaveRemoteWork + `exit 3`, code: 3, unknown: 2}, // the effect and the connection
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -54,6 +66,60 @@ func TestLeftovers_CountAsCancelledOnlyAfterAFailure(t *testing.T) {
 			require.Contains(t, p.stderr(), "the command left processes behind")
 			require.NotContains(t, p.stderr(), "it is down")
 			require.Equal(t, c.unknown, released(t, s).Unknown, p.stderr())
+		})
+	}
+}
+
+func TestLeftovers_WithUnfinishedWorkRecordNoSuccess(t *testing.T) {
+	t.Parallel()
+	s, accept := withConsole(t)
+	p := startRun(t, s.Socket, []string{"--ordinal", "42", "--lineage", "p1", "--keep-for", "1h"}, "bash", "-c", leaveRemoteWork)
+	serveLikeSSH(t, accept())
+	code, line := p.end()
+	require.Equal(t, 1, code, line)
+	require.Regexp(t, `sleep \(\d+\) had an open connection through the sidecar.*Let the script .wait.`, line)
+	require.Equal(t, "unfinished-work", p.status().Reason)
+	require.Equal(t, new(0), p.status().CommandExitCode)
+	release := released(t, s)
+	require.Equal(t, node.Ending{Result: lease.JobResult{Status: lease.JobFailed, ExitCode: 1}}, release.Ending)
+	require.Zero(t, release.KeepFor)
+}
+
+func TestLeftovers_FailTheRunIfTheyConnectAfterABusyStart(t *testing.T) {
+	t.Parallel()
+	s, accept := withConsole(t)
+	const outlastsGrace = `perl -e '1 while (times)[0] + (times)[1] < 1.2'; `
+	p := startRun(t, s.Socket, nil, "bash", "-c", `(`+outlastsGrace+startRemoteWork+`sleep 1000) &`)
+	serveLikeSSH(t, accept())
+	code, line := p.end()
+	require.Equal(t, 1, code, line)
+}
+
+func TestLeftovers_FailTheRunIfTheyUseAUnixProvider(t *testing.T) {
+	t.Parallel()
+	const client = `perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new(shift) or die; fork or sleep' `
+	folder := t.TempDir() // that of a subtest is too long for a socket
+	for name, c := range map[string]struct {
+		flags []string
+		path  string
+	}{
+		"its address":           {path: `$FORGEYARD_ADDR_DB`},
+		"its address, confined": {flags: []string{"--confine"}, path: `$FORGEYARD_ADDR_DB`},
+		"its path, confined":    {flags: []string{"--confine"}, path: `"$0"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			exectest.NeedNamespaces(t)
+			path := filepath.Join(folder, name)
+			l, err := net.Listen("unix", path)
+			require.NoError(t, err)
+			defer l.Close()
+			opts := neverBlocked()
+			opts.Providers = []sidecar.ProviderConfig{{Name: "db", URL: "unix://" + path}}
+			p := startRun(t, sidecartest.Start(t, opts).Socket, c.flags, "bash", "-c", client+c.path, path)
+			code, line := p.end()
+			require.Equal(t, 1, code, line)
+			require.Contains(t, line, "had an open connection through the sidecar")
 		})
 	}
 }
@@ -75,16 +141,21 @@ func TestLeftovers_OfARunOnAnotherScopeCountForTheRunAroundIt(t *testing.T) {
 
 func TestLeftovers_CountWhenTheyAreKilled(t *testing.T) {
 	t.Parallel()
-	s, accept := withConsole(t)
 	const connectsAtTERM = `trap '` + startRemoteWork + `echo connected >&4; read -r <&3' TERM; echo ready; sleep 1000`
-	const script = `exec 4>&1; read -r _ < <(bash -c "$0" 2>/dev/null); exit 3`
-	p := startRun(t, s.Socket, []string{"--kill-grace", "1h"}, "bash", "-c", script, connectsAtTERM)
-	serveLikeSSH(t, accept())
-	require.Equal(t, "connected", p.hear(p.lines))
-	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
-	code, line := p.end()
-	require.Equal(t, 3, code, line)
-	require.Equal(t, 1, released(t, s).Unknown)
+	const script = `exec 4>&1; read -r _ < <(bash -c "$0" 2>/dev/null); exit $1`
+	for exitCode, want := range map[string]int{"3": 3, "0": 1} {
+		t.Run("exit "+exitCode, func(t *testing.T) {
+			t.Parallel()
+			s, accept := withConsole(t)
+			p := startRun(t, s.Socket, []string{"--kill-grace", "1h"}, "bash", "-c", script, connectsAtTERM, exitCode)
+			serveLikeSSH(t, accept())
+			require.Equal(t, "connected", p.hear(p.lines))
+			require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
+			code, line := p.end()
+			require.Equal(t, want, code, line)
+			require.Equal(t, 1, released(t, s).Unknown)
+		})
+	}
 }
 
 func TestLeftovers_DoNotPreventKeepOnFailure(t *testing.T) {
@@ -132,12 +203,15 @@ func TestLeftovers_AreCalledAServiceOnlyIfTheyListenBeyondLoopback(t *testing.T)
 		for _, flags := range []string{"", "--confine"} {
 			p := r.startScript(s, `exec $run `+prod+` `+flags+` bash -c "$1"`, script)
 			code, _ := p.end()
-			require.Zero(t, code, p.stderr())
-			all, listeners, _ := strings.Cut(p.stderr(), "These listened beyond loopback: ")
+			require.Equal(t, 1, code, p.stderr())
+			warning, failure, _ := strings.Cut(p.stderr(), "left unfinished work")
+			all, listeners, _ := strings.Cut(warning, "These listened beyond loopback: ")
 			require.Contains(t, listeners, "If one is a service, it is down", p.stderr())
 			for name := range sockets {
 				require.Contains(t, all, name)
 				require.Equal(t, strings.HasSuffix(name, "-service"), strings.Contains(listeners, name), "%s %s: %s", flags, name, listeners)
+				isTCPService := name == "tcp4-service" || name == "tcp6-service"
+				require.Equal(t, isTCPService, strings.Contains(failure, name), "%s %s: %s", flags, name, failure)
 			}
 		}
 	})

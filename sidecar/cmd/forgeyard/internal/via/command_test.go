@@ -11,15 +11,20 @@ import (
 
 // fakeGroup records its signals, and is empty only when a test says so.
 type fakeGroup struct {
-	signals  []os.Signal
-	deadline time.Duration
-	state    groupState
+	signals        []os.Signal
+	deadline       time.Duration
+	state          groupState
+	starting       bool
+	unfinishedWork string
 }
 
 func (g *fakeGroup) close()                       {}
 func (g *fakeGroup) signal(s os.Signal)           { g.signals = append(g.signals, s) }
 func (g *fakeGroup) setDeadline(at time.Duration) { g.deadline = at }
 func (g *fakeGroup) poll() groupState             { return g.state }
+
+func (g *fakeGroup) isStarting(time.Duration) bool      { return g.starting }
+func (g *fakeGroup) findUnfinishedWork([]string) string { return g.unfinishedWork }
 
 // pingedAt is when the job has sent the ping of its first permit. That gives TERM 46 s later, and KILL 92 s later.
 const pingedAt = 1000 * time.Second
@@ -78,6 +83,23 @@ func TestCommand_EndsOnlyWithItsLastProcess(t *testing.T) {
 			require.Equal(t, End{Code: test.code}, c.end)
 		})
 	}
+}
+
+func TestCommand_FailsIfItLeavesUnfinishedWork(t *testing.T) {
+	t.Parallel()
+	c, g, stops := startCommand()
+	g.state = groupState{hasExited: true}
+	g.starting = true
+	c.endWhatIsDue(pingedAt)
+	c.endWhatIsDue(pingedAt + leftoverGrace)
+	require.Empty(t, g.signals)
+
+	g.starting = false
+	g.unfinishedWork = "a service is down"
+	c.endWhatIsDue(pingedAt + 2*leftoverGrace)
+	require.Equal(t, []os.Signal{syscall.SIGTERM}, g.signals)
+	require.Equal(t, []Stop{{IsAfterFailure: true}}, *stops)
+	require.Equal(t, End{Code: ExitUnfinishedWork}, c.end)
 }
 
 func TestCommand_MayCleanUpAfterACancel(t *testing.T) {

@@ -15,7 +15,8 @@
 //
 // Not guaranteed: the end of processes that leave the group, or that belong to another user. Nor the end of the
 // command if the job and its watchdog are both killed, or if the job is frozen on Windows. A machine that wakes from
-// sleep runs the command until the next check.
+// sleep runs the command until the next check. Only on Linux does a job fail for the unfinished work of a process
+// that its command has left behind.
 //
 // The clocks count sleep, as these sources say:
 //

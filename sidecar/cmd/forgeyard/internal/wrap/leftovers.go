@@ -60,13 +60,17 @@ func (w *Watcher) reportLeftovers() {
 
 // FindInheritedFence returns the fence of the holds around this process.
 func FindInheritedFence(p cli.Process) leftover.Fence {
-	fence := leftover.Fence{IsConfined: control.IsConfined()}
-	for _, line := range p.Environ {
+	return leftover.Fence{Addresses: ListAddressesInEnv(p.Environ), IsConfined: control.IsConfined()}
+}
+
+// ListAddressesInEnv returns the base URLs and addresses that a run or `forgeyard acquire` has set.
+func ListAddressesInEnv(env []string) (values []string) {
+	for _, line := range env {
 		if name, value, _ := strings.Cut(line, "="); IsAddressVariable(name) {
-			fence.Addresses = append(fence.Addresses, value)
+			values = append(values, value)
 		}
 	}
-	return fence
+	return values
 }
 
 // IsAddressVariable reports whether a variable has a base URL or an address, for any scope of a run.

@@ -8,7 +8,9 @@
 // also when the run is killed; the outcome of the command is unknown then
 // (TestFC12_KilledRunEndsItsHoldAndAllThatItStarted). A command that was told to end because
 // its hold could not be confirmed never counts as a success
-// (TestFC25_ACommandThatWasToldToEndHasNotSucceeded). With several scopes, the command starts
+// (TestFC25_ACommandThatWasToldToEndHasNotSucceeded). Nor does one that was cancelled
+// (TestCancel_IsNoSuccessDespiteExitCode0), or that has left a service or a client to be ended
+// (TestLeftovers_WithUnfinishedWorkRecordNoSuccess). With several scopes, the command starts
 // only when it holds all of them, and gets a token for each
 // (TestRunTellsTheCommandOfEachScope, TestASidecarThatKnowsNoSetsStartsNothing). A run inside
 // another run shares its scopes and never waits for it; two runs inside a third one exclude
