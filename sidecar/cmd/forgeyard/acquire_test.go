@@ -75,6 +75,18 @@ func TestStepsShareOneLeaseOverARestartOfTheSidecar(t *testing.T) {
 	}
 }
 
+func TestRelease_RecordsNoSuccessAfterACancel(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	j := newSteps(t, s)
+	j.acquire("--scope $S --for 1h --lineage p --ordinal 42 --keep-for 1h")
+	_, said := j.step(0, `FORGEYARD_CANCELLED_AT=now "$FY" release --succeeded`)
+	require.Contains(t, said, "--succeeded records no ordinal")
+	release := released(t, s)
+	require.False(t, release.Succeeded)
+	require.Zero(t, release.KeepFor)
+}
+
 func TestStepsFailOnceTheirLeaseHasEnded(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
