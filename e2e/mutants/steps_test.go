@@ -7,6 +7,7 @@ func stepGuards() []mutant {
 	const (
 		inNode, stepTests, attemptTests = "sidecar/node/steps.go", node + " -run=TestSteps_", node + " -run=TestAttempts_"
 		inJournal, findTests, endTests  = "sidecar/journal/steps.go", "./sidecar/journal -run=TestFindUnknownAttempt_", "./sidecar/journal -run=TestEndStep_"
+		inAPI, retryTests               = "sidecar/internal/localapi/steps.go", "./sidecar/cmd/forgeyard -run=TestRetry_"
 	)
 	return []mutant{
 		{"a step that has ended makes no call", inNode, "return h.stage <= silencing }", "return true }", stepTests},
@@ -19,8 +20,11 @@ func stepGuards() []mutant {
 		{"a retry is refused before the policy is known again", inNode, " || awaitsPolicy", " || awaitsPolicy && false", attemptTests},
 		{"the kill of a run is remembered", inNode, "h.activity != finished || ", "", attemptTests},
 		{"the kill of a command is remembered", inNode, " || isExitOfSignal(h.statedResult.ExitCode)", "", attemptTests},
-		{"a step that has blocked its scope is not remembered", inNode, " || h.term.OnUncleanEnd == lease.ReconcileAfter { //", " { //", attemptTests},
+		{"a step that has blocked its scope is not remembered", inNode, " || blocksOwnScope {", " || blocksOwnScope && false {", attemptTests},
 		{"a killed step is stored", inNode, "n.storeRequest(member)", "", attemptTests},
+
+		{"an unknown attempt refuses its retry", inAPI, "range held.Attempts.Held {", "range held.Attempts.Held[:0] {", retryTests + "IsRefusedBeside"},
+		{"a killed attempt refuses its retry", inAPI, "range held.Attempts.Killed {", "range held.Attempts.Killed[:0] {", retryTests + "IsRefused"},
 
 		{"another command line is no retry", inJournal, "if r.Steps.Has(step) && selects(r) {", "if selects(r) {", findTests},
 		{"a retry waits for a write in flight", inJournal, "ends = append(ends, r.ended)", "", findTests},

@@ -70,7 +70,8 @@ func (n *jobs) rememberIfStepWasKilled(h *hold) {
 	if r.Binding.Step == "" || !wasKilled {
 		return
 	}
-	if h.term.Grant.Shared || h.term.OnUncleanEnd == lease.ReconcileAfter { // it has changed nothing, or it blocks
+	blocksOwnScope := h.term.OnUncleanEnd == lease.ReconcileAfter
+	if h.term.Grant.Shared || blocksOwnScope { // a shared holder changes nothing
 		return
 	}
 	for _, first := range r.members.oldestFirst() {
@@ -111,7 +112,8 @@ func (n *jobs) reportIfStepEnded(h *hold) {
 	for _, member := range r.listJob() {
 		for _, kept := range member.holds {
 			if kept.stage.isHeld() {
-				n.work.EndedSteps = append(n.work.EndedSteps, EndedStep{kept.lease, r.Binding.Step, h.stepResultFor(kept)})
+				ended := EndedStep{Lease: kept.lease, Step: r.Binding.Step, Result: h.stepResultFor(kept)}
+				n.work.EndedSteps = append(n.work.EndedSteps, ended)
 			}
 		}
 	}

@@ -140,6 +140,22 @@ func TestInspect_IgnoresASessionOfItsOwn(t *testing.T) {
 	require.Zero(t, Inspect([]int{pid}, c.fence))
 }
 
+func TestInspect_FindsAServiceOnlyInTheSessionOfTheCaller(t *testing.T) {
+	t.Parallel()
+	l, err := net.ListenTCP("tcp", nil)
+	require.NoError(t, err)
+	file, err := l.File()
+	require.NoError(t, err)
+	service := startSleep(t, file, nil)
+	daemon := startSleep(t, file, &syscall.SysProcAttr{Setsid: true})
+	require.NoError(t, file.Close())
+	require.NoError(t, l.Close())
+
+	report := Inspect([]int{service, daemon}, Fence{})
+	require.Equal(t, fmt.Sprintf("sleep (%d)", service), report.Services)
+	require.Equal(t, fmt.Sprintf("sleep (%d), sleep (%d)", service, daemon), report.Listeners)
+}
+
 func TestInspect_FindsAClientOfAnotherUserAsRoot(t *testing.T) {
 	t.Parallel()
 	exectest.NeedRoot(t, "to start a process of another user")

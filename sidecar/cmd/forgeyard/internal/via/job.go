@@ -214,7 +214,14 @@ func (s *session) startCommand(times permitTimes) {
 		return
 	}
 	reportStop := func(stop Stop) { s.link.send(message{Stop: &stop}) }
-	s.command = &command{group: g, permit: times, say: s.say, reportStop: reportStop, addresses: s.addresses, end: End{WasStarted: true}}
+	s.command = &command{
+		group:      g,
+		permit:     times,
+		say:        s.say,
+		reportStop: reportStop,
+		addresses:  s.addresses,
+		end:        End{WasStarted: true},
+	}
 }
 
 func (s *session) reportEnd(end End) {

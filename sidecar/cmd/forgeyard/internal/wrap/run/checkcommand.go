@@ -60,7 +60,8 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	if err == nil && isKilledExitCode(end.code) && !r.recordUnknownOutcome(ctx, at.Client, parts, end.code) {
 		r.killed = true
 	}
-	switch result := r.judgeCommand(end); {
+	result := r.judgeCommand(end)
+	switch {
 	case takePendingSignal(stop):
 		return nil, errInterrupted
 	case err != nil:
