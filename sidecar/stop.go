@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/nextprocess"
 )
@@ -53,10 +54,14 @@ func (s *Sidecar) wrapTCPListener(l *net.TCPListener) net.Listener {
 }
 
 // listenForHold also lets a stop shut a unix socket, which does not pass wrapTCPListener.
-func (s *Sidecar) listenForHold(network, address string) (net.Listener, error) {
+func (s *Sidecar) listenForHold(network, address string) (net.Listener, delivery.Source, error) {
 	l, err := s.sockets.Listen(network, address)
-	if err == nil && network == "unix" {
-		l = s.entrance.Wrap(l)
+	if err != nil {
+		return nil, nil, err
 	}
-	return l, err
+	if socket, isUnix := l.(*net.UnixListener); isUnix {
+		queue := delivery.NewListener(socket)
+		return s.entrance.Wrap(queue), queue, nil
+	}
+	return l, s.jobListeners.FindQueue(l.Addr()), nil
 }

@@ -25,6 +25,9 @@ import (
 // anyway. nil means that the hold has lasted until its release, and with Succeeded and an Ordinal
 // that the success is stored. Errors: *LostError, ErrUnreachable, *RefusedError, ctx's.
 //
+// First it waits until the providers have all that was sent to the addresses of the hold. If the sidecar has dropped
+// any of that, the scope is released without a success, and the *RefusedError has the reason undelivered.
+//
 // With a ctx that has ended, the hold ends uncleanly. To release after a signal, pass context.WithoutCancel(ctx).
 //
 // With Grace, Release retries until the end of the grace. It waits until a suspended hold is confirmed or
@@ -42,25 +45,22 @@ func (h *Hold) ReleaseChecked(ctx context.Context, how ...Ending) (unknown int, 
 }
 
 func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err error) {
-	h.flushRelay(ctx)
 	h.mu.Lock()
 	repeat := h.released
 	h.released, h.followsRelease = true, h.request.GetGrace()
-	r, before := &pb.LocalReleaseRequest{HoldKey: h.last.GetHoldKey()}, h.event
+	r := &pb.LocalReleaseRequest{HoldKey: h.last.GetHoldKey()}
 	h.mu.Unlock()
 	for _, say := range how {
 		say(r)
 	}
 	h.cancelContext(nil)
 	defer h.cancel()
-	deadline := before.Deadline
 	if h.request.GetGrace() {
-		deadline = before.finalDeadline()
 		defer h.markEnded() // until then a restarted sidecar gets the stream, or it would take the caller for dead
 	} else {
 		h.markEnded()
 	}
-	unknown, err = h.sendRelease(ctx, r, repeat, deadline)
+	unknown, err = h.sendRelease(ctx, r, repeat)
 	if lost := h.checkNotLost(r); lost != nil {
 		return unknown, errors.Join(lost, err)
 	}
@@ -69,22 +69,25 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 
 // sendRelease retries until the deadline while the sidecar does not respond. repeat says that an earlier
 // attempt may have ended the hold.
-func (h *Hold) sendRelease(ctx context.Context, r *pb.LocalReleaseRequest, repeat bool, deadline boottime.Instant) (unknown int, err error) {
+func (h *Hold) sendRelease(ctx context.Context, r *pb.LocalReleaseRequest, repeat bool) (unknown int, err error) {
 	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	var deadline boottime.Instant
 	for ; ; repeat = true {
-		m, err := h.c.api.Release(ctx, r)
-		if err == nil {
+		deadline = max(deadline, h.readReleaseDeadline())
+		m, err := h.c.SendRelease(ctx, h.lastEvent(), r)
+		if m != nil {
 			if h.dropTicket != nil {
 				h.dropTicket()
 			}
 			h.recordReleasing()
-			unknown, err = h.readReleaseResult(m)
-			return unknown, cmp.Or(err, h.recordKeepResult(r, m))
+			unknown, refusal := h.readReleaseResult(m)
+			return unknown, cmp.Or(err, refusal, h.recordKeepResult(r, m))
 		}
 		if status.Code(err) == codes.NotFound && !repeat { // no earlier attempt has ended it
 			h.lostBefore.Store(h.newLostError(h.unknownHoldEvent()))
 			return 0, nil // the loss is the error
 		}
+		deadline = max(deadline, h.readReleaseDeadline()) // heartbeats have moved it during a delivery
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
 			return 0, fmt.Errorf("release %s: %w", h.scope, toCallError(ctx, err))
 		}
@@ -92,6 +95,13 @@ func (h *Hold) sendRelease(ctx context.Context, r *pb.LocalReleaseRequest, repea
 			return 0, fmt.Errorf("release %s: %w", h.scope, ctx.Err())
 		}
 	}
+}
+
+func (h *Hold) readReleaseDeadline() boottime.Instant {
+	if h.request.GetGrace() {
+		return h.Current().finalDeadline()
+	}
+	return h.Current().Deadline
 }
 
 // recordReleasing keeps Current from showing a released hold as owned. The sidecar does not echo a release

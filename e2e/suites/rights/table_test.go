@@ -23,7 +23,7 @@ import (
 
 func TestEveryCallOfThePeoplesPortHasARow(t *testing.T) {
 	t.Parallel()
-	withoutOperator := []protoreflect.Name{"LocalService", "HoldService", "HeldDeviceService", "CancelService", "KeepAliveService", "OwnerService", "NodeService", "SessionService", "HistoryService", "EnrollmentService"}
+	withoutOperator := []protoreflect.Name{"LocalService", "HoldService", "HeldDeviceService", "CancelService", "DeliveryService", "KeepAliveService", "OwnerService", "NodeService", "SessionService", "HistoryService", "EnrollmentService"}
 	rows := slices.Concat(allActions()...)
 	protoregistry.GlobalFiles.RangeFilesByPackage(wire, func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {

@@ -28,6 +28,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
@@ -42,14 +43,15 @@ const settleTimeout = 30 * time.Second
 
 // parts are the components of the sidecar of a Node.
 type parts struct {
-	name     string
-	log      *zap.Logger
-	journal  *journal.Journal
-	gate     *gate.Gate
-	kept     *localapi.KeptReleases
-	keeper   *keeper.Keeper
-	attempts *once.Attempts
-	proxy    *proxy.Proxy
+	name       string
+	log        *zap.Logger
+	journal    *journal.Journal
+	gate       *gate.Gate
+	kept       *localapi.KeptReleases
+	deliveries *egress.Deliveries
+	keeper     *keeper.Keeper
+	attempts   *once.Attempts
+	proxy      *proxy.Proxy
 }
 
 func (n *Node) startSidecar(name string, c *Cluster) {
@@ -84,7 +86,9 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.journal.Close()) })
 
-	p.kept = &localapi.KeptReleases{Folder: keptrelease.In(dir), Effects: p.journal, Gate: p.gate, Clock: n.machine, Log: log}
+	failures := undelivered.InMemory()
+	p.deliveries = &egress.Deliveries{Gate: p.gate, Clock: n.machine, Log: log, Failures: failures, Timeout: settleTimeout}
+	p.kept = &localapi.KeptReleases{Folder: keptrelease.In(dir), Effects: p.journal, Failures: failures, Gate: p.gate, Clock: n.machine, Log: log}
 	p.keeper, err = keeper.New(keeper.Config{
 		Node:          name,
 		BootID:        boot,
@@ -111,6 +115,7 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 		Node:       name,
 		Providers:  c.providers.list,
 		Dial:       c.providers.dial,
+		Deliveries: p.deliveries,
 		Gate:       p.gate,
 		Journal:    p.journal,
 		Confirmer:  p.keeper,
@@ -141,6 +146,7 @@ func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 		Declared:      effects,
 		Keys:          p.attempts,
 		KeptReleases:  p.kept,
+		Deliveries:    p.deliveries,
 		BaseURLs:      p.proxy.BaseURLs,
 		Proxy:         p.proxy.Address,
 		Authority:     n.link,

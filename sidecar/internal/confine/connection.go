@@ -6,12 +6,15 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
@@ -25,9 +28,6 @@ type socket struct {
 
 	mu       sync.Mutex // held over each write(2)
 	wasReset bool
-
-	steps atomic.Int64           // odd while what came from this socket waits for the other one: in a dial or a write
-	other atomic.Pointer[socket] // to which its data goes; nil before the dial has ended
 }
 
 // newSocket makes every close a reset, also that of the kernel when this process is killed.
@@ -36,8 +36,8 @@ func newSocket(c *net.TCPConn) *socket {
 	return &socket{TCPConn: c}
 }
 
-func (s *socket) read(b []byte) (int, error) {
-	n, err := s.Read(b)
+func (s *socket) Read(b []byte) (int, error) {
+	n, err := s.TCPConn.Read(b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.wasReset {
@@ -71,48 +71,61 @@ func (s *socket) write(b []byte) error {
 	return err
 }
 
-// passTo writes what was read from s.
-func (s *socket) passTo(to *socket, b []byte) error {
-	s.steps.Add(1)
-	defer s.steps.Add(1)
-	return to.write(b)
+// relayed is a connection of the job to an address of the sidecar. As a delivery.Source, it counts a byte as
+// delivered when the sidecar's kernel has it.
+type relayed struct {
+	job   *socket
+	to    netip.AddrPort
+	meter *delivery.Meter
+
+	isDialed      atomic.Bool
+	hasSentItsEnd atomic.Bool // the relay passes on no more of the job's half
+	hasEnded      atomic.Bool
 }
 
-// isIdleSince reports whether nothing has come from s since it had these steps, and nothing waits.
-func (s *socket) isIdleSince(steps int64) bool {
-	waiting := s.countQueued(unix.SIOCINQ)
-	if other := s.other.Load(); other != nil {
-		waiting += other.countQueued(unix.SIOCOUTQ)
+func newRelayed(c clock.Clock, job *socket, to netip.AddrPort) *relayed {
+	inOtherNamespace := func() (int64, bool) { return 0, false }
+	sender := delivery.Sender{Reader: job, Socket: job, CountQueued: inOtherNamespace, OnData: func() {}}
+	return &relayed{job: job, to: to, meter: delivery.NewMeter(c, sender)}
+}
+
+// Measure implements delivery.Source.
+func (c *relayed) Measure() delivery.Progress {
+	if c.hasEnded.Load() {
+		return delivery.Progress{}
 	}
-	return waiting == 0 && steps%2 == 0 && s.steps.Load() == steps
+	if !c.isDialed.Load() {
+		return delivery.PendingIf(true)
+	}
+	isEndWaiting := delivery.HasPeerClosed(c.job) && !c.hasSentItsEnd.Load()
+	p := c.meter.Measure()
+	if isEndWaiting { // the sidecar judges a connection that is open at the release differently
+		p.Sent++
+	}
+	return p
 }
 
-// countQueued returns the bytes in the receive or send queue. A closed socket has none.
-func (s *socket) countQueued(queue uint) (bytes int) {
-	_ = jobnet.WithFD(s, func(fd int) (err error) {
-		bytes, err = unix.IoctlGetInt(fd, queue)
-		return err
-	})
-	return bytes
-}
-
-// relayConnection copies both directions until they have ended, and closes both sockets.
-func relayConnection(job, sidecar *socket) {
-	defer job.Close()
+// copyBothWays returns when both directions have ended, and closes both sockets.
+func (c *relayed) copyBothWays(sidecar *socket) {
+	defer c.job.Close()
 	defer sidecar.Close()
-	job.other.Store(sidecar)
+	c.meter.SetReceiver(sidecar)
+	c.isDialed.Store(true)
 	responded := make(chan bool)
-	go func() { responded <- copyDirection(job, sidecar) }()
-	if clean := copyDirection(sidecar, job); <-responded && clean {
-		_, _ = job.SetLinger(-1), sidecar.SetLinger(-1) // the kernel delivers the rest
+	go func() { responded <- copyDirection(c.job, sidecar, sidecar) }()
+	isClean := copyDirection(sidecar, c.job, c.meter)
+	c.hasSentItsEnd.Store(true)
+	if <-responded && isClean {
+		_ = c.job.SetLinger(-1) // the kernel delivers the rest
+		_ = sidecar.SetLinger(-1)
 	}
 }
 
-// copyDirection reports whether its direction has ended cleanly.
-func copyDirection(to, from *socket) bool {
+// copyDirection reports whether its direction has ended cleanly. source reads from.
+func copyDirection(to, from *socket, source io.Reader) bool {
 	buffer := make([]byte, 32<<10)
 	for {
-		n, err := from.read(buffer)
+		n, err := source.Read(buffer)
 		switch {
 		case errors.Is(err, io.EOF):
 			_ = to.CloseWrite() // if it is broken, the other direction notices
@@ -121,7 +134,7 @@ func copyDirection(to, from *socket) bool {
 			to.Close()
 			from.Close()
 			return false
-		case from.passTo(to, buffer[:n]) != nil:
+		case to.write(buffer[:n]) != nil:
 			// The other direction still passes on the response that came before the failure. It must not
 			// wait for a reader that is blocked in a write.
 			_ = from.SetWriteDeadline(longAgo())

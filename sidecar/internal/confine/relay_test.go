@@ -9,14 +9,14 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/clock/clocktest"
-	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
@@ -60,25 +60,28 @@ func reset(c *net.TCPConn) {
 type fixture struct {
 	*Network
 	t               *testing.T
-	clock           *clocktest.Manual
 	log             chan string
 	inside, sidecar *net.TCPListener
+	isUncertain     atomic.Bool
 }
 
 func newFixture(t *testing.T, sidecars ...func(context.Context) ([]netip.AddrPort, error)) *fixture {
 	t.Helper()
-	f := &fixture{t: t, clock: clocktest.New(time.Unix(0, 0)), log: make(chan string, 100)}
+	f := &fixture{t: t, log: make(chan string, 100)}
 	var at netip.AddrPort
 	var err error
 	f.sidecar, at = listen(t)
 	f.Network, err = newNetwork(Config{
-		Addresses: []netip.AddrPort{at},
-		Sidecars:  sidecars,
-		Clock:     f.clock,
-		Say:       func(format string, args ...any) { f.log <- fmt.Sprintf(format, args...) },
+		Addresses:   []netip.AddrPort{at},
+		Sidecars:    sidecars,
+		Clock:       clock.System(),
+		IsUncertain: func() bool { return f.isUncertain.Load() },
+		Providers:   map[string]string{"console": at.String()},
+		Say:         func(format string, args ...any) { f.log <- fmt.Sprintf(format, args...) },
 	})
 	require.NoError(t, err)
 	unix.Close(f.plan.FD)
+	f.settleTimeout = waitTimeout
 	t.Cleanup(f.Close)
 	f.inside, err = f.offer(at)
 	require.NoError(t, err)
@@ -144,7 +147,7 @@ func TestAResetIsNeverACleanEnd(t *testing.T) {
 	reset(accept(t, f.sidecar))
 	for ours.write([]byte("x")) == nil {
 	}
-	_, err = ours.read(make([]byte, 1))
+	_, err = ours.Read(make([]byte, 1))
 	require.ErrorIs(t, err, unix.ECONNRESET)
 }
 
@@ -181,59 +184,6 @@ func TestAClosedAddressOfTheSidecarResetsAndIsExplained(t *testing.T) {
 	}
 	require.ErrorIs(t, err, unix.ECONNRESET)
 	require.Contains(t, <-f.log, "the sidecar has not accepted a connection, and nothing was sent")
-}
-
-func TestDrainDeliversWhatTheJobHasSent(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	const connections = 50
-	received := make(chan string, connections)
-	go func() {
-		for c, err := f.sidecar.Accept(); err == nil; c, err = f.sidecar.Accept() {
-			text, err := io.ReadAll(c)
-			received <- fmt.Sprint(string(text), err)
-			c.Close()
-		}
-	}()
-	for range connections {
-		job := dial(t, f.inside)
-		_, err := io.WriteString(job, "reboot ")
-		require.NoError(t, err)
-		job.Close()
-	}
-	f.Drain(nil)
-	require.Len(t, received, connections)
-	for range connections {
-		require.Equal(t, "reboot <nil>", <-received)
-	}
-}
-
-func TestDrainDoesNotWaitForTheEndOfAnIdleConnection(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	job, sidecar := f.connect()
-	_, err := sidecar.Write([]byte{1})
-	require.NoError(t, err)
-	_, err = job.Read(make([]byte, 1))
-	require.NoError(t, err)
-	go func() { f.clock.WaitForTimers(1); f.clock.Advance(jobnet.IdleTime) }()
-	f.Drain(nil)
-	f.Close()
-	require.Empty(t, f.log)
-}
-
-func TestDrainGivesUpAndSaysSo(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	job, sidecar := f.connect()
-	fillBuffers(t, job)
-	go func() { f.clock.WaitForTimers(1); f.clock.Advance(control.FlushTimeout) }()
-	f.Drain(nil)
-	f.Close()
-	require.Len(t, f.log, 1)
-	require.Contains(t, <-f.log, "a provider has not read all that the job has sent")
-	_, err := io.Copy(io.Discard, sidecar)
-	require.ErrorIs(t, err, unix.ECONNRESET)
 }
 
 func TestOnlyAddressesOfHoldsAreRelayed(t *testing.T) {

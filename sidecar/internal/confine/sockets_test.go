@@ -151,7 +151,7 @@ func TestSocketCall_OfAJobThatHasEndedReachesTheNextSidecar(t *testing.T) {
 	draining, drained := context.WithCancel(t.Context())
 	go func() {
 		defer drained()
-		f.Drain(nil)
+		f.Drain(t.Context())
 	}()
 	f.acceptStream().Close()
 	run := f.acceptStream()

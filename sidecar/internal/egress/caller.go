@@ -21,6 +21,8 @@ var errCallerGone = errors.New("the caller is gone")
 type IdentifiedAddr struct {
 	*net.TCPAddr
 	UID uint32
+	// IsUnknown is true if the caller had closed its socket by then.
+	IsUnknown bool
 }
 
 // CallerUID returns the user at the other end of a connection on this machine, as the kernel says.
@@ -32,10 +34,33 @@ func CallerUID(c net.Conn) (uid uint32, err error) {
 		return uint32(os.Geteuid()), nil
 	}
 	if caller, ok := c.RemoteAddr().(IdentifiedAddr); ok {
+		if caller.IsUnknown {
+			return 0, errCallerGone
+		}
 		return caller.UID, nil
 	}
 	owner, err := CallerSocket(c)
 	return owner.UID, err
+}
+
+// IsCallerUnknown reports whether the user at the other end of a connection cannot be found.
+func IsCallerUnknown(c net.Conn) bool {
+	_, err := CallerUID(c)
+	return err != nil
+}
+
+// countCallerQueue is delivery.Sender.CountQueued for a connection with these addresses.
+func countCallerQueue(local, remote net.Addr) (bytes int64, isKnown bool) {
+	if _, isUnix := local.(*net.UnixAddr); isUnix { // a write goes straight into the receive queue
+		return 0, true
+	}
+	from, isHere := remote.(*net.TCPAddr)
+	to, isTCP := local.(*net.TCPAddr)
+	if !isHere || !isTCP {
+		return 0, false
+	}
+	found, isKnown := findSocketByNetlink(from, to)
+	return int64(found.SendQueue), isKnown
 }
 
 // CallerSocket returns the socket at the other end of a TCP connection on this machine.

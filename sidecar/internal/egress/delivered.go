@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 )
 
 // Pauses between polls of the kernel's send queue.
@@ -47,7 +48,7 @@ func pollUntilDelivered(ctx context.Context, clk clock.Clock, provider syscall.C
 // unackedBytesOrError returns the number of bytes that the other end has not acknowledged, or an error if the
 // connection broke. Reading the error removes it from the socket, so no one may use it afterwards.
 func unackedBytesOrError(c syscall.Conn) (left int, err error) {
-	broken, err := withSocketFD(c, func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR) })
+	broken, err := delivery.Ask(c, func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR) })
 	if broken != 0 {
 		return 0, unix.Errno(broken)
 	}
@@ -60,7 +61,7 @@ func unackedBytesOrError(c syscall.Conn) (left int, err error) {
 // unackedBytes leaves a pending error in the socket, so it suits one that is still in use. It
 // returns 0 if the connection broke.
 func unackedBytes(c syscall.Conn) (left int, err error) {
-	return withSocketFD(c, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCOUTQ) })
+	return delivery.Ask(c, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCOUTQ) })
 }
 
 // HasUnackedBytes reports whether the kernel may still send data of a connection. A closed one has none,
@@ -70,12 +71,6 @@ func HasUnackedBytes(c syscall.Conn) bool {
 	return left > 0 || err != nil && !errors.Is(err, net.ErrClosed)
 }
 
-// HasPeerClosed reports whether the other end has closed its half, also if this process has not read up to there.
-func HasPeerClosed(c syscall.Conn) bool {
-	events, err := pollHangUp(c)
-	return err == nil && events&unix.POLLRDHUP != 0
-}
-
 // HasEnded reports whether both halves of a connection have ended. A unix socket tells a peer that has closed it
 // from one that has only ended its half.
 func HasEnded(c syscall.Conn) bool {
@@ -83,29 +78,20 @@ func HasEnded(c syscall.Conn) bool {
 	return errors.Is(err, net.ErrClosed) || events&unix.POLLHUP != 0
 }
 
-func pollHangUp(c syscall.Conn) (events int, _ error) {
-	return withSocketFD(c, func(fd int) (int, error) {
-		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
-		_, err := unix.Poll(polled, 0)
-		return int(polled[0].Revents), err
-	})
-}
+func pollHangUp(c syscall.Conn) (events int16, _ error) { return delivery.Poll(c, unix.POLLRDHUP) }
 
 // HasUnreadData reports whether the kernel has data of a connection that this process has not read.
 func HasUnreadData(c any) bool {
 	socket, ok := c.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	waiting, err := withSocketFD(socket, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCINQ) })
-	return err == nil && waiting > 0
+	return ok && delivery.CountUnread(socket) > 0
 }
 
-func withSocketFD(c syscall.Conn, question func(fd int) (int, error)) (answer int, err error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	ctl := raw.Control(func(fd uintptr) { answer, err = question(int(fd)) })
-	return answer, errors.Join(ctl, err)
+// minResponseWait tells a client that has given up on a response from one that never wanted it.
+const minResponseWait = 100 * time.Millisecond
+
+// HasWaitedForResponse reports whether an HTTP client that has closed its TCP connection had waited before. It then
+// knows that it has no response.
+func HasWaitedForResponse(caller syscall.Conn) bool {
+	silence, isKnown := delivery.MeasureSilenceBeforeClose(caller)
+	return isKnown && silence >= minResponseWait
 }

@@ -38,19 +38,29 @@ type sockDiagResponse struct {
 	unix.NlMsghdr
 	_          uint32 // family, state and timers
 	ID         socketID
-	_          [3]uint32 // expiry and queues
+	_          [2]uint32 // expiry and receive queue
+	SendQueue  uint32
 	UID, Inode uint32
 }
 
 // socketOwnerByNetlink asks the kernel for the user of the one TCP socket between two addresses. It reports
 // false if it gets no usable response, for example because this process may not use netlink.
 func socketOwnerByNetlink(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
+	return toOwner(findSocketByNetlink(local, remote))
+}
+
+func findSocketByNetlink(local, remote *net.TCPAddr) (found sockDiagResponse, ok bool) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return owner, false
+		return found, false
 	}
 	defer unix.Close(fd)
-	return DiagSocket(fd).FindOwner(local, remote)
+	return DiagSocket(fd).findSocket(local, remote)
+}
+
+// toOwner returns false for a socket that its process has closed, which has no inode.
+func toOwner(found sockDiagResponse, isFound bool) (owner SocketOwner, ok bool) {
+	return SocketOwner{found.UID, found.Inode}, isFound && found.Inode != 0
 }
 
 // DiagSocket is the descriptor of a socket for sock_diag(7). It sees the network namespace in which it was made.
@@ -58,6 +68,10 @@ type DiagSocket int
 
 // FindOwner returns the user of the TCP socket between two addresses, or of a listener if remote is zero.
 func (d DiagSocket) FindOwner(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
+	return toOwner(d.findSocket(local, remote))
+}
+
+func (d DiagSocket) findSocket(local, remote *net.TCPAddr) (found sockDiagResponse, ok bool) {
 	const all = ^uint32(0)
 	q := sockDiagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
 	q.NlMsghdr = unix.NlMsghdr{Len: uint32(binary.Size(q)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
@@ -70,8 +84,8 @@ func (d DiagSocket) FindOwner(local, remote *net.TCPAddr) (owner SocketOwner, ok
 	binary.BigEndian.PutUint16(q.ID.RemotePort[:], uint16(remote.Port))
 	a, err := q.roundTrip(int(d))
 	// Without such a socket the kernel responds with one that listens on the local port, whose remote port
-	// is 0 (inet_diag_find_one_icsk). A socket that its process has closed has no inode.
-	return SocketOwner{a.UID, a.Inode}, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort && a.Inode != 0
+	// is 0 (inet_diag_find_one_icsk).
+	return a, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort
 }
 
 func (q sockDiagRequest) roundTrip(fd int) (a sockDiagResponse, err error) {

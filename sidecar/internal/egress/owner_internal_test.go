@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 )
 
 // A closed socket and a port without a connection have no owner. The kernel reports root for the
@@ -22,7 +24,7 @@ func TestBothWaysNameOnlyTheOwnerOfAnOpenSocket(t *testing.T) {
 	want := os.Getuid()
 	if want == 0 { // which is also what a wrong field would say
 		want = 4711
-		_, err := withSocketFD(caller.(*net.TCPConn), func(fd int) (int, error) { return 0, unix.Fchown(fd, want, -1) })
+		_, err := delivery.Ask(caller.(*net.TCPConn), func(fd int) (int, error) { return 0, unix.Fchown(fd, want, -1) })
 		require.NoError(t, err)
 	}
 	owner, err := socketOwnerByProc(from, to)

@@ -18,11 +18,13 @@ func NewQueueListener() *QueueListener {
 }
 
 // Put blocks until c is accepted. It closes c if the listener is closed first.
-func (q *QueueListener) Put(c net.Conn) {
+func (q *QueueListener) Put(c net.Conn) (isAccepted bool) {
 	select {
 	case q.conns <- c:
+		return true
 	case <-q.ended:
 		c.Close()
+		return false
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -77,9 +77,9 @@ func (p *Permit) countWrites() uint64 {
 
 // awaitQuiet keeps a release from overtaking what the job has sent before it.
 func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
-	timer := l.effects.Clock.NewTimer(jobnet.IdleTime)
+	timer := l.effects.Clock.NewTimer(delivery.IdleTime)
 	defer timer.Stop()
-	for range quietTimeout / jobnet.IdleTime {
+	for range quietTimeout / delivery.IdleTime {
 		before := l.Permit.countWrites()
 		select {
 		case <-ctx.Done():
@@ -90,7 +90,7 @@ func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
 		if !wasHeldBack && l.Permit.countWrites() == before && s.IsIdle() {
 			return
 		}
-		timer.Reset(jobnet.IdleTime)
+		timer.Reset(delivery.IdleTime)
 	}
 }
 

@@ -38,6 +38,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/drain"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
@@ -320,7 +321,9 @@ func (f *fixture) serve() {
 	f.logs = logs
 	log := zap.New(zapcore.NewTee(observed, zaptest.NewLogger(t).Core()))
 	ttl := sidecartest.Lasting().TTL
+	deliveries := egresstest.NewDeliveries(s.Gate)
 	p, err := proxy.New(proxy.Config{
+		Deliveries: deliveries,
 		Providers:  f.newProviders(),
 		Gate:       s.Gate,
 		Journal:    s.Journal,
@@ -335,6 +338,7 @@ func (f *fixture) serve() {
 	ca, err := intercept.Open(filepath.Join(f.private, "interception.pem"), []string{"cloud.test"}, s.Clock)
 	require.NoError(t, err)
 	forwarder, err := forward.New(forward.Config{
+		Deliveries: deliveries,
 		Providers: []forward.Provider{
 			{Name: "cloud", URL: "connect://cloud.test:443", Take: p.InterceptHandler("cloud", ca.TLS("cloud.test"))},
 			{Name: "raw", URL: "connect://" + f.provider.Listener.Addr().String(), Networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -34,11 +35,12 @@ type CancelJournal interface {
 
 // KeptReleases takes the releases of runs whose sidecar was away when their command ended.
 type KeptReleases struct {
-	Folder  keptrelease.Folder
-	Effects CancelJournal
-	Gate    *gate.Gate
-	Clock   clock.Clock
-	Log     *zap.Logger
+	Folder   keptrelease.Folder
+	Effects  CancelJournal
+	Failures *undelivered.Store
+	Gate     *gate.Gate
+	Clock    clock.Clock
+	Log      *zap.Logger
 }
 
 // Restore is keeper.Config.KeptReleases. It returns a release only when the journal has its cancel on disk.
@@ -84,14 +86,33 @@ func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, hold
 	if err := k.Effects.Flush(context.Background()); err != nil {
 		return nil, err
 	}
+	if k.copyFailureOfRequest(key, h, holds) {
+		ending = withoutSuccess(ending)
+	}
 	return &ending, nil
+}
+
+// copyFailureOfRequest reports whether bytes were dropped under a scope of the request of h. A retry of the release
+// then finds that under its key.
+func (k *KeptReleases) copyFailureOfRequest(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) bool {
+	for _, other := range holds {
+		otherKey, _ := ownership.ParseKey(other.Key) // the zero key has no failure
+		if failure := k.Failures.Find(otherKey); failure != nil && isOfRequest(h, other) {
+			_, _ = k.Failures.Add(key, *failure) // the file of the other hold stays
+			return true
+		}
+	}
+	return false
+}
+
+func isOfRequest(h, other node.HoldRecord) bool {
+	return other.Key == h.Key || h.Set != "" && other.Set == h.Set
 }
 
 // listJobLeases returns the leases for which a cancel of h counts: those of its request and of its job.
 func listJobLeases(h node.HoldRecord, holds []node.HoldRecord) (leases []string) {
 	for _, other := range holds {
-		isOfRequest := other.Key == h.Key || h.Set != "" && other.Set == h.Set
-		if isOfRequest || hasMember(h, other) || hasMember(other, h) {
+		if isOfRequest(h, other) || hasMember(h, other) || hasMember(other, h) {
 			leases = append(leases, other.Lease)
 		}
 	}

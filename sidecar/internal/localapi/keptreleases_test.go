@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -44,7 +45,7 @@ func keepCancel(t *testing.T, key ownership.Key, ago time.Duration, journal *ret
 	release, err := proto.Marshal(&pb.LocalReleaseRequest{CancelledAt: cancels})
 	require.NoError(t, err)
 	require.NoError(t, keptrelease.Write(file, key.Secret(), release))
-	return &localapi.KeptReleases{Folder: folder, Effects: journal, Clock: clock, Log: zaptest.NewLogger(t)}
+	return &localapi.KeptReleases{Folder: folder, Effects: journal, Failures: undelivered.InMemory(), Clock: clock, Log: zaptest.NewLogger(t)}
 }
 
 func TestKeptReleases_CountACancelForTheLeasesOfItsJob(t *testing.T) {

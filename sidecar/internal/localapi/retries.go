@@ -6,7 +6,6 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -79,14 +78,10 @@ func (v *service) findEndedHold(ctx context.Context, key ownership.Key) (*node.E
 }
 
 // replayRelease responds to the release of a hold that has ended.
-func (v *service) replayRelease(ctx context.Context, key ownership.Key, e node.Ending) (*pb.HoldEvent, error) {
+func (v *service) replayRelease(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
 	ended, err := v.findEndedHold(ctx, key)
 	if err != nil {
-		return nil, toStatus(err)
+		return node.Notice{}, err
 	}
-	n, err := v.s.cfg.Keeper.ReplayRelease(ctx, ended, e)
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return v.noticeToEvent(n), nil
+	return v.s.cfg.Keeper.ReplayRelease(ctx, ended, e)
 }

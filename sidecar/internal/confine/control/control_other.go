@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 )
 
 // IsConfined is false, because only Linux has network namespaces.
@@ -15,7 +17,7 @@ func IsConfined() bool { return false }
 func Expose(context.Context, []netip.AddrPort) error { return errors.ErrUnsupported }
 
 // Flush does nothing, because there is no relay.
-func Flush(context.Context, []netip.AddrPort) {}
+func Flush(context.Context, map[string]string) *undelivered.Failure { return nil }
 
 // AskForRunKey returns no key.
 func AskForRunKey(context.Context) (string, error) { return "", nil }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"path/filepath"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -30,7 +31,7 @@ const socketDigits = 8
 // listenOnDerivedAddress makes a loopback port for a tcp provider and a socket for a unix one.
 // Both are derived from the secret key of the hold, so they are the same after a restart of the
 // sidecar.
-func (f *Forwarder) listenOnDerivedAddress(network string, key ownership.Key, provider string) (net.Listener, error) {
+func (f *Forwarder) listenOnDerivedAddress(network string, key ownership.Key, provider string) (net.Listener, delivery.Source, error) {
 	var errs []error
 	for n := range listenAttempts {
 		sum := sha256.Sum256(fmt.Appendf(nil, "forgeyard-listener-v1\x00%s\x00%s\x00%d", key.Secret(), provider, n))
@@ -38,13 +39,22 @@ func (f *Forwarder) listenOnDerivedAddress(network string, key ownership.Key, pr
 		if network == "tcp" {
 			address = loopbackAddressFromHash(sum)
 		}
-		l, err := f.cfg.Listen(network, address)
+		l, queue, err := f.cfg.Listen(network, address)
 		if err == nil {
-			return l, nil
+			return l, queue, nil
 		}
 		errs = append(errs, err)
 	}
-	return nil, errors.Join(errs...)
+	return nil, nil, errors.Join(errs...)
+}
+
+func listenPlainly(network, address string) (net.Listener, delivery.Source, error) {
+	socket, err := net.Listen(network, address)
+	if err != nil {
+		return nil, nil, err
+	}
+	l := delivery.NewListener(socket.(delivery.ListenerSocket))
+	return l, l, nil
 }
 
 // loopbackAddressFromHash picks one of sixteen million loopback addresses, so that two holds rarely

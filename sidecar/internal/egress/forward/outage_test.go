@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -71,7 +72,7 @@ func requireNothingArrives(t *testing.T, job, provider *net.TCPConn) {
 		require.Equal(t, "tick", read(t, job, 4))
 	}
 	require.False(t, egress.HasUnreadData(provider))
-	require.False(t, egress.HasPeerClosed(provider))
+	require.False(t, delivery.HasPeerClosed(provider))
 }
 
 func TestOutage_HoldsBackBytesAndTheEOFUntilTheHoldIsConfirmed(t *testing.T) {

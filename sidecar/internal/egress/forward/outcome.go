@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/outage"
 )
@@ -29,7 +30,7 @@ func (c *connection) judgeConnection(err error) egress.Verdict {
 // still in use belongs to another part of the job, unless it is an ssh session that began under this lease.
 func (c *connection) judgeSoFar(released gate.Permit) egress.Verdict {
 	state, reason := c.classifySoFar(released)
-	isInUse := state == effect.Succeeded && !egress.HasPeerClosed(c.loadCaller())
+	isInUse := state == effect.Succeeded && !delivery.HasPeerClosed(c.loadCaller())
 	if state == effect.Failed || isInUse {
 		return egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause()}
 	}
@@ -40,7 +41,11 @@ func (c *connection) judgeSoFar(released gate.Permit) egress.Verdict {
 func (c *connection) decideVerdict(state effect.State, reason string, wasCut bool) egress.Verdict {
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
 	if hasOnlyReadsLeft {
-		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true, HadOnlyReads: c.observer.hadOnlyReads()}
+		v := egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true, WasRead: true, HadOnlyReads: c.observer.hadOnlyReads()}
+		if c.hasDropped() { // nothing of the dropped bytes can take effect
+			v.State, v.Reason = effect.Failed, droppedReason
+		}
+		return v
 	}
 	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(), WasRead: c.observer.hasAllResponses()}
 	v.WasStalled = c.wasSSHStalled.Load()
@@ -65,7 +70,8 @@ func (c *connection) findUnknownCause() effect.UnknownCause {
 }
 
 func (c *connection) wasCutBySidecar(err error) bool {
-	return c.isEndedByLease(err) || c.stopped.Load() || c.interrupted.Load()
+	wasInterrupted := c.interrupted.Load() || c.hasDropped()
+	return c.isEndedByLease(err) || c.stopped.Load() || wasInterrupted
 }
 
 func (c *connection) isEndedByLease(err error) bool {
@@ -127,6 +133,9 @@ func (p providerMarker) Read(b []byte) (int, error) {
 	if n > 0 && c.observer.hasSSHSession() {
 		c.markIfStalled()
 	}
+	if err != nil && c.isAttached.Load() { // the output has ended, and the rest of the input may never be read
+		c.upload.Meter.NoteReceiverGone()
+	}
 	if err != nil && c.noteHalfEnded() {
 		c.life.Mark(egress.Verdict{Cause: effect.CauseConnectionWrite})
 		c.life.AppendOutcome()
@@ -161,7 +170,7 @@ func (r *readMarker) Read(b []byte) (int, error) {
 	case !isReading && r.isMarked:
 		if err := c.life.MarkComplete(); err != nil {
 			c.interrupted.Store(true)
-			c.resetBothSides()
+			c.cutBySidecar()
 			return 0, err
 		}
 	}
@@ -184,6 +193,8 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 		return effect.Failed, "not-sent: " + egress.Cause(err)
 	case c.stopped.Load():
 		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
+	case c.hasDropped():
+		return effect.Unknown, droppedReason
 	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
 		return effect.Succeeded, ""
 	case c.releasedSSH.Load():
@@ -203,6 +214,7 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 }
 
 const (
+	droppedReason  = "the sidecar cut it before the provider had all of it"
 	givenUpReason  = "the job closed it without a response to its last request"
 	sshOpenReason  = "the ssh session was still open at the release; its command may go on"
 	sshEndedReason = "the server or the network ended the ssh session; its command may go on"
@@ -222,7 +234,7 @@ func (c *connection) classifySoFar(released gate.Permit) (effect.State, string) 
 		return effect.Unknown, sshOpenReason
 	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
 		return effect.Unknown, givenUpReason
-	case egress.HasPeerClosed(caller) && !c.isDelivered():
+	case delivery.HasPeerClosed(caller) && !c.isDelivered():
 		return effect.Unknown, "the provider had not read all of it at the release"
 	}
 	return effect.Succeeded, ""

@@ -4,6 +4,8 @@ import (
 	"context"
 	"io"
 	"syscall"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 )
 
 // forwardReadOnly carries a connection to a provider that jobs only read. It is no effect, and passes also
@@ -29,16 +31,27 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	}
 	defer c.Close()
 	enableResetOnClose(c)
-	context.AfterFunc(ctx, func() {
+	upload := f.trackUpload(c, w)
+	defer upload.End(undelivered.Cut)
+	upload.Meter.SetReceiver(up)
+	stopCutting := context.AfterFunc(ctx, func() {
+		upload.Meter.NoteCut()
+		if upload.Meter.HasDropped() {
+			enableResetOnClose(up)
+		}
 		up.Close()
 		c.Close()
 	})
+	defer stopCutting()
 	tracked, untrack := f.trackActivity(up, w, nil)
 	defer untrack()
-	copyBothWays(cleanCloseConn{c}, tracked, cancel)
+	copyBothWays(cleanCloseConn{meteredConn{c, upload.Meter}}, tracked, func() {
+		upload.Meter.NoteReceiverGone() // the sidecar has not caused this end
+		cancel()
+	})
 }
 
-// copyBothWays returns when both halves have ended. It calls cut if the provider breaks the connection.
+// copyBothWays returns when both halves have ended. It calls cut if either side breaks the connection.
 func copyBothWays(caller, provider socketConn, cut func()) {
 	received := make(chan struct{})
 	go func() {

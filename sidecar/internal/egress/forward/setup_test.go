@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -35,18 +36,19 @@ const patience = time.Minute
 
 // bench is one forwarder with a real gate, a real journal and one hold.
 type bench struct {
-	clock   clock.Clock   // of the forwarder
-	skipped *atomic.Int64 // nanoseconds by which its readings are ahead
-	t       *testing.T
-	dir     string
-	gate    *gate.Gate
-	journal *journal.Journal
-	forward *forward.Forwarder
-	hold    node.Entry
-	stop    func()
-	stale   *stale.Counter
-	pending *egress.Pending
-	served  forward.Provider // by the last start
+	clock      clock.Clock   // of the forwarder
+	skipped    *atomic.Int64 // nanoseconds by which its readings are ahead
+	t          *testing.T
+	dir        string
+	gate       *gate.Gate
+	journal    *journal.Journal
+	forward    *forward.Forwarder
+	hold       node.Entry
+	stop       func()
+	stale      *stale.Counter
+	pending    *egress.Pending
+	deliveries *egress.Deliveries
+	served     forward.Provider // by the last start
 
 	gateWaits chan struct{} // a connection has begun to wait for its hold
 }
@@ -115,7 +117,9 @@ func (b *bench) start(p forward.Provider) {
 	b.served = p
 	b.stale = stale.NewCounter()
 	b.pending = &egress.Pending{}
+	b.deliveries = egresstest.NewDeliveries(b.gate)
 	b.forward, err = forward.New(forward.Config{
+		Deliveries:  b.deliveries,
 		Pending:     b.pending,
 		Stale:       b.stale,
 		Interrupted: b.journal.ListInterrupted(),

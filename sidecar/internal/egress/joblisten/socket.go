@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
@@ -49,7 +50,7 @@ type socketKey struct {
 
 // jobSocket listens in the namespace of a job.
 type jobSocket struct {
-	tcp      *net.TCPListener
+	tcp      *delivery.Listener
 	diag     egress.DiagSocket
 	uid      uint32 // of the job
 	innerUID uint32 // the same user as diag names it, which differs in a user namespace
@@ -105,7 +106,7 @@ func openJobSocket(o Offer) (*jobSocket, error) {
 		tcp.Close()
 		return nil, err
 	}
-	s := &jobSocket{tcp: tcp, diag: egress.DiagSocket(diag), uid: o.UID}
+	s := &jobSocket{tcp: delivery.NewListener(tcp), diag: egress.DiagSocket(diag), uid: o.UID}
 	owner, ok := s.diag.FindOwner(tcp.Addr().(*net.TCPAddr), &net.TCPAddr{})
 	if !ok {
 		tcp.Close()
@@ -140,10 +141,10 @@ func listenOn(fd int, at netip.AddrPort) (*net.TCPListener, error) {
 func (l *listener) acceptLoop(s *jobSocket) {
 	defer unix.Close(int(s.diag))
 	for {
-		c, err := s.tcp.AcceptTCP()
+		c, err := s.tcp.Accept()
 		switch {
 		case err == nil:
-			l.enqueue(s.identifyCaller(c))
+			l.enqueue(s.identifyCaller(c.(*net.TCPConn)))
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
@@ -157,6 +158,7 @@ func (s *jobSocket) identifyCaller(c *net.TCPConn) jobConn {
 	from := c.RemoteAddr().(*net.TCPAddr)
 	caller := egress.IdentifiedAddr{TCPAddr: from, UID: noUser}
 	owner, ok := s.diag.FindOwner(from, c.LocalAddr().(*net.TCPAddr))
+	caller.IsUnknown = !ok
 	if ok && (owner.UID == s.innerUID || owner.UID == 0) {
 		caller.UID = s.uid
 	}

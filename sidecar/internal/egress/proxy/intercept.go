@@ -45,12 +45,20 @@ func (c boundConn) Close() error {
 	return c.Conn.Close()
 }
 
+// handOver blocks until the server has the connection, or has stopped.
+func (p *Proxy) handOver(c boundConn) {
+	p.watchConn(c, c.binding.key)
+	if !p.handedOver.Put(c) {
+		p.unwatchConn(c)
+	}
+}
+
 // ConnHandler returns a function that serves a connection whose requests are all for one provider,
 // under one hold. The caller's user must be checked before.
 func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
 		_, socket := c.(*net.UnixConn)
-		p.handedOver.Put(newBoundConn(c, connBinding{key: key, provider: provider, socket: socket}))
+		p.handOver(newBoundConn(c, connBinding{key: key, provider: provider, socket: socket}))
 	}
 }
 
@@ -58,14 +66,14 @@ func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
 func (p *Proxy) InterceptHandler(provider string, config *tls.Config) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
 		binding := connBinding{key: key, provider: provider, table: p.findTable(key), intercepted: true}
-		p.handedOver.Put(newBoundConn(tls.Server(c, config), binding))
+		p.handOver(newBoundConn(tls.Server(c, config), binding))
 	}
 }
 
 // PlainHostHandler is InterceptHandler for a provider without TLS: its requests name the provider's own host.
 func (p *Proxy) PlainHostHandler(provider string) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
-		p.handedOver.Put(newBoundConn(c, connBinding{key: key, provider: provider, table: p.findTable(key), intercepted: true}))
+		p.handOver(newBoundConn(c, connBinding{key: key, provider: provider, table: p.findTable(key), intercepted: true}))
 	}
 }
 
@@ -82,8 +90,8 @@ type userKey struct{}
 type uidLookup func() (uid uint32, err error)
 
 // newConnContext is the http.Server's ConnContext.
-func newConnContext(ctx context.Context, c net.Conn) context.Context {
-	ctx = WithCallerSocket(ctx, c)
+func (p *Proxy) newConnContext(ctx context.Context, c net.Conn) context.Context {
+	ctx = p.withWatchedConn(WithCallerSocket(ctx, c), c)
 	if r, ok := c.(boundConn); ok {
 		return context.WithValue(ctx, bindingKey{}, r.binding)
 	}
@@ -108,6 +116,9 @@ func (p *Proxy) isFromHoldUser(r *http.Request, key ownership.Key) bool {
 	uid, err := lookUpUID()
 	if err == nil && egress.IsHolderOrRoot(uid, hold.UID) {
 		return true
+	}
+	if err != nil {
+		p.failIfCallerUnknown(r, key)
 	}
 	p.cfg.Log.Warn("the caller is another user than the holder", zap.Stringer("scope", hold.Scope), zap.String("node", p.cfg.Node),
 		zap.Stringer("epoch", hold.Epoch), zap.Uint32("uid", uid), zap.Error(err))

@@ -34,6 +34,7 @@ func (b *bench) newInterceptedClient(provider string, http2 bool) *http.Client {
 	ca, err := intercept.Open(filepath.Join(b.t.TempDir(), "ca.pem"), []string{"127.0.0.1"}, clock.System())
 	require.NoError(b.t, err)
 	f, err := forward.New(forward.Config{
+		Deliveries: b.deliveries,
 		Node:       "n1",
 		Providers:  []forward.Provider{{Name: "p", URL: "connect://" + provider, Take: b.proxy.InterceptHandler("p", ca.TLS("127.0.0.1"))}},
 		Gate:       b.gate,

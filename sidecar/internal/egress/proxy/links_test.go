@@ -289,6 +289,7 @@ func (b *bench) listenForHold(socket bool) string {
 	b.t.Helper()
 	b.publishHold(func(x *ownership.Term) { x.UID = uint32(os.Getuid()) })
 	f, err := forward.New(forward.Config{
+		Deliveries: b.deliveries,
 		Node:       "n1",
 		Providers:  []forward.Provider{{Name: "p", Take: b.proxy.ConnHandler("p"), Socket: socket}},
 		Gate:       b.gate,

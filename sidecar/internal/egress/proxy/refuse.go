@@ -126,6 +126,7 @@ func (c call) newEffect(r *http.Request) effect.Effect {
 
 // writeRefusal drains the request body up to a limit, so that the caller can read the response.
 func (p *Proxy) writeRefusal(w http.ResponseWriter, r *http.Request, why *gate.Refusal) {
+	failIfRefusalIsUnseen(r, why)
 	if name := requestNameOf(r); name != "" {
 		why = new(*why)
 		why.Detail += " (" + name + ")"

@@ -27,6 +27,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
@@ -42,16 +44,17 @@ const patience = time.Minute
 
 // bench is one proxy with a real gate, a real journal and one hold.
 type bench struct {
-	t       testing.TB
-	gate    *gate.Gate
-	journal *journal.Journal
-	file    string // of the journal
-	proxy   *proxy.Proxy
-	hold    node.Entry
-	addr    string
-	logs    *observer.ObservedLogs
-	client  *http.Client
-	stop    func() // ends the proxy, and closes the journal
+	deliveries *egress.Deliveries
+	t          testing.TB
+	gate       *gate.Gate
+	journal    *journal.Journal
+	file       string // of the journal
+	proxy      *proxy.Proxy
+	hold       node.Entry
+	addr       string
+	logs       *observer.ObservedLogs
+	client     *http.Client
+	stop       func() // ends the proxy, and closes the journal
 
 	gateWaits chan struct{} // a call has begun to wait for its hold
 }
@@ -129,7 +132,9 @@ func setup(t testing.TB, upstream string, o options) *bench {
 		ReuseWithin:      o.reuseWithin,
 		FencingSignature: o.signer != nil,
 	}
+	b.deliveries = egresstest.NewDeliveries(b.gate)
 	b.proxy, err = proxy.New(proxy.Config{
+		Deliveries: b.deliveries,
 		Node:       "n1",
 		Providers:  append([]proxy.Provider{provider}, o.more...),
 		Gate:       b.gate,

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -93,11 +94,13 @@ const (
 // Errors: client.ErrUnreachable with the gRPC status of the call.
 func RetryDuringRestart(ctx context.Context, call func(context.Context) error) error {
 	c := clock.System()
-	for until := c.Boot().Add(restartTimeout); ; {
+	var until boottime.Instant
+	for {
 		err := call(ctx)
 		if err == nil {
 			return nil
 		}
+		until = cmp.Or(until, c.Boot().Add(restartTimeout)) // the first call may have waited for long
 		if !isUnavailable(err) || !c.Boot().Before(until) || clock.Wait(ctx, c, restartRetryPause) != nil {
 			return fmt.Errorf("%w: %w", client.ErrUnreachable, err)
 		}

@@ -118,7 +118,9 @@ type GraceCall struct {
 	Timeout time.Duration
 	// Listed is the hold as it was listed, or nil. A hold that is being released no longer shows its grace.
 	Listed *pb.HoldEvent
-	Send   func(context.Context) error // must be safe to retry
+	// Waiting restarts Timeout with each value. It may be nil.
+	Waiting <-chan struct{}
+	Send    func(context.Context) error // must be safe to retry
 }
 
 // Call sends the call until the sidecar has decided it. Errors: those of Send, client.ErrUnreachable.
@@ -145,6 +147,9 @@ func (w *GraceWait) Call(ctx context.Context, call GraceCall) error {
 			continue
 		case why := <-obstacle:
 			w.Say("%s waits: %s", w.Delayed, why)
+			continue
+		case <-call.Waiting:
+			left = call.Timeout
 			continue
 		case <-tick.C():
 			tick.Reset(graceCallInterval)

@@ -66,8 +66,8 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		return nil, errInterrupted
 	case err != nil:
 		return nil, err
-	case end.unfinishedWork != "":
-		return nil, &checkError{scope: hold.Scope(), why: end.unfinishedWork}
+	case end.unfinishedWork != "" || r.undelivered != "":
+		return nil, &checkError{scope: hold.Scope(), why: cmp.Or(end.unfinishedWork, r.undelivered)}
 	case result.Status == lease.JobFailed:
 		return nil, &checkError{scope: hold.Scope(), why: "the check ended with " + wrap.DescribeExitCode(result.ExitCode)}
 	case result.Status != lease.JobSucceeded: // as after Ctrl-C, which does not reach this process

@@ -3,16 +3,15 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -22,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/via"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -43,48 +43,61 @@ func (r *scopeRun) buildSuccessOptions() []client.Ending {
 	return out
 }
 
-// deliveryTime is how long a release goes on after a signal. A cancel can reach the run just after its command, and
-// without the release that command would count as killed.
-const deliveryTime = 2 * time.Second
-
-// releaseHold releases the scope and reports unknown outcomes. It waits for the effects
+// releaseHold releases the scope and reports unknown outcomes. It waits for what the job has sent, and for the effects
 // that are under way, but not for longer than the lease lives. A keep needs the response of the authority,
 // so it also waits for the grace. A signal ends this wait.
 func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-chan os.Signal, how ...client.Ending) {
 	grace := r.graceOfKeep(h.Current(), how)
-	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), time.Minute+grace)
+	ctx, cancelWait := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelWait()
+	timeout := r.clock.NewTimer(wrap.OutcomeTimeout + grace)
+	defer timeout.Stop()
+	delivery := wrap.WatchDelivery(ctx, r.sidecar, h.Key(), r.app.Say)
 	released := make(chan error, 1)
 	go func() {
 		unknown, err := r.releaseOrKeep(ctx, h, append(how, r.withEndOfCommand))
 		r.status.Unknown = unknown
 		released <- err
 	}()
+	endAfterSignal := sync.OnceFunc(func() {
+		go wrap.CutDeliveryAfterSignal(ctx, r.sidecar, h.Key())
+		go func() {
+			_ = clock.Wait(ctx, r.clock, wrap.ReleaseTimeAfterSignal) // an error says that the wait has ended already
+			cancelWait()
+		}()
+	})
+	if r.wasSignalledInDrain {
+		endAfterSignal()
+	}
 	least := r.clock.Boot().Add(wrap.MinOutcomeTimeout)
 	left := func() time.Duration { return max(h.Current().Deadline.Add(grace), least).Sub(r.clock.Boot()) } // each confirmation moves it
 	waiting := wrap.GraceWait{Say: r.app.Say, Delayed: "--keep-for"}
 	timer := r.clock.NewTimer(left() - grace)
 	defer timer.Stop()
 	obstacle := wrap.WatchObstacle(ctx, r.readSidecarStatus)
+	hasTimedOut := false
 	for {
 		select {
 		case why := <-obstacle:
 			if why != r.printedStoreFailure {
 				r.app.Say("the release waits: %s", why)
 			}
+		case <-delivery.Waiting:
+			timeout.Reset(wrap.OutcomeTimeout + grace)
+			least = r.clock.Boot().Add(wrap.MinOutcomeTimeout)
 		case err := <-released:
 			r.releaseErr = err
-			if h.LostBeforeRelease() != nil { // the last line tells that
-				err = nil
+			r.undelivered = cmp.Or(r.undelivered, delivery.FindFailure(err))
+			if h.LostBeforeRelease() == nil && r.undelivered == "" { // else the last line tells that
+				r.reportRelease(err, left() <= 0, hasTimedOut)
 			}
-			r.reportRelease(err, left() <= 0)
 			r.reportUnknownOutcomes(ctx, h)
 			return
 		case <-signals:
-			go func() {
-				_ = clock.Wait(ctx, r.clock, deliveryTime) // an error says that the wait has ended already
-				cancelWait()
-			}()
+			endAfterSignal()
+		case <-timeout.C():
+			hasTimedOut = true
+			cancelWait()
 		case <-timer.C():
 			if left() <= 0 {
 				cancelWait()
@@ -95,6 +108,11 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 			timer.Reset(max(left()-grace, time.Second))
 		}
 	}
+}
+
+// finishUndelivered ends a run whose bytes have not all arrived. A command that has failed keeps its code.
+func (r *scopeRun) finishUndelivered(code int) error {
+	return r.finishWithStatus(cmp.Or(code, via.ExitUnfinishedWork), string(ownership.Undelivered), r.undelivered)
 }
 
 func (r *scopeRun) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse, err error) {
@@ -131,7 +149,7 @@ func (r *scopeRun) graceOfKeep(e client.Event, how []client.Ending) time.Duratio
 }
 
 // reportRelease prints a failure. over says that the lease has expired.
-func (r *scopeRun) reportRelease(err error, over bool) {
+func (r *scopeRun) reportRelease(err error, over, hasTimedOut bool) {
 	switch {
 	case isNotKeptError(err):
 		r.unkept = err
@@ -139,7 +157,7 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 		r.app.Say("%s: %v", r.request, err)
 	case err != nil && over:
 		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
-	case status.Code(err) == codes.DeadlineExceeded:
+	case err != nil && hasTimedOut:
 		r.app.Say("%s: the authority has not confirmed the release in time, so the scope may still be held; see `forgeyard sidecar status`", r.request)
 	case err != nil:
 		r.app.Say("%v", err)
