@@ -46,5 +46,7 @@
 //
 // latewriters_test.go has the guards that notice a connection or an open port which outlasts its hold.
 //
+// deliveries_test.go has the guards that deliver what a job has sent, or fail it.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

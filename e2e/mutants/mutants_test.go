@@ -53,6 +53,7 @@ func everyMutant() []mutant {
 		storeGuards(),
 		endingGuards(),
 		stepGuards(),
+		deliveryGuards(),
 		lateWriterGuards(),
 		checklistGuards(),
 	)

@@ -41,8 +41,8 @@
 //   - The relay stands before the sidecar's gate, so what it has buffered at a loss reaches no provider
 //     (TestConfineDeliversNothingAfterALoss). It passes on half-closes, and never turns a reset into a
 //     clean end (TestBothHalvesEndIndependently, TestAResetIsNeverACleanEnd).
-//   - What the job has sent reaches the sidecar before the release, also that of a nested run, or the log
-//     says otherwise (TestConfineDeliversWhatTheJobSentLast, TestDrainGivesUpAndSaysSo).
+//   - What the job has sent reaches the sidecar before the release, also that of a nested run, or the job
+//     fails (TestConfineDeliversWhatTheJobSentLast, TestDrain_FailsIfTheSidecarTakesNothing).
 //   - Each connection is dialled anew, so the relay outlives a restart of the sidecar
 //     (TestConfineOutlivesARestartOfTheSidecar).
 //   - A job reaches a unix:// provider only with the rights of the process that connects

@@ -1,4 +1,3 @@
-// Package egresstest builds the parts of package egress that tests of its users need.
 package egresstest
 
 import (

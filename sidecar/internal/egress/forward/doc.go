@@ -23,10 +23,11 @@
 //     A new one waits (TestOutage_LetsANewConnectionWait).
 //   - A read over plain HTTP blocks nothing (TestVisibleRead_BlocksNothingAtAnyEnding). The success of a job settles
 //     its other connections (TestJobSuccess_SettlesOnlyWhatTheSidecarHasNeitherCutNorRead).
-//   - After a release, data that was already sent arrives, followed by the end of the
-//     stream. A connection that is still open a moment later is cut
-//     (TestAReleaseEndsAnOpenConnectionInOrder,
-//     TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease).
+//   - A release finds all that was sent before it (TestFlush_WaitsUntilTheProviderHasAll). A connection that is idle
+//     then gets the end of the stream, and is cut if it is still open a moment later
+//     (TestAReleaseEndsAnOpenConnectionInOrder, TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease).
+//   - A stream that is cut in the middle of its data ends with a reset, has not succeeded, and fails its job
+//     (TestHangUp_ResetsAStreamThatHasNotArrived). So does data that is refused (TestRefusal_FailsAJobThatHasSentData).
 //   - The two halves of a connection end independently (TestBothHalvesEndByThemselves,
 //     TestADeviceThatEndsItsHalfFirstGetsTheRest).
 //   - A connection that the job closes by itself has succeeded, whatever the last packets were
@@ -85,6 +86,6 @@
 // An early end of a connection whose provider has vanished: the kernel tries for 15 minutes to
 // deliver what was written.
 //
-// Service for a caller over TCP that connects, writes and closes within microseconds: it
-// may be refused, because the kernel no longer tells which user it was.
+// Service for a caller over TCP that closes before the sidecar has found its user. The kernel no longer tells that,
+// so the caller is refused, and its job fails.
 package forward
