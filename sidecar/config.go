@@ -40,7 +40,7 @@ type Config struct {
 	DataDir       string           `config:"data_dir"`        // private directory of this sidecar. Never copy or share it; required
 	Authority     AuthorityConfig  `config:"authority"`       // connection to the authority
 	Session       SessionConfig    `config:"session"`         // timeouts of the session that renews all leases of this node
-	SettleTimeout time.Duration    `config:"settle_timeout"`  // how long a release waits for requests in flight before their outcome is unknown
+	SettleTimeout time.Duration    `config:"settle_timeout"`  // how long a release waits for a provider that reads nothing, and then for requests in flight before their outcome is unknown
 	Local         LocalConfig      `config:"local"`           // local API for jobs
 	Proxy         ProxyConfig      `config:"proxy"`           // proxy that fences requests to providers
 	Providers     []ProviderConfig `config:"providers"`       // services that jobs reach through the sidecar
