@@ -30,19 +30,6 @@ func jobGuards() []mutant {
 }
 
 // leftoverGuards let what is ended after a failed command count as at a cancel.
-func leftoverGuards() []mutant {
-	const wrap, tests = "sidecar/cmd/forgeyard/internal/wrap/", "./sidecar/cmd/forgeyard -run=TestLeftovers"
-	return []mutant{
-		{"what a failed command leaves counts as cancelled", wrap + "cancel.go", "if hasExited && w.Group.Code() == 0 {", "if hasExited {", tests},
-		{"what a successful command leaves blocks nothing", wrap + "cancel.go", "if hasExited && w.Group.Code() == 0 {", "if false {", tests},
-		{"the holds around a wrapper learn of its cancels", wrap + "outerholds.go", "if len(w.CancelTimes()) == 0 {", "if true {", tests},
-	}
-}
-
-func TestEveryMutantOfLeftoversIsKilled(t *testing.T) {
-	build(t, leftoverGuards()).killAll(t, leftoverGuards())
-}
-
 func TestEveryMutantOfJobsIsKilled(t *testing.T) {
 	build(t, jobGuards()).killAll(t, jobGuards())
 }

@@ -54,6 +54,7 @@ func everyMutant() []mutant {
 		endingGuards(),
 		stepGuards(),
 		deliveryGuards(),
+		stepGuards(), successGuards(),
 		lateWriterGuards(),
 		checklistGuards(),
 	)

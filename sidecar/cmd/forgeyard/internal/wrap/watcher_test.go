@@ -46,3 +46,13 @@ func TestWatch_TakesASignalThatComesWithTheExitForACancel(t *testing.T) {
 		require.True(t, w.WasCancelled())
 	}
 }
+
+// A leftover can end between its inspection and its KILL. The watcher has then sent no signal.
+func TestWhyUnfinished_FollowsTheInspectionAlone(t *testing.T) {
+	group, err := supervise.Start(supervise.Spec{Args: []string{"true"}, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
+	require.NoError(t, err)
+	<-group.Done()
+
+	w := &Watcher{Group: group, unfinishedWork: "a service is down"}
+	require.Contains(t, w.WhyUnfinished(), "processes that it had left behind")
+}
