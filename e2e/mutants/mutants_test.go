@@ -52,7 +52,6 @@ func everyMutant() []mutant {
 		placeGuards(),
 		storeGuards(),
 		endingGuards(),
-		stepGuards(),
 		deliveryGuards(),
 		stepGuards(), successGuards(),
 		lateWriterGuards(),
