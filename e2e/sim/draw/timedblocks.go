@@ -115,6 +115,46 @@ func (a *generator) tieLeasesToJobs() {
 	a.addInterruptedJobAndWaiter(holder, start, s.Name, "e")
 }
 
+// cancelByDefault lets some scopes state reopen_covers: connections. It also draws scopes of its own that state no
+// such key, whose job of `forgeyard run` or `forgeyard acquire` is interrupted.
+func (a *generator) cancelByDefault() {
+	for i, line := range a.lines {
+		if v, isScope := line.Do.(story.Scope); isScope && !v.Interruptions {
+			v.Connections = a.OneIn(4)
+			a.lines[i].Do = v
+		}
+	}
+	s := a.drawDefaultScope("environment:default")
+	start := a.begin + a.UpTo(a.busy-a.begin)
+	a.addInterruptedJobAndWaiter(a.drawCLIJob(start, s.Name), start, s.Name, "d")
+	for i, at := range a.listLikelyDataLosses() {
+		s := a.drawDefaultScope(fmt.Sprint("environment:default", i))
+		start := min(max(at-a.UpTo(10*time.Second), a.begin), a.busy)
+		a.addInterruptedJobAndWaiter(a.drawCLIJob(start, s.Name), start, s.Name, "d")
+	}
+}
+
+func (a *generator) drawDefaultScope(name string) story.Scope {
+	s := story.Scope{Name: name, Operators: a.OneIn(5)}
+	s.Capacity = drawValueOrZero(a, 5, 2)
+	if a.OneIn(3) {
+		s.ReopenAfter = a.drawReopenAfter()
+	}
+	a.addLine(0, s)
+	return s
+}
+
+func (a *generator) drawCLIJob(start time.Duration, scopeName string) job {
+	j := a.extraJob(start, scopeName)
+	j.Raw = !a.OneIn(4)
+	if a.OneIn(2) {
+		j.Command = true
+	} else {
+		j.Acquire = 2 * time.Minute
+	}
+	return j
+}
+
 // addInterruptedJobAndWaiter adds holder, which begins at start, and is interrupted while another job waits.
 func (a *generator) addInterruptedJobAndWaiter(holder job, start time.Duration, scopeName, waiterSuffix string) {
 	holder.Calls = 4

@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
+// Under reconcile, an interrupted job of `forgeyard run` or `forgeyard acquire` is followed by a check, or by the time.
 // With reopen_covers: interruptions, each job that did not end by itself is followed by the time, and an operator
 // answers for what a lost runner has not reported.
 
@@ -19,6 +20,12 @@ func (j *Judge) NeedsNoReport(leases []string) {
 
 // NoteSent notes that a call has left under g.
 func (g *Grant) NoteSent() { g.remote.hasSent = true }
+
+// NoteCLIJob notes that a job of `forgeyard run` or `forgeyard acquire` has got g.
+func (g *Grant) NoteCLIJob(isAcquire bool) {
+	g.remote.isFromCLI = true
+	g.remote.isAcquire = isAcquire
+}
 
 // NoteInterruption notes that the job of g was cancelled or killed, or has lost its hold.
 func (g *Grant) NoteInterruption(isConfined bool) {
@@ -94,6 +101,54 @@ func (j *Judge) checkTimeAfterInterruption(next *Grant) {
 	}
 	j.notes.Count(story.InterruptionTimed)
 	if j.now()-j.findBeginOfTime(former) < policy.ReopenAfter {
+		j.Break("I6", "%s is granted before the time, and the job under %s did not end by itself", next, former)
+	}
+}
+
+// noteCheck notes that somebody has checked the provider for all but the present holders.
+func (of *ledger) noteCheck() {
+	for _, g := range of.all {
+		if !slices.Contains(of.held, g) {
+			g.remote.wasChecked = true
+		}
+	}
+}
+
+// checkBlockAfterCLIJob judges I6 for the default rule, at both sites. endedWith are the leases that have ended in the
+// transaction of the grant.
+func (j *Judge) checkBlockAfterCLIJob(next *Grant, endedWith []lease.Lease) {
+	policy := next.ledger.policy
+	blocks := policy.OnUncleanEnd == lease.ReconcileAfter
+	if !blocks || next.lease.Purpose != lease.Work {
+		return
+	}
+	for _, of := range j.listLedgers(next.lease.Scope) {
+		for _, former := range of.all {
+			mayHaveEndedLater := containsLease(endedWith, former.lease.ID) && !former.overlaps(next)
+			if former.mustBlockByDefault() && !mayHaveEndedLater {
+				j.checkBlockWasKept(former, next)
+			}
+		}
+	}
+}
+
+// mustBlockByDefault reports whether g was of a job of the CLI that has started, and was interrupted but not replaced.
+func (g *Grant) mustBlockByDefault() bool {
+	hasStarted := g.remote.isAcquire || len(g.remote.commands) > 0
+	isInterruptedJob := g.remote.isFromCLI && hasStarted && g.remote.isInterrupted
+	isExempt := g.isShared || g.lease.SupersededBy != "" || g.isExcused()
+	return isInterruptedJob && !isExempt && !slices.Contains(g.ledger.held, g)
+}
+
+func (j *Judge) checkBlockWasKept(former, next *Grant) {
+	policy := next.ledger.policy
+	isTimed := policy.ReopenAfter > 0 && !policy.OnlyOperatorsReopen
+	switch {
+	case former.remote.wasChecked:
+		j.notes.Count(story.InterruptionChecked)
+	case !isTimed:
+		j.Break("I6", "%s is granted without a check, and the job under %s did not end by itself", next, former)
+	case !former.remote.wasClaimed && j.now()-j.findBeginOfTime(former) < policy.ReopenAfter:
 		j.Break("I6", "%s is granted before the time, and the job under %s did not end by itself", next, former)
 	}
 }

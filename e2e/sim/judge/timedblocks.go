@@ -21,6 +21,11 @@ type remoteWork struct {
 	hasSent       bool
 	isInterrupted bool          // and may have started remote work
 	timeBeginsAt  time.Duration // the time after that interruption begins no earlier
+
+	isFromCLI  bool // the job is one of `forgeyard run` or `forgeyard acquire`
+	isAcquire  bool
+	wasClaimed bool // a check or an operator has claimed the scope since the grant
+	wasChecked bool // and has checked the provider
 }
 
 // BeganCommand is Began for a command.
@@ -54,6 +59,9 @@ func (of *ledger) cancelTimes(isChosen func(*Grant) bool) {
 // noteClaim follows the grant to a check or to an operator.
 func (of *ledger) noteClaim() {
 	of.cancelTimes(func(g *Grant) bool { return g.ended })
+	for _, g := range of.all {
+		g.remote.wasClaimed = true
+	}
 }
 
 // applyReopenAfter takes the new record of a scope, before its ledger does. If the scope opens, it drops the

@@ -109,6 +109,9 @@ func policyOf(scopes []story.Scope) policy.Config {
 		if s.Operators {
 			r.Reopen = policy.ReopenByOperators
 		}
+		if s.Connections {
+			r.ReopenCovers = policy.CoversConnections
+		}
 		if s.Reconcile {
 			r.OnUncleanEnd = "reconcile"
 		}

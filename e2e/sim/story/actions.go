@@ -64,9 +64,10 @@ const (
 	ResetWasDue      = "reset was due"
 	ResetRetried     = "reset retried"
 
-	TimeReopened      = "time reopened"
-	InterruptionTimed = "interruption timed"
-	LostRunnerTimed   = "lost runner timed"
+	TimeReopened        = "time reopened"
+	InterruptionTimed   = "interruption timed"
+	InterruptionChecked = "interruption checked"
+	LostRunnerTimed     = "lost runner timed"
 
 	SilenceEndedHold = "silence ended hold"
 
@@ -98,7 +99,7 @@ func Actions() []string {
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged, PermitEnded, RemoteEndReported,
-		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, LostRunnerTimed,
+		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, InterruptionChecked, LostRunnerTimed,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

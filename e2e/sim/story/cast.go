@@ -34,6 +34,7 @@ type (
 		Check            bool // the check of a job may reopen it
 		ReopenAfter      time.Duration
 		Interruptions    bool   // ReopenAfter covers them
+		Connections      bool   // it states reopen_covers: connections. Not with Interruptions
 		Operators        bool   // only they may reopen it
 		Model            string // puts a device into the inventory, with this value of the label model
 	}
