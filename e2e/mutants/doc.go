@@ -34,7 +34,7 @@
 //
 // checks_test.go has the guards of `forgeyard run --check`.
 //
-// timedblocks_test.go has the conditions of the policy reopen_after, and interruptions_test.go those of reopen_covers.
+// timedblocks_test.go has the conditions of the policy reopen_after, and interruptions_test.go those of an interrupted job.
 //
 // places_test.go has the choice between a team and a dev authority.
 //

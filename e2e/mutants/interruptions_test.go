@@ -13,7 +13,7 @@ const (
 
 // interruptionGuards are the conditions for a job that did not end by itself (DESIGN 5.9).
 func interruptionGuards() []mutant {
-	return slices.Concat(cancelGuards(), timeAfterDataLossGuards(), erasedInterruptionGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
+	return slices.Concat(cancelGuards(), defaultBlockGuards(), timeAfterDataLossGuards(), erasedInterruptionGuards(), lostRunnerGuards(), unseenWorkGuards(), dueReportGuards())
 }
 
 func cancelGuards() []mutant {
@@ -24,21 +24,21 @@ func cancelGuards() []mutant {
 		node  = nodeTest + "TestInterruption_"
 	)
 	return []mutant{
-		{"a cancel gets the time", "shared/lease/release.go", "if f.needsTime(p, rec, l) {", "if false {", storyBreaks("cancel-between-calls-gets-the-time", "I6")},
-		{"an account of an interrupted job gets the time", "shared/lease/evidence.go", " || needsTime\n", " || needsTime && false\n", storyBreaks("reboot-between-calls-gets-the-time", "expect")},
-		{"a cancel gets the time only with the second key", rule, "return p.CoversInterruptions && ", "return ", storyBreaks("cancel-between-calls-with-one-key", "expect")},
-		{"a cancel blocks nothing without a time", rule, " && p.AllowsTimedBlocks() }", " }", unit + "LeavesTheScopeFree"},
+		{"a cancel gets the time", "shared/lease/release.go", "if f.blocksAsInterrupted(p, rec, l) {", "if false {", storyBreaks("cancel-between-calls-gets-the-time", "I6")},
+		{"an account of an interrupted job gets the time", "shared/lease/evidence.go", " || f.keepsBlockAfterAccount(p, c.Scope, l)", "", storyBreaks("reboot-between-calls-gets-the-time", "expect")},
+		{"the cancel of a library gets the time only with the second key", rule, "return p.ReopenCovers == CoversInterruptions && ", "return ", unit + "LeavesTheScopeFree"},
+		{"the cancel of a library blocks nothing without a time", rule, " && p.AllowsTimedBlocks()\n", "\n", unit + "LeavesTheScopeFree"},
 		{"a job that ends by itself gets no time", rule, ":= q.Interrupted && ", ":= ", unit + "LeavesTheScopeFree"},
 		{"a confined job without a write gets no time", rule, " && !q.SentNoWrite", "", unit + "LeavesTheScopeFree"},
 		{"a cancel blocks no scope with a capacity", rule, ":= l.Exclusive || ", ":= true || ", unit + "LeavesTheScopeFree"},
-		{"a cancelled check gets no time", rule, "l.Purpose == Work && ", "", unit + "AddsNoBlock"},
+		{"a cancelled check gets no time", rule, "l.Purpose != Work || ", "", unit + "AddsNoBlock"},
 		{"a cancel adds no block under per-effect", rule, " || l.Confirm {", " {", unit + "AddsNoBlock"},
 		{"a cancel adds nothing to a quarantine", rule, "if r.State == Quarantined {", "if false {", unit + "AddsNoBlock"},
 		{"a cancel adds no block to a scope of another site", rule, "!f.mayBeUsedAtOtherSite(p, r, []Lease{l})", "true", unit + "AddsNoBlock"},
-		{"a cancel keeps no block after a claim", "shared/lease/evidence.go", "l.isBlockUnclaimed(c.Scope)", "true", unit + "GetsTheTimeWhen"},
-		{"a report ends no block whose time was stopped", "shared/lease/evidence.go", " || l.IsOfLostRunner()", "", rules + " -run=TestLostRunner_StaysBlocked"},
-		{"a cut connection gets the time", timedBlockRule, "return p.CoversInterruptions\n", "return false\n", storyBreaks("cut-connection-gets-the-time", "expect")},
-		{"a cut connection needs the second key", timedBlockRule, "return p.CoversInterruptions\n", "return true\n", storyBreaks("cut-connection-with-one-key", "expect")},
+		{"a cancel keeps no block after a claim", rule, "l.isBlockUnclaimed(r)", "true", unit + "GetsTheTimeWhen"},
+		{"a report ends no block whose time was stopped", rule, " || l.IsOfLostRunner()", "", rules + " -run=TestLostRunner_StaysBlocked"},
+		{"a cut connection gets the time", timedBlockRule, "return p.ReopenCovers == CoversInterruptions\n", "return false\n", storyBreaks("cut-connection-gets-the-time", "expect")},
+		{"a cut connection needs the second key", timedBlockRule, "return p.ReopenCovers == CoversInterruptions\n", "return true\n", storyBreaks("cut-connection-with-one-key", "expect")},
 		{"the node stores an interruption", facts, "n.records.addChanges(c)\n", "", storyBreaks("cancel-outlasts-a-crash-of-the-sidecar", "I6")},
 		{"a cover without its hold counts as interrupted", "sidecar/node/restart.go", "if c.Epoch == 0 && !n.isSameBoot() {", "if false {", storyBreaks("reboot-after-a-grant-gets-the-time", "I6")},
 		{"a crash is an interruption", facts, " || hasCrashed {", " {", node + "IsReported"},
@@ -56,6 +56,52 @@ func cancelGuards() []mutant {
 	}
 }
 
+// defaultBlockGuards block a scope under reconcile after an interrupted job of `forgeyard run` or `forgeyard acquire`.
+func defaultBlockGuards() []mutant {
+	const (
+		rule   = interruptionRule
+		loss   = "shared/lease/dataloss.go"
+		facts  = "sidecar/node/interruptions.go"
+		decode = "authority/internal/rpc/nodeapi/command.go"
+		unit   = rules + " -run=TestDefaultBlock_"
+		node   = nodeTest + "TestInterruption_"
+		cancel = "cancel-between-calls-needs-a-check"
+		reboot = "reboot-between-calls-needs-a-check"
+		erased = "data-loss-erases-a-job-that-needs-a-check"
+	)
+	return []mutant{
+		{"a cancel blocks by default", rule, "needsTime || l.blocksByDefault(p)", "needsTime", storyBreaks(cancel, "I6")},
+		{"a release says that its job is of the CLI", decode, "q.FromCLI = m.GetFromCli()", "", storyBreaks("cancel-between-calls-with-one-key", "I6")},
+		{"an account says that its job is of the CLI", decode, "quiescence.FromCLI = a.Account.GetFromCli()", "", storyBreaks(reboot, "I6")},
+		{"a result says that its job is of the CLI", "sidecar/node/results.go", "r.FromCLI = c.FromCLI", "", storyBreaks(erased, "I6")},
+		{"a restart keeps that a job is of the CLI", "sidecar/node/restart.go", "r.FromCLI = c.FromCLI", "", storyBreaks("cancel-of-an-acquire-outlasts-a-restart", "I6")},
+		{"a library blocks nothing by default", rule, "if q.FromCLI && ", "if ", storyBreaks("cancel-of-a-library-frees-the-scope", "expect")},
+		{"a replaced job blocks nothing by default", rule, " && !wasReplaced", " && (true || !wasReplaced)", unit + "LeavesTheScopeFree"},
+		{"connections exempts a scope", rule, "p.ReopenCovers == CoversConnections || ", "", storyBreaks("cancel-between-calls-under-connections", "expect")},
+		{"a cancel blocks no unlisted device", "authority/internal/fleet/inventory/unlisted.go", "p.ReopenCovers = lease.CoversConnections ", "",
+			storyBreaks("cancel-frees-an-unlisted-device", "expect")},
+		{"the requirement none exempts a scope", rule, " || p.Requirement == None", "", unit + "LeavesTheScopeFree"},
+		{"only reconcile blocks by default", rule, "return p.OnUncleanEnd == ReconcileAfter && ", "return ", unit + "LeavesTheScopeFree"},
+		{"an account follows the present policy", rule, "(markFromCLI) && p.BlocksInterruptedJobs()", "(markFromCLI)", unit + "AfterAnAccount"},
+		{"an account ends no block that needs a check", rule, "if hasNoTime && ", "if hasNoTime && false && ", storyBreaks(reboot, "I6")},
+		{"an account ends no block whose time is removed", rule, ":= !p.AllowsTimedBlocks() || ", ":= ", unit + "AfterAnAccount"},
+		{"an account ends no block from before the time", rule, " || !l.hasMark(markBlockEpoch)", "", unit + "AfterAnAccount"},
+		{"a claim adds no check to a timed policy", rule, "if hasNoTime && ", "if (hasNoTime || true) && ", unit + "NeedsNoFurtherPerson"},
+		{"a data loss begins no time that the policy lacks", loss, "if p.AllowsTimedBlocks() && ", "if ", unit + "OutlastsADataLoss"},
+		{"a data loss begins no time under per-effect", loss, "() && !l.Confirm {", "() {", unit + "GetsNoTimeAfter"},
+		{"a data loss keeps a scope of another site closed", loss, " || f.mayBeUsedAtOtherSite(p, r, []Lease{l})", "", unit + "AwaitsItsSite"},
+		{"only the CLI is reported as such", facts, "return r.FromCLI && ", "return ", node + "SaysWhether"},
+		{"a run that has not started blocks nothing", facts, "(hasNamedCommand || ", "(true || hasNamedCommand || ", node + "SaysWhether"},
+		{"a run has started when it names its command", facts, `r.Binding.Work != "" || `, "", node + "SaysWhether"},
+		{"a run has started after its command too", facts, " || r.wasRun", "", node + "SaysWhether"},
+		{"an acquire has started when it is detached", facts, " || r.isDetached()", "", node + "SaysWhether"},
+		{"one hold of the CLI is enough", facts, "c.FromCLI || fromCLI", "fromCLI", node + "OfARunCounts"},
+		{"an erased job in shared mode blocks nothing", facts, "h.term.Grant.Shared || ", "", storyBreaks("data-loss-erases-a-shared-job", "expect")},
+		{"an erased job that was replaced blocks nothing", facts, ` || h.term.SupersededBy != ""`, "", node + "OfAReplacedJob"},
+		{"a job without a write is accounted so", "sidecar/node/node.go", "if q.SentNoWrite {", "if false {", node + "WithoutAWrite"},
+	}
+}
+
 // timeAfterDataLossGuards give the time to a job that a data loss has ended, or that has outlasted one.
 func timeAfterDataLossGuards() []mutant {
 	const (
@@ -70,18 +116,18 @@ func timeAfterDataLossGuards() []mutant {
 		{"a job that a data loss has ended gets the time", rule, "return r.Forgotten || !", "return !r.Forgotten && !", storyBreaks(ended, "I6")},
 		{"a job that has outlasted a data loss gets the time", rule, "return r.Forgotten || !", "return r.Forgotten || !f.isAffectedByDataLoss(r, l) && !", storyBreaks(later, "I6")},
 		{"a site that has lost data keeps an interruption", rule, "return r.Forgotten || !", "return !", unit + "Outlasts"},
-		{"an account after a receipt keeps an interruption", "shared/lease/evidence.go", " || c.Scope.Forgotten\n", "\n", unit + "Outlasts"},
+		{"an account after a receipt keeps an interruption", rule, " || r.Forgotten\n", "\n", unit + "Outlasts"},
 		{"the reports do not replace the time", loss, "if len(c.Unsettled) > 0 {", "if false {", storyBreaks(ended, "I6")},
-		{"the reports begin the time", sweep, "if l.IsOnlyInterrupted() {\n\t\t\tgetsTime", "if false {\n\t\t\tgetsTime", storyBreaks(ended, "expect")},
+		{"the reports begin the time", sweep, "if l.IsOnlyInterrupted() {\n\t\t\tisInterrupted", "if false {\n\t\t\tisInterrupted", storyBreaks(ended, "expect")},
 		{"no time begins before the reports", timedBlockRule, "if r.Forgotten {", "if false {", unit + "BeginsWhen"},
 		{"the time after a data loss counts from the present epoch", loss, "l.recordBlockEpoch(p, rec)\n", "", unit + "Outlasts"},
 		{"the time ends an interruption from before a data loss", timedBlockRule, " && !l.IsOnlyInterrupted() }", " }", storyBreaks(later, "expect")},
 		{"an outcome that the store has lost needs no check", loss, "needsNoCheck[l.ID] = true // its node", "// its node", unit + "Outlasts"},
 		{"an unknown outcome needs a check after a data loss", rule, " && l.Unknown == 0", "", unit + "LeavesTheRest"},
 		{"a lease without an account needs a check after a data loss", rule, ":= l.Accounted && ", ":= ", unit + "LeavesTheRest"},
-		{"the time after a data loss needs the second key", loss, " && f.needsTime(p, r, l)", "", unit + "LeavesTheRest"},
+		{"the time after a data loss needs the second key", loss, " && f.blocksAsInterrupted(p, r, l)", "", unit + "LeavesTheRest"},
 		{"no time after a data loss begins at another site", loss, "\tr.Forgotten = false\n", "", unit + "Outlasts"},
-		{"a data loss does not undo the stop of a time", loss, " && !wasTimeStopped", " && (true || !wasTimeStopped)", unit + "BeginsAgain"},
+		{"a data loss does not undo the stop of a time", loss, "if wasTimeStopped || ", "if wasTimeStopped && false || ", unit + "BeginsAgain"},
 		{"a second data loss begins the time again", loss, " && !l.isBlockUnclaimed(r)", "", storyBreaks("data-loss-twice-begins-the-time-again", "expect")},
 		{"no time is announced for an unknown outcome after a data loss", timedBlockRule, "if q.Unknown > 0 && f.isAffected", "if false && f.isAffected", unit + "IsNotAnnounced"},
 		{"no time is announced for a lost runner after a data loss", rule, "if f.isAffectedByDataLoss(r, l) {", "if false {", unit + "IsNotAnnounced"},
@@ -101,7 +147,7 @@ func erasedInterruptionGuards() []mutant {
 		{"an erased job gets the time", "authority/internal/rpc/nodeapi/command.go", "if a.Interrupted {", "if false {", storyBreaks(erased, "I6")},
 		{"a restored lease counts as exclusive", interruptionRule, "(l.isRestored() && ", "(false && ", storyBreaks(erased, "I6")},
 		{"a restored lease blocks no scope with a capacity", interruptionRule, " && p.Requirement == Exclusive)", ")", unit + "ChangesNothing"},
-		{"an erased job gets the time only under the policy", loss, " || !f.needsTime(p, c.Scope, l)", "", unit + "ChangesNothing"},
+		{"an erased job gets the time only under the policy", loss, " || !f.blocksAsInterrupted(p, c.Scope, l)", "", unit + "ChangesNothing"},
 		{"an erased job gets no time after its successor", loss, " || hasSuccessor || ", " || hasSuccessor && false || ", unit + "ChangesNothing"},
 		{"a claim is no successor of an erased job", loss, " && f.predatesDataLoss(c.Scope)", "", unit + "GetsTheTime"},
 		{"only a lease from before the data loss is erased", loss, " || !mayBeErased || ", " || !mayBeErased && false || ", unit + "ChangesNothing"},

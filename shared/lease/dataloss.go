@@ -20,6 +20,7 @@ type LostLease struct {
 
 	// Interrupted says that the job did not end by itself. Such a report has no effects: they come in another one.
 	Interrupted bool
+	FromCLI     bool // as in Quiescence
 }
 
 // RestoreLease records a lease that the store has lost, as one that ended uncleanly. As with any
@@ -54,13 +55,13 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 // although its node has named no effect.
 func (f Facts) restoreInterruptedLease(p Policy, c Case, r LostLease) (Change, Answer) {
 	l := f.newRestoredLease(c, r)
-	l.noteInterruption(p, Quiescence{Interrupted: true})
+	l.noteInterruption(p, Quiescence{Interrupted: true, FromCLI: r.FromCLI})
 	isSame := func(known Lease) bool { return known.ID == l.ID || known.Epoch == l.Epoch }
 	isKnown := slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame)
 	mayBeErased := f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch}) || f.isOfFormerDomainGeneration(l)
 	// A later epoch from before the data loss shows that the scope had been granted again.
 	hasSuccessor := c.Scope.Epoch > l.Epoch && f.predatesDataLoss(c.Scope)
-	if isKnown || !mayBeErased || hasSuccessor || !f.needsTime(p, c.Scope, l) {
+	if isKnown || !mayBeErased || hasSuccessor || !f.blocksAsInterrupted(p, c.Scope, l) {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the interruption of lease " + l.ID + " changes nothing"}
 	}
 	return f.storeRestoredLease(c, l, nil)
@@ -118,7 +119,7 @@ func (l Lease) isRestored() bool {
 // ReopenAfterCut opens a scope that a data loss has closed, without an operator. Call it when every
 // node has reported since the data loss that rec records. A reclaimed lease does not keep it closed.
 //
-// If a job was interrupted, the scope gets a timed block instead. The answer is Done in both cases.
+// If a job was interrupted, the scope stays blocked for that alone. The answer is Done in both cases.
 func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
@@ -135,7 +136,7 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "its domain has not been opened since the takeover"}
 	}
 	if len(c.Unsettled) > 0 {
-		return ch.merge(f.beginTimeAfterDataLoss(p, c)), Answer{Code: Done, Epoch: c.Scope.Epoch}
+		return ch.merge(f.blockForInterruptions(p, c)), Answer{Code: Done, Epoch: c.Scope.Epoch}
 	}
 	opened := f.openScope(c, Authority, auditaction.ScopeReopened, allHaveReported)
 	return ch.merge(opened), Answer{Code: Done, Epoch: c.Scope.Epoch}
@@ -144,25 +145,32 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 // allHaveReported begins the audit line that ends the wait for the nodes.
 const allHaveReported = "every node has reported or was removed, and no effect is without an outcome"
 
-// needsOnlyTime reports whether the unsettled lease l gets the time once the nodes have reported on the scope r.
-// A data loss does not undo a claim or a check that has stopped an earlier time.
-func (f Facts) needsOnlyTime(p Policy, r Record, l Lease) bool {
+// leavesOnlyInterruption reports whether the unsettled lease l blocks the scope r as without a data loss, once the
+// nodes have reported. A data loss does not undo a claim or a check that has stopped an earlier time.
+func (f Facts) leavesOnlyInterruption(p Policy, r Record, l Lease) bool {
 	wasTimeStopped := l.IsReopenScheduled() && !l.isBlockUnclaimed(r)
 	// The rest is judged as after the reports, when the site that owns the scope is known.
 	r.Forgotten = false
-	return l.IsOnlyInterrupted() && !wasTimeStopped && f.needsTime(p, r, l)
+	if wasTimeStopped || f.mayBeUsedAtOtherSite(p, r, []Lease{l}) {
+		return false
+	}
+	return l.IsOnlyInterrupted() && f.blocksAsInterrupted(p, r, l)
 }
 
-// beginTimeAfterDataLoss turns the block by a data loss into a timed block. Each unsettled lease must need only
-// the time. One whose time had begun before gets the whole time again.
-func (f Facts) beginTimeAfterDataLoss(p Policy, c Case) Change {
+// blockForInterruptions turns the block by a data loss into one by the unsettled leases, which must leave only an
+// interruption. It is timed if the policy allows that. A lease whose time had begun gets the whole time again.
+func (f Facts) blockForInterruptions(p Policy, c Case) Change {
+	const why = allHaveReported + ", but a job was interrupted"
 	rec := c.Scope
 	rec.Forgotten = false
 	rec.ForgottenAt = time.Time{}
 	ch := Change{Scope: &rec}
 	for _, l := range c.Unsettled {
-		l.recordBlockEpoch(p, rec)
-		lines := f.beginTime(&l, p.ReopenAfter, allHaveReported+", but a job was interrupted")
+		lines := []Audit{f.newAuditLine(Authority, auditaction.ReopenCancelled, l, why+", so the scope needs a check")}
+		if p.AllowsTimedBlocks() && !l.Confirm {
+			l.recordBlockEpoch(p, rec)
+			lines = f.beginTime(&l, p.ReopenAfter, why)
+		}
 		lines[0].Reason = joinDetail(lines[0].Reason, mayBeLost)
 		ch.Audit = append(ch.Audit, lines...)
 		ch.Leases = append(ch.Leases, l)
@@ -181,7 +189,7 @@ func (p Policy) needsResetAfterDataLoss(r Record) bool {
 func (r Record) wasGranted() bool { return r.Epoch != 0 }
 
 // hasFormerHolders reports whether a closed scope has a lease or evidence besides those of reclaimed leases,
-// and of leases that need only the time.
+// and of leases that leave only an interruption.
 func (f Facts) hasFormerHolders(p Policy, c Case) bool {
 	needsNoCheck := map[string]bool{}
 	for _, l := range c.Leases {
@@ -193,7 +201,7 @@ func (f Facts) hasFormerHolders(p Policy, c Case) bool {
 		needsNoCheck[l.ID] = true
 	}
 	for _, l := range c.Unsettled {
-		if !f.needsOnlyTime(p, c.Scope, l) {
+		if !f.leavesOnlyInterruption(p, c.Scope, l) {
 			return true
 		}
 		needsNoCheck[l.ID] = true // its node has seen each outcome, although the store may have lost some

@@ -17,6 +17,15 @@ const (
 	CleanAfter     OnUncleanEnd = "clean"     // run the reset hook under a new lease
 )
 
+// ReopenCovers says which endings of a job block a scope, and get the time of Policy.ReopenAfter. If no rule states
+// it, an interrupted job of `forgeyard run` or `forgeyard acquire` does, but no other holder and no lost runner.
+type ReopenCovers string
+
+const (
+	CoversInterruptions ReopenCovers = "interruptions" // each cancel, crash and lost runner, of any holder
+	CoversConnections   ReopenCovers = "connections"   // only an unknown outcome
+)
+
 // ResetHook says what the nodes have declared about the reset hook of a scope.
 type ResetHook string
 
@@ -126,8 +135,8 @@ type Policy struct {
 
 	// ReopenAfter is how long remote work can outlast its job. Zero means unknown. See AllowsTimedBlocks.
 	ReopenAfter time.Duration `json:"reopen_after,omitempty"`
-	// CoversInterruptions gives the time of ReopenAfter to each cancel, crash and lost runner.
-	CoversInterruptions bool `json:"covers_interruptions,omitempty"`
+	// ReopenCovers is empty unless a rule states it.
+	ReopenCovers ReopenCovers `json:"reopen_covers,omitempty"`
 }
 
 // Slots is how many units of the scope can be held at once; zero where nobody

@@ -18,6 +18,9 @@ type Quiescence struct {
 
 	// Interrupted says that the job did not end by itself: it was cancelled, has crashed, or has lost its lease.
 	Interrupted bool `json:",omitempty"`
+	// FromCLI says that the interrupted job was one of `forgeyard run` or `forgeyard acquire`, and had started.
+	// Peer 0.8: its sidecar never says so.
+	FromCLI bool `json:",omitempty"`
 	// SentNoWrite says that the job could act only through its sidecar, and has sent nothing that may be a write.
 	SentNoWrite bool `json:",omitempty"`
 }
@@ -47,8 +50,8 @@ type ReleaseRequest struct {
 //
 // The end is clean if no effect is Unknown and the journal reaches back to the grant. That also holds
 // if the holder's process has died, because its report says that every write got a response. Under
-// the policy clean, the holder must also have asked for the release. With Policy.CoversInterruptions, its job
-// must have ended by itself.
+// the policy clean, the holder must also have asked for the release. Under the policy reconcile, an
+// interrupted job can block the scope too: see interruption.go.
 //
 // A retry answers AlreadyEnded and changes nothing (FC-10). If another process has resumed the session,
 // the former one is refused with WrongNonce: its report says nothing about the gate of the new process.
@@ -104,7 +107,7 @@ func (f Facts) judgeRelease(p Policy, rec Record, l Lease, s Session, r ReleaseR
 	if r.Unfenced && how.clean && l.State == Live {
 		how.detail = "its sidecar fenced no request"
 	}
-	if f.needsTime(p, rec, l) {
+	if f.blocksAsInterrupted(p, rec, l) {
 		how.clean = false
 	}
 	why := r.Why

@@ -71,7 +71,7 @@ type AcquireRequest struct {
 	Options RequestOptions `json:",omitzero"`
 
 	// Confined says that the job has no network but its sidecar, and OneJob that the sidecar ends with the job.
-	// They matter only with Policy.CoversInterruptions.
+	// They matter only with CoversInterruptions.
 	Confined bool `json:",omitempty"`
 	OneJob   bool `json:",omitempty"`
 }

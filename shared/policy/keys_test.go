@@ -23,8 +23,8 @@ func setUnusualValue(field reflect.Value) {
 		*to = policy.CheckAllowed
 	case *policy.Reopen:
 		*to = policy.ReopenByOperators
-	case *policy.ReopenCovers:
-		*to = policy.CoversInterruptions
+	case *lease.ReopenCovers:
+		*to = lease.CoversInterruptions
 	case *policy.Reservations:
 		*to = policy.Hard
 	case *bool:
@@ -126,10 +126,19 @@ func TestReopen_RejectsAWrongValueAndACheckBesideIt(t *testing.T) {
 
 func TestReopenCovers_RejectsAWrongValueAndAMissingTime(t *testing.T) {
 	t.Parallel()
-	listProblems := func(covers policy.ReopenCovers) []policy.Problem {
+	listProblems := func(covers lease.ReopenCovers) []policy.Problem {
 		return policy.Config{Version: 1, Rules: []policy.Rule{{Match: "*", ReopenCovers: covers}}}.Problems()
 	}
 	require.Contains(t, listProblems("all")[0].Text, "interruptions")
-	require.Contains(t, listProblems(policy.CoversInterruptions)[0].Text, "set reopen_after in the same rule")
-	require.Empty(t, listProblems(policy.CoversConnections), "it exempts a scope from an earlier rule")
+	require.Contains(t, listProblems(lease.CoversInterruptions)[0].Text, "set reopen_after in the same rule")
+	require.Empty(t, listProblems(lease.CoversConnections), "it exempts a scope from an earlier rule")
+}
+
+func TestReopenCovers_StatedConnectionsDiffersFromNoKey(t *testing.T) {
+	t.Parallel()
+	stated := []policy.Rule{{Match: "*", ReopenCovers: lease.CoversConnections}}
+	differences := policy.Compare(stated, nil, "acme/environment:prod", func(scope.Scope) bool { return true })
+	require.Len(t, differences, 1)
+	require.Equal(t, "connections", differences[0].Ours)
+	require.Equal(t, "not set", differences[0].Theirs)
 }

@@ -45,9 +45,9 @@ type Rule struct {
 
 	Delegate *time.Duration `config:"delegate" json:",omitempty"` // how long a node keeps a scope that it uses repeatedly, and grants it without the authority, up to 1m. It needs `on_unclean_end: free`; default: `0s`
 
-	ReopenAfter *time.Duration `config:"reopen_after" json:",omitempty"` // how long remote work can outlast its job, up to 24h. A scope that only raw connections or a killed command have blocked reopens after this time, without a check; default: `0s`, which waits for a check
+	ReopenAfter *time.Duration `config:"reopen_after" json:",omitempty"` // how long remote work can outlast its job, up to 24h. A scope that only an interrupted job, raw connections or a killed command have blocked reopens after this time, without a check; default: `0s`, which waits for a check
 
-	ReopenCovers ReopenCovers `config:"reopen_covers" json:",omitempty"` // what gets the time of `reopen_after`. `interruptions`: each cancel, crash and lost runner. `connections`: only a raw connection or a killed command that a running sidecar has reported; default: `connections`
+	ReopenCovers lease.ReopenCovers `config:"reopen_covers" json:",omitempty"` // what blocks the scope and gets the time of `reopen_after`. If it is not set: an interrupted job of `run` or `acquire`, a raw connection or a killed command. `interruptions`: also a lost runner, and an interrupted program or leader. `connections`: only a raw connection or a killed command, so a cancel between two connections frees the scope
 }
 
 // Confirm says what a sidecar asks the authority before it sends an effect.
@@ -84,15 +84,6 @@ type Reopen string
 const (
 	ReopenByOperators Reopen = "operators"
 	ReopenByAnyone    Reopen = "anyone" // the default; it unsets what an earlier rule has set
-)
-
-// ReopenCovers says which endings of a job get the time of reopen_after.
-type ReopenCovers string
-
-// The two choices.
-const (
-	CoversInterruptions ReopenCovers = "interruptions"
-	CoversConnections   ReopenCovers = "connections" // the default; it unsets what an earlier rule has set
 )
 
 // Reservations says what a reservation does to leases.

@@ -41,7 +41,7 @@ func (n *interruptions) onRelease(h *hold, result lease.JobResult, hasCrashed bo
 	others := h.request.listJob()[1:]
 	isBeingCancelled := func(r *request) bool { return r.isCancelled && r.holds[0].stage.isHeld() }
 	if !slices.ContainsFunc(others, isBeingCancelled) {
-		n.setInterrupted(h.lease, false)
+		n.unmarkLease(h.lease)
 	}
 }
 
@@ -73,18 +73,47 @@ func (n *interruptions) markJob(r *request) {
 	for _, member := range r.listJob() {
 		for _, h := range member.holds {
 			if h.stage.isHeld() {
-				n.setInterrupted(h.lease, true)
+				n.markLease(h.lease, member.hasStartedCLIJob() && !h.isExemptFromDefaultBlock())
 			}
 		}
 	}
 }
 
-func (n *interruptions) setInterrupted(id string, isInterrupted bool) {
-	c, isKnown := n.accounts.covers[id]
-	if !isKnown || c.Interrupted == isInterrupted {
+// isExemptFromDefaultBlock reports whether the lease of h is in shared mode, or was superseded. The authority knows
+// both too, but a data loss can erase them.
+func (h *hold) isExemptFromDefaultBlock() bool {
+	return h.term.Grant.Shared || h.term.SupersededBy != ""
+}
+
+// hasStartedCLIJob reports whether r is of `forgeyard run` or `forgeyard acquire`, and its job may have started. The
+// former names its command before it starts it, and the latter returns only after it has detached the hold.
+func (r *request) hasStartedCLIJob() bool {
+	hasNamedCommand := r.Binding.Work != "" || r.wasRun
+	return r.FromCLI && (hasNamedCommand || r.isDetached())
+}
+
+// markLease notes that a job under a lease was interrupted. Several holds can share the lease, and one from the CLI
+// is enough.
+func (n *interruptions) markLease(id string, fromCLI bool) {
+	c := n.accounts.covers[id]
+	c.Interrupted = true
+	c.FromCLI = c.FromCLI || fromCLI
+	n.updateCover(id, c)
+}
+
+func (n *interruptions) unmarkLease(id string) {
+	c := n.accounts.covers[id]
+	c.Interrupted = false
+	c.FromCLI = false
+	n.updateCover(id, c)
+}
+
+// updateCover stores c if the lease has a cover that differs from it.
+func (n *interruptions) updateCover(id string, c Cover) {
+	before, isKnown := n.accounts.covers[id]
+	if !isKnown || c == before {
 		return
 	}
-	c.Interrupted = isInterrupted
 	n.accounts.covers[id] = c
 	n.records.addChanges(c)
 }

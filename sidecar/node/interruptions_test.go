@@ -114,18 +114,11 @@ func TestInterruption_KeepsItsCoverDuringTheTime(t *testing.T) {
 	key, l := b.acquireInPresentGeneration()
 	b.applyEvent(node.Abandon{Hold: key})
 	b.applyEvent(b.newReply(b.takeMessage(isRelease), lease.AlreadyEnded, nil))
-	requestAccount := func() node.Message {
-		b.version.Version++
-		b.applyEvent(node.Nudged{Version: b.version})
-		set := node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL, Owed: []lease.Lease{l}}
-		b.applyEvent(node.Reply{To: b.takeMessage(isFetch), Set: set})
-		return b.takeMessage(func(m node.Message) bool { return m.Command != nil && m.Command.Account != nil })
-	}
 	timed := l
 	timed.Unsettled, timed.Accounted = true, true
 	timed.Marks = lease.Marks{"interrupted": ""}
-	b.applyEvent(b.newReply(requestAccount(), lease.Done, &timed))
-	require.True(t, requestAccount().Command.Account.Interrupted, "a failover makes the authority ask again")
+	b.applyEvent(b.newReply(b.requestAccount(l), lease.Done, &timed))
+	require.True(t, b.requestAccount(l).Command.Account.Interrupted, "a failover makes the authority ask again")
 }
 
 // acquireInPresentGeneration is acquireHold with an epoch of the generation that the node knows.
@@ -273,4 +266,86 @@ func TestWork_CountsAsKilledOnlyIfItsEndWasSeen(t *testing.T) {
 			}
 		})
 	}
+}
+
+func withCLI(r *node.Request) { r.FromCLI = true }
+
+func TestInterruption_SaysWhetherAJobOfTheCLIHasStarted(t *testing.T) {
+	t.Parallel()
+	command := node.Binding{Stream: true, Work: "deploy", Supervised: true}
+	for _, tt := range []struct {
+		name     string
+		fromCLI  bool
+		bindings []node.Binding
+		want     bool
+	}{
+		{"a run", true, []node.Binding{command}, true},
+		{"a run whose command has ended", true, []node.Binding{command, {Stream: true}}, true},
+		{"a run with a command elsewhere", true, []node.Binding{{Stream: true, Work: "deploy"}}, true},
+		{"an acquire", true, []node.Binding{{Detach: time.Hour}}, true},
+		{"a run that has not named its command", true, nil, false},
+		{"a library", false, []node.Binding{command}, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := setup(t)
+			key, _ := b.acquireWith(func(r *node.Request) { r.FromCLI = tt.fromCLI })
+			for _, binding := range tt.bindings {
+				b.applyEvent(node.Attach{Hold: key, Binding: binding})
+			}
+			b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
+			receipt := b.takeReceipt()
+			require.True(t, receipt.Interrupted)
+			require.Equal(t, tt.want, receipt.FromCLI)
+		})
+	}
+}
+
+func TestInterruption_OfAReplacedJobIsNotReportedAsOfTheCLI(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.acquireWith(withCLI, withDetach)
+	b.supersede(l)
+	b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
+	receipt := b.takeReceipt()
+	require.True(t, receipt.Interrupted)
+	require.False(t, receipt.FromCLI)
+}
+
+func TestInterruption_OfAnAcquireCountsWhenItsStepIsALibrary(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	acquire, _ := b.acquireWith(withCLI, withDetach)
+	b.applyEvent(node.Release{Hold: b.startWith(withParent(acquire)), Ending: cancelledEnding})
+	b.applyEvent(node.Release{Hold: acquire})
+	require.True(t, b.takeReceipt().FromCLI)
+}
+
+func TestInterruption_OfARunCountsWhenALibraryHoldsItsLease(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	program, _ := b.acquireWith()
+	run := b.startWith(withParent(program), withCLI)
+	b.applyEvent(node.Attach{Hold: run, Binding: node.Binding{Stream: true, Work: "deploy"}})
+	b.applyEvent(node.Release{Hold: run, Ending: cancelledEnding})
+	b.applyEvent(node.Release{Hold: program})
+	require.True(t, b.takeReceipt().FromCLI)
+}
+
+func TestInterruption_WithoutAWriteIsNoneInAnAccount(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.sentNoWrite = true
+	key, l := b.acquireWith(withConfinement)
+	b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
+	b.applyEvent(b.newReply(b.takeMessage(isRelease), lease.AlreadyEnded, nil))
+	require.False(t, b.requestAccount(l).Command.Account.Interrupted)
+}
+
+// requestAccount delivers a set that asks for the account of l, and returns that.
+func (b *testBed) requestAccount(l lease.Lease) node.Message {
+	b.version.Version++
+	b.applyEvent(node.Nudged{Version: b.version})
+	set := node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL, Owed: []lease.Lease{l}}
+	b.applyEvent(node.Reply{To: b.takeMessage(isFetch), Set: set})
+	return b.takeMessage(func(m node.Message) bool { return m.Command != nil && m.Command.Account != nil })
 }

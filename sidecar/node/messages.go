@@ -314,6 +314,7 @@ type ResultCommand struct {
 	PlannedEndIn *time.Duration
 	// Interrupted belongs to Ordinal and ResetFailed. It says that the job did not end by itself.
 	Interrupted bool
+	FromCLI     bool // as in lease.Quiescence
 }
 
 // lateResultCommand repeats the ordinal, the failed reset and the interruption of a release that came late or was lost.
@@ -322,11 +323,18 @@ type lateResultCommand struct {
 	ordinal     uint64
 	resetFailed string
 	interrupted bool
+	fromCLI     bool
 	generation  epoch.Generation // the generation that the node knew when it sent this
 }
 
 func (c lateResultCommand) toCommand() Command {
-	result := ResultCommand{LeaseRef: c.LeaseRef, Ordinal: c.ordinal, ResetFailed: c.resetFailed, Interrupted: c.interrupted}
+	result := ResultCommand{
+		LeaseRef:    c.LeaseRef,
+		Ordinal:     c.ordinal,
+		ResetFailed: c.resetFailed,
+		Interrupted: c.interrupted,
+		FromCLI:     c.fromCLI,
+	}
 	return Command{lateResult: &c, Result: &result}
 }
 

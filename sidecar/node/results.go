@@ -73,6 +73,7 @@ func (n *results) storeInterruption(id string) {
 	r := n.resultOf(id, c.Scope, c.Epoch)
 	if !r.Interrupted {
 		r.Interrupted = true
+		r.FromCLI = c.FromCLI
 		n.putResult(r)
 	}
 }
@@ -193,6 +194,7 @@ func (n *results) sendIfUnrecorded(id string) {
 		ordinal:     r.Ordinal,
 		resetFailed: r.ResetFailed,
 		interrupted: r.Interrupted,
+		fromCLI:     r.FromCLI,
 		generation:  n.generation,
 	}
 	n.session.sendCommand(c.toCommand())

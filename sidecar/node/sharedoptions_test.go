@@ -123,6 +123,7 @@ var otherFields = map[string]string{
 	"Holder":     "each hold has its own", "Binding": "the same", "CommandID": "the same", "Grace": "the same",
 	"Claims": "only the authority makes offers", "Waited": "only the queues of the authority replace requests",
 	"IsController":  "each hold has its own",
+	"FromCLI":       "each hold has its own",
 	"Ticket":        "each hold has its own",
 	"FormerRequest": "it names a position in the queues of the authority",
 	"Origin":        "it describes a lease to operators, and decides nothing", "Trace": "it decides nothing",

@@ -44,6 +44,8 @@ const reopenNotice = `After a cancel, a crash or a lost runner, an environment w
 The keys reopen_after and reopen_covers say so. Remote work that lasts longer can overlap with the next job.
 `
 
+const noReopenNotice = "Without --reopen-after, a cancelled job blocks its environment until a person has checked and reopened it.\n"
+
 // initOptions are init's flags.
 type initOptions struct {
 	dir, data, store, admin, user, site string
@@ -97,6 +99,8 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 	fmt.Fprintf(out, "The authority is set up in %s.\nIts certificate is valid for %s.\n", want.Dir, want.Hosts)
 	if o.reopenAfter > 0 {
 		fmt.Fprintf(out, reopenNotice, o.reopenAfter)
+	} else {
+		fmt.Fprint(out, noReopenNotice)
 	}
 	if want.HasRecords() {
 		fmt.Fprintf(out, formerRecordsWarning, want.DataDir, want.Dir)

@@ -229,7 +229,7 @@ func TestInit_WritesReopenAfterForEnvironments(t *testing.T) {
 		s, err := scope.Parse(name)
 		require.NoError(t, err)
 		require.Equal(t, want, cfg.Policy.Find(s).Policy.ReopenAfter, name)
-		require.Equal(t, want > 0, cfg.Policy.Find(s).Policy.CoversInterruptions, name)
+		require.Equal(t, want > 0, cfg.Policy.Find(s).Policy.TimesInterruptions(), name)
 	}
 
 	again := []string{"init", "--dir", dir, "--user", currentUser(t), "--reopen-after"}
@@ -252,4 +252,13 @@ func TestInit_WarnsOfTheRecordsOfAFormerAuthority(t *testing.T) {
 	require.NoError(t, run(t.Context(), []string{"migrate", "-c", first + "/authority.yaml"}, nil, io.Discard))
 	require.NotContains(t, initialise(first), "Warning", "they are its own")
 	require.Contains(t, initialise(t.TempDir()), "Warning: "+data+" has the records of a former authority")
+}
+
+func TestInit_WithoutReopenAfterSaysThatACancelNeedsAPerson(t *testing.T) {
+	t.Parallel()
+	dir, printed := initialised(t)
+	require.Contains(t, printed, "a cancelled job blocks its environment until a person has checked and reopened it")
+	cfg := authority.DefaultConfig()
+	require.NoError(t, conffile.Load(&cfg, conffile.Sources{Path: filepath.Join(dir, "authority.yaml")}))
+	require.Empty(t, cfg.Policy.Rules)
 }

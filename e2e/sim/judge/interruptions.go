@@ -74,7 +74,7 @@ func (j *Judge) ForgetStoredSince(copiedAt time.Duration) {
 func (j *Judge) isLostRunnersTimeOver(t trace) bool {
 	g := t.under
 	policy := g.ledger.policy
-	if !policy.CoversInterruptions || !j.requests[g.lease.ID].needsNoReport {
+	if policy.ReopenCovers != lease.CoversInterruptions || !j.requests[g.lease.ID].needsNoReport {
 		return false
 	}
 	storedAt, isStored := j.storedAt[t.effect]
@@ -91,7 +91,7 @@ func (j *Judge) isLostRunnersTimeOver(t trace) bool {
 // after the time. Left out is a job after a check, and after an operator's word.
 func (j *Judge) checkTimeAfterInterruption(next *Grant) {
 	policy := next.ledger.policy
-	isTimed := policy.CoversInterruptions && policy.OnUncleanEnd == lease.ReconcileAfter && !policy.OnlyOperatorsReopen
+	isTimed := policy.ReopenCovers == lease.CoversInterruptions && policy.OnUncleanEnd == lease.ReconcileAfter && !policy.OnlyOperatorsReopen
 	former := next.ledger.last[0]
 	if !isTimed || former == nil || next.lease.Purpose != lease.Work {
 		return
@@ -118,7 +118,7 @@ func (of *ledger) noteCheck() {
 // transaction of the grant.
 func (j *Judge) checkBlockAfterCLIJob(next *Grant, endedWith []lease.Lease) {
 	policy := next.ledger.policy
-	blocks := policy.OnUncleanEnd == lease.ReconcileAfter
+	blocks := policy.OnUncleanEnd == lease.ReconcileAfter && policy.ReopenCovers != lease.CoversConnections
 	if !blocks || next.lease.Purpose != lease.Work {
 		return
 	}

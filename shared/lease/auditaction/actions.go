@@ -35,7 +35,7 @@ const (
 	EffectResolved   = "effect-resolved"
 	// ReopenScheduled says that the time of a timed block has begun for a lease.
 	ReopenScheduled = "reopen-scheduled"
-	// ReopenCancelled says that a timed block has come to need an operator.
+	// ReopenCancelled says that a timed block, or the wait for reports after a data loss, has come to need an operator.
 	ReopenCancelled = "reopen-cancelled"
 	// ReportedLate says that a lost runner has reported unknown outcomes after its scope had reopened.
 	ReportedLate = "reported-late"

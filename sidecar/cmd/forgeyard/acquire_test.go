@@ -89,7 +89,7 @@ func TestRelease_RecordsNoSuccessAfterACancel(t *testing.T) {
 
 func TestStepsFailOnceTheirLeaseHasEnded(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, neverBlocked())
 	j := newSteps(t, s)
 	j.acquire("--scope $S --for 1ms")
 	require.Equal(t, lease.CallerGone, released(t, s).Why)

@@ -44,7 +44,7 @@ func TestSignalsGoToTheCommandAndItsCodeComesBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := sidecartest.Start(t, slow())
+			s := sidecartest.Start(t, neverBlocked())
 			p := startRun(t, s.Socket, nil, waiter(c.traps)...)
 			p.hearPID()
 			require.NoError(t, p.cmd.Process.Signal(c.signal))

@@ -33,7 +33,7 @@ const prod = "acme/environment:prod"
 // slow is a session whose ttl is far longer than patience.
 func slow() sidecartest.Options { return sidecartest.Options{Budget: sidecartest.Lasting()} }
 
-// neverBlocked is slow, with scopes that stay open after a command was killed.
+// neverBlocked is slow, with scopes that stay open after a job was interrupted or a command was killed.
 func neverBlocked() sidecartest.Options {
 	return sidecartest.Options{Budget: sidecartest.Lasting(), OnUncleanEnd: lease.FreeAfter}
 }

@@ -18,7 +18,7 @@ import (
 func (c *Coordinator) auditLateReports(ctx context.Context, caller Caller, effects []effect.Effect) error {
 	byLease := map[string][]effect.Effect{}
 	for _, e := range effects {
-		if e.State == effect.Unknown && c.cfg.Policies.Find(e.Scope).Policy.CoversInterruptions {
+		if e.State == effect.Unknown && c.cfg.Policies.Find(e.Scope).Policy.ReopenCovers == lease.CoversInterruptions {
 			byLease[e.Lease] = append(byLease[e.Lease], e)
 		}
 	}

@@ -205,10 +205,14 @@ func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
 	}
-	if x.Policy.AllowsTimedBlocks() && x.Policy.CoversInterruptions {
+	if x.Policy.TimesInterruptions() {
 		return fmt.Sprintf(" If the job may have started remote work, the scope first waits for %s (reopen_after).", x.Policy.ReopenAfter)
 	}
-	const mayBlock = " If a command is killed or an outcome stays unknown, the scope is blocked instead, until somebody reopens it"
+	causes := "a command is killed or an outcome stays unknown"
+	if x.Policy.BlocksInterruptedJobs() {
+		causes = "a job of run or acquire may have written, or an outcome stays unknown"
+	}
+	mayBlock := " If " + causes + ", the scope is blocked instead, until somebody reopens it"
 	if x.Policy.AllowsTimedBlocks() {
 		return mayBlock + " or reopen_after applies."
 	}

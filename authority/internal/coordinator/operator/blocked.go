@@ -23,7 +23,7 @@ type Cause string
 const (
 	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
 	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not reported what it left
-	CauseUnknown    Cause = "unknown-outcome" // it has, and a write or a killed command had an unknown outcome
+	CauseUnknown    Cause = "unknown-outcome" // it has, and an effect had an unknown outcome, or the job was interrupted
 	CauseReset      Cause = "awaits-reset"    // a reset must run, and no hook is expected to do it
 	CauseResetting  Cause = "resetting"       // a reset hook takes it, so it needs no operator
 	CauseQuarantine Cause = "quarantined"     // a reset failed, or the records contradict each other
@@ -44,6 +44,8 @@ type Closure struct {
 	TurnedAway int              // requests that were refused since it closed
 
 	ReopensIn time.Duration // until it reopens by itself under reopen_after; zero: it does not
+
+	AllowsTimedBlocks bool // by its policy
 
 	WaitersByLabel []string // ids of the requests for any device that it could serve; see AddWaitersByLabel
 
@@ -110,7 +112,13 @@ func (c Closure) ReopenCommand() string { return c.Checklist().ShortCommand(c.Re
 func (c Closure) ProbeAdvice() string { return lease.AdviseAtProbe(lease.UnresolvedEffects(c.Calls)) }
 
 // Prevention names the setting that prevents such a block. It is empty if there is none.
-func (c Closure) Prevention() string { return lease.BlockPrevention(lease.UnresolvedEffects(c.Calls)) }
+func (c Closure) Prevention() string {
+	if c.HasInterruptedJob() && c.Verdict.lacksTime {
+		return "With reopen_after in the policy, the block after an interrupted job ends by itself. " +
+			"For a service that is stopped by a signal, set reopen_covers: connections"
+	}
+	return lease.BlockPrevention(lease.UnresolvedEffects(c.Calls))
+}
 
 // LeaseOf returns the lease under which one of Calls ran.
 func (c Closure) LeaseOf(e lease.Evidence) lease.Lease {

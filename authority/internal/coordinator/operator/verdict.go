@@ -47,6 +47,7 @@ type Verdict struct {
 	obstacle       *lease.Lease
 	isAfterRestore bool
 	mayGetTime     bool
+	lacksTime      bool // reopen_after is not set, and would let a block end by itself
 	dueNode        string
 	pause          time.Duration
 	site           SiteState
@@ -76,6 +77,7 @@ func (f ClosureFacts) Judge() Closure {
 		Unsettled:            f.Unsettled,
 		Calls:                f.Calls,
 		Silent:               f.Silent,
+		AllowsTimedBlocks:    f.Policy.AllowsTimedBlocks(),
 		isQuarantinedByReset: f.isQuarantinedByReset(),
 	}
 	c.setHoldersAndSince(f.Latest)
@@ -93,6 +95,7 @@ func (f ClosureFacts) Judge() Closure {
 		obstacle:       f.findObstacle(),
 		isAfterRestore: f.Rules.AwaitsOperator(f.Record),
 		mayGetTime:     f.Policy.MayHaveTimedBlock(f.Record),
+		lacksTime:      f.Policy.LacksOnlyReopenAfter(),
 		pause:          f.Pause,
 		site:           f.Site,
 	}

@@ -83,6 +83,7 @@ func TestJudge_AfterAFailoverOnlyAnOperatorDoesWithoutAReport(t *testing.T) {
 func TestJudge_AnInterruptedJobAddsTheTimeToAFailover(t *testing.T) {
 	t.Parallel()
 	c := judgeChanged(func(f *ClosureFacts) {
+		f.Policy.ReopenAfter = time.Hour
 		f.Record.Forgotten = true
 		f.Pause = time.Minute
 		f.Silent = []string{"node-b"}
@@ -131,7 +132,7 @@ func TestJudge_TheTimeOfALostRunnerNeedsNoReport(t *testing.T) {
 	t.Parallel()
 	c := judgeChanged(func(f *ClosureFacts) {
 		f.Policy.ReopenAfter = time.Hour
-		f.Policy.CoversInterruptions = true
+		f.Policy.ReopenCovers = lease.CoversInterruptions
 		f.Unsettled[0].Accounted = false
 		f.Unsettled[0].Marks = lease.Marks{"block-epoch": "7", "reopens-at": f.Now.Format(time.RFC3339Nano), "lost-runner": "0s"}
 	})
@@ -148,4 +149,39 @@ func TestJudge_NobodyActsWhileAReportIsDue(t *testing.T) {
 	})
 	require.Equal(t, ActorNobody, c.Verdict.Actor)
 	require.Contains(t, joinAdvice(c), "A report of node node-a may reopen it")
+}
+
+func judgeInterrupted(change func(*ClosureFacts)) Closure {
+	return judgeChanged(func(f *ClosureFacts) {
+		f.Unsettled[0].Unsettled = true
+		f.Unsettled[0].Marks = lease.Marks{"interrupted": "", "from-cli": ""}
+		change(f)
+	})
+}
+
+func TestJudge_AnInterruptedJobWithoutATimeNeedsACheck(t *testing.T) {
+	t.Parallel()
+	c := judgeInterrupted(func(*ClosureFacts) {})
+	require.Equal(t, StepCheckProvider, c.Verdict.Step)
+	require.Equal(t, ActorUser, c.Verdict.Actor)
+	require.False(t, c.Clean(), "a pattern would reopen it while its rollout runs")
+	require.Contains(t, joinAdvice(c), "With reopen_after in the policy")
+
+	strict := judgeInterrupted(func(f *ClosureFacts) { f.Policy.OnlyOperatorsReopen = true })
+	require.NotContains(t, joinAdvice(strict), "reopen_after", "it would have no effect")
+}
+
+func TestJudge_PromisesNoReopeningForAnInterruptedJobAfterAFailover(t *testing.T) {
+	t.Parallel()
+	for name, pause := range map[string]time.Duration{"during the pause": time.Minute, "after it": 0} {
+		t.Run(name, func(t *testing.T) {
+			c := judgeInterrupted(func(f *ClosureFacts) {
+				f.Record.Forgotten = true
+				f.Silent = []string{"node-b"}
+				f.Pause = pause
+			})
+			require.NotContains(t, joinAdvice(c), "reopens by itself")
+			require.Contains(t, joinAdvice(c), "The scope needs a check")
+		})
+	}
 }

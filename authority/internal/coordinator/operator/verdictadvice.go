@@ -80,11 +80,12 @@ func (c Closure) describeAwaitedReports() string {
 		return "A report of node " + node + " may reopen it in a moment. Run this command again after that"
 	}
 	text := fmt.Sprintf("The nodes report their unfinished requests in %s", coordinator.RoundForDisplay(c.Verdict.pause))
-	if c.Cause == CauseHistoryCut {
+	isAfterDataLoss := c.Cause == CauseHistoryCut
+	switch {
+	case isAfterDataLoss && !c.HasInterruptedJob():
 		text += ", and a scope without any then reopens by itself"
-	}
-	if c.Cause == CauseHistoryCut && c.HasInterruptedJob() {
-		text += " after the time of reopen_after"
+	case isAfterDataLoss && c.AllowsTimedBlocks:
+		text += ", and a scope without any then reopens by itself after the time of reopen_after"
 	}
 	return text + ". Run this command again after that"
 }
@@ -93,7 +94,7 @@ func (c Closure) describeMissingReport() string {
 	if c.Cause != CauseSilentNode || c.HasLostItsTime() {
 		return ""
 	}
-	const ifCutOff = "If its node was only cut off, and reports that the job has left nothing open, the scope reopens by itself. "
+	const ifCutOff = "If its node was only cut off, and reports that the job has ended by itself and left nothing open, the scope reopens by itself. "
 	if c.Verdict.mayGetTime {
 		return ifCutOff + "If the runner has died while the command ran, the time of reopen_after can begin when it returns and reports"
 	}
@@ -162,13 +163,19 @@ func (c Closure) describeDataLoss() []string {
 		return nil
 	}
 	var out []string
-	if c.HasInterruptedJob() {
-		out = append(out, "A job was interrupted, so remote work that it has started may still be running. "+
-			"The scope does not reopen by itself before the time of reopen_after, which begins when the nodes have reported.")
+	const interrupted = "A job was interrupted, so remote work that it has started may still be running. "
+	needsCheck := c.HasInterruptedJob() && !c.AllowsTimedBlocks
+	ifReported := " The scope reopens by itself if they report nothing open."
+	switch {
+	case needsCheck:
+		out = append(out, interrupted+"The scope needs a check, whatever the nodes report.")
+		ifReported = ""
+	case c.HasInterruptedJob():
+		out = append(out, interrupted+"The scope does not reopen by itself before the time of reopen_after, which begins when the nodes have reported.")
 	}
 	if len(c.Silent) > 0 && c.Verdict.pause == 0 && !c.Verdict.isAfterRestore {
 		out = append(out,
-			"These nodes have not reported since the data loss: "+textlist.JoinFirst(c.Silent, maxAdvisedNodes, ", ")+". The scope reopens by itself if they report nothing open.",
+			"These nodes have not reported since the data loss: "+textlist.JoinFirst(c.Silent, maxAdvisedNodes, ", ")+"."+ifReported,
 			fmt.Sprintf("If a node is gone for good, check what its jobs did. Then excuse it for all scopes: forgeyard nodes remove %s --reason \"<what you checked>\"", c.Silent[0]))
 	}
 	return append(out, "The database may have lost recent freezes of this scope, and ordinals that no node reports again. Set a freeze again before the scope reopens.")

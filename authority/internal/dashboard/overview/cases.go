@@ -72,6 +72,7 @@ const (
 	causeKilledCommand operator.Cause = "killed-command" // and no write has an unknown outcome
 	causeUncleanEnd    operator.Cause = "unclean-end"    // and no listed effect has an unknown outcome
 	causeUnreported    operator.Cause = "unreported"     // the report of a node is missing, but no lease has expired
+	causeInterrupted   operator.Cause = "interrupted"
 	causeFailedReset   operator.Cause = "failed-reset"
 )
 
@@ -84,6 +85,8 @@ func refineCause(c operator.Closure) operator.Cause {
 		return causeFailedReset
 	case c.Cause == operator.CauseSilentNode && !hasExpired:
 		return causeUnreported
+	case c.Cause == operator.CauseUnknown && len(c.Calls) == 0 && c.HasInterruptedJob():
+		return causeInterrupted
 	case c.Cause == operator.CauseUnknown && len(c.Calls) == 0:
 		return causeUncleanEnd
 	case c.Cause == operator.CauseUnknown && len(c.ProviderCalls()) == 0:

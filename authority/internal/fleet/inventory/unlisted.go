@@ -82,7 +82,8 @@ func (inv *Inventory) AdjustPolicy(r lease.Record, p lease.Policy) lease.Policy 
 	if p.OnUncleanEnd == lease.CleanAfter && inv.SkipsReset(r, p) {
 		p.ResetHook = lease.NoResetHook
 		p.OnUncleanEnd = lease.ReconcileAfter
-		p.ReopenAfter = 0 // the policy asks for a reset, and no time replaces that
+		p.ReopenAfter = 0                        // the policy asks for a reset, and no time replaces that
+		p.ReopenCovers = lease.CoversConnections // nobody has chosen reconcile, so only an unknown outcome blocks
 	}
 	return p
 }

@@ -13,11 +13,11 @@ import (
 
 func TestRecordInterruption_BlocksNothingWithoutADataLoss(t *testing.T) {
 	t.Parallel()
-	b := startTimedReplica(t, policy.Rule{ReopenAfter: new(reopenAfter), ReopenCovers: policy.CoversInterruptions})
+	b := startTimedReplica(t, policy.Rule{ReopenAfter: new(reopenAfter), ReopenCovers: lease.CoversInterruptions})
 	record := func(scope string, change func(*nodes.Ref)) (lease.Answer, error) {
 		ref := nodes.Ref{Request: b.node.Request(), Scope: scope, Lease: ulid.Make().String(), Epoch: 1}
 		change(&ref)
-		a, _, err := b.Nodes.RecordInterruption(t.Context(), b.node.Caller, ref)
+		a, _, err := b.Nodes.RecordInterruption(t.Context(), b.node.Caller, ref, true)
 		return a, err
 	}
 

@@ -173,7 +173,8 @@ func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []
 	return err
 }
 
-// reopenSettled opens the scopes that nothing keeps closed any more, or begins their time after an interrupted job.
+// reopenSettled opens the scopes that nothing keeps closed any more. One whose job was interrupted stays blocked for
+// that alone.
 func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, since time.Time) error {
 	if len(closed) == 0 || c.cfg.Engine.DataLoss().IsManual() {
 		return nil
@@ -187,10 +188,10 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 		return fmt.Errorf("list unsettled leases: %w", err)
 	}
 	owed := make(map[scope.Scope]bool, len(left))
-	getsTime := map[scope.Scope]bool{}
+	isInterrupted := map[scope.Scope]bool{}
 	for _, l := range left {
 		if l.IsOnlyInterrupted() {
-			getsTime[l.Scope] = true
+			isInterrupted[l.Scope] = true
 		} else {
 			owed[l.Scope] = true
 		}
@@ -211,8 +212,8 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 		}
 	}
 	return c.reopenAndServe(ctx, settled, func(s scope.Scope) {
-		if getsTime[s] {
-			c.cfg.Log.Info("the nodes have reported, and a job was interrupted: the time of reopen_after begins", zap.Stringer("scope", s))
+		if isInterrupted[s] {
+			c.cfg.Log.Info("the nodes have reported, and a job was interrupted: the scope waits for reopen_after, or for a check", zap.Stringer("scope", s))
 			return
 		}
 		c.cfg.Log.Info("scope reopened: no node has left anything in it", zap.Stringer("scope", s))

@@ -551,7 +551,10 @@ type HoldRequest struct {
 	// For hold: a random id of the request, the same in each retry. If silence cannot end the hold, a restarted sidecar
 	// then keeps it while the calling process lives. Unless a release succeeds, the caller must send returned_ticket in
 	// the end, and retry until a sidecar responds. In JSON it needs a sidecar with the ability silence-policy.
-	Ticket        string `protobuf:"bytes,1045,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Ticket string `protobuf:"bytes,1045,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// The caller is `forgeyard run` or `forgeyard acquire`. If its job is interrupted, that blocks a scope with the
+	// policy reconcile. Other programs leave it unset.
+	FromCli       bool `protobuf:"varint,1050,opt,name=from_cli,json=fromCli,proto3" json:"from_cli,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -850,6 +853,13 @@ func (x *HoldRequest) GetTicket() string {
 		return x.Ticket
 	}
 	return ""
+}
+
+func (x *HoldRequest) GetFromCli() bool {
+	if x != nil {
+		return x.FromCli
+	}
+	return false
 }
 
 // HoldAsk is one more scope of a request.
@@ -3465,7 +3475,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\x97\n" +
+	"\x13TakeOfflineResponse\"\xb3\n" +
 	"\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
@@ -3508,7 +3518,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05grace\x18\x92\b \x01(\bR\x05grace\x12\x17\n" +
 	"\x06client\x18\x93\b \x01(\tR\x06client\x12-\n" +
 	"\x12silence_needs_free\x18\x94\b \x01(\bR\x10silenceNeedsFree\x12\x17\n" +
-	"\x06ticket\x18\x95\b \x01(\tR\x06ticketB\x13\n" +
+	"\x06ticket\x18\x95\b \x01(\tR\x06ticket\x12\x1a\n" +
+	"\bfrom_cli\x18\x9a\b \x01(\bR\afromCliB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
