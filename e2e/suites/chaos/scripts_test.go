@@ -17,7 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/promise"
 )
 
-// The values of WITHOUT for the controls. Both leave out reopen_covers, because its time would hide a missing fence.
+// The values of WITHOUT for the controls. Both set reopen_covers: connections, because the block after a cancel would
+// hide a missing fence.
 const (
 	withoutConfine = "confine"
 	withoutCovers  = "reopen-covers"
@@ -49,7 +50,7 @@ func (s scriptSettings) isControl() bool {
 
 func (s scriptSettings) coversInterruptions() bool { return s.reopenAfter > 0 && !s.isControl() }
 
-// hasRollouts is true where the policy keeps the next job away from a rollout, and in the control of that policy.
+// hasRollouts is true where a timed block keeps the next job away from a rollout, and in the control of that policy.
 func (s scriptSettings) hasRollouts() bool {
 	return s.coversInterruptions() || s.without == withoutCovers
 }

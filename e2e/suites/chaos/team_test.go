@@ -103,7 +103,7 @@ func (tm *team) startAuthority() {
 	}
 	tm.mustRun(initialize...)
 	if tm.settings.isControl() {
-		tm.mustRun("sed", "-i", "/reopen_covers:/d", authorityConfig)
+		tm.mustRun("sed", "-i", "s/reopen_covers: interruptions/reopen_covers: connections/", authorityConfig)
 	}
 	tm.authority = tm.startService(tm.newCommand("authority",
 		"FORGEYARD_AUTHORITY_TIMING_MAX_TTL="+teamTTL.String(), "forgeyard-authority", "serve", "-c", authorityConfig))

@@ -40,7 +40,7 @@ func TestInit_GivesItsTimeToConvertedDeployments(t *testing.T) {
 	for _, system := range []string{"github", "gitlab", "buildkite", "azure", "jenkins"} {
 		deployment := findPolicy(convertName(system, "prod"))
 		require.Equal(t, 5*time.Minute, deployment.ReopenAfter, system)
-		require.True(t, deployment.CoversInterruptions, system)
+		require.True(t, deployment.TimesInterruptions(), system)
 
 		tests := findPolicy(convertName(system, "tests"))
 		require.Equal(t, lease.FreeAfter, tests.OnUncleanEnd, system)

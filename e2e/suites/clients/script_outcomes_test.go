@@ -135,7 +135,7 @@ func tryCancel(m *machine, tool tool, scope string) string {
 	job.cancel()
 	if tool.isIntercepted {
 		awaitEnd(m, script)
-		return requireFreeAfterResponse(m, job, tool, scope, version)
+		return requireBlockedAfterResponse(m, job, tool, scope, version)
 	}
 	require.NotZero(m.t, job.wait())
 	require.False(m.t, tool.target.hasLanded(m, version))
@@ -143,14 +143,15 @@ func tryCancel(m *machine, tool tool, scope string) string {
 	return "blocked"
 }
 
-// requireFreeAfterResponse is for a job whose script has ended while the sidecar waits for the response to a write.
-func requireFreeAfterResponse(m *machine, job *scriptJob, tool tool, scope, version string) (cell string) {
+// requireBlockedAfterResponse is for a job whose script has ended while the sidecar waits for the response to a write.
+// The rollout that this write begins goes on.
+func requireBlockedAfterResponse(m *machine, job *scriptJob, tool tool, scope, version string) (cell string) {
 	require.False(m.t, isClosed(job.Gone()), "the run has not waited for the response:\n%s", job.Tail())
 	m.api.resumeWrites(version)
 	require.NotZero(m.t, job.wait())
 	require.True(m.t, tool.target.hasLanded(m, version))
-	require.Equal(m.t, "free", m.scopeState(scope), job.Tail())
-	return "free, after the response"
+	require.Equal(m.t, "blocked", m.scopeState(scope), job.Tail())
+	return "blocked, after the response"
 }
 
 func tryCrash(m *machine, tool tool, scope string) string {
@@ -160,7 +161,7 @@ func tryCrash(m *machine, tool tool, scope string) string {
 	job.crash()
 	if tool.isIntercepted {
 		awaitEnd(m, script)
-		return requireFreeAfterResponse(m, job, tool, scope, version)
+		return requireBlockedAfterResponse(m, job, tool, scope, version)
 	}
 	m.api.resumeWrites(version)
 	require.NotZero(m.t, job.wait())

@@ -108,7 +108,7 @@ func (m *machine) tryCrashedUpgrade() {
 	job.crash()
 	job.wait()
 	require.Contains(m.t, m.runShell("helm status shop"), "STATUS: pending-upgrade")
-	require.Equal(m.t, "free", m.scopeState(clusterScope))
+	m.reopenAsPrinted(clusterScope)
 	m.startJob(clusterScope, "helm rollback shop && ./deploy-helm.sh v43", "--confine").requireExit(0)
 }
 

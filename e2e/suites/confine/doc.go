@@ -27,7 +27,7 @@
 //     TestOrdinaryEndings_OfReleaseScriptsBlockNothing).
 //   - With the policy of `init --reopen-after`, the next job waits out remote work and needs no operator, whatever has
 //     interrupted a deployment on a permanent or a hosted runner (TestInterruptions_NeedNoOperatorAndCauseNoOverlap).
-//     That takes both keys (TestInterruptions_OverlapOrBlockWithOnlyReopenAfter).
+//     That takes both keys (TestInterruptions_OverlapOrBlockUnderConnections).
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).

@@ -66,7 +66,7 @@ func listFailures() []ending {
 		{name: "database login", leaves: open, exitCode: 2, script: `psql -d missing -c 'select 1'`},
 		{name: "local step after writes", leaves: open, exitCode: 1, script: `ssh web1 true; curl -d v41 $TLS/done; false`},
 		{name: "local step beside an ssh master", leaves: open, exitCode: 1, script: `open_master; pass_a_second; false`},
-		{name: "health check given up", leaves: open, exitCode: 124, script: `curl -d v41 $PLAIN/done; give_up curl $PLAIN/hang`},
+		{name: "health check given up", leaves: interrupted, exitCode: 124, script: `curl -d v41 $PLAIN/done; give_up curl $PLAIN/hang`},
 		{name: "pipefail in a download", leaves: open, exitCode: 23, script: `set -o pipefail; curl $PLAIN/download | head -c 1 >part`},
 
 		// The sidecar cannot tell it from a write.
@@ -92,8 +92,8 @@ func listFailuresWithRemoteWork() []ending {
 func listCancels() []ending {
 	return []ending{
 		{name: "local work", leaves: open, script: `work_locally`},
-		{name: "local work after writes", leaves: open, script: `ssh web1 true; curl -d v41 $TLS/done; pass_a_second; work_locally`},
-		{name: "local work just after a POST", leaves: open, script: `curl -d v41 $PLAIN/done; work_locally`},
+		{name: "local work after writes", leaves: interrupted, script: `ssh web1 true; curl -d v41 $TLS/done; pass_a_second; work_locally`},
+		{name: "local work just after a POST", leaves: interrupted, script: `curl -d v41 $PLAIN/done; work_locally`},
 		{name: "download", leaves: open, script: `curl -o part $PLAIN/download`},
 		{name: "GET without a response", leaves: open, script: `curl $PLAIN/hang`},
 		{name: "loop of GETs", leaves: open, script: `while curl $PLAIN/done; do echo loop >>started; done`},
@@ -121,9 +121,7 @@ func listCancelsWithRemoteWork() []ending {
 		{name: "POST over TLS", leaves: blocked, script: `curl -d v41 $TLS/hang`},
 		{name: "POST over HTTP2", leaves: blocked, script: `curl -d v41 $HTTP2/hang`},
 		{name: "trap that exits with 0", leaves: blocked, script: `trap 'exit 0' TERM; ssh web1 "$LONG_COMMAND" & wait`},
-
-		// A limit: the connection that started the work has ended.
-		{name: "operation that the script polls", leaves: open, script: `curl -d v41 $PLAIN/accept; pass_a_second; curl $PLAIN/hang`},
+		{name: "operation that the script polls", leaves: interrupted, script: `curl -d v41 $PLAIN/accept; pass_a_second; curl $PLAIN/hang`},
 	}
 }
 

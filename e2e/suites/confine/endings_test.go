@@ -29,6 +29,8 @@ type scopeState string
 const (
 	open    scopeState = "open"
 	blocked scopeState = "blocked"
+	// interrupted is blocked too, although each effect has an outcome.
+	interrupted scopeState = "interrupted"
 )
 
 // ending is one job. It never retries a write.
@@ -144,6 +146,9 @@ func (e *endingTable) checkRow(t *testing.T, row ending, end func(*job, ending))
 		j.requireNextJobExits(scope, 0)
 	case blocked:
 		j.requireBlockedBy(scope, cmp.Or(row.provider, "all"))
+	case interrupted:
+		j.requireNextJobExits(scope, exitBlocked)
+		require.Contains(t, j.run("forgeyard", "explain", scope), "remote work that it has started may still be running")
 	default:
 		require.Fail(t, "the row does not say how it leaves its scope")
 	}

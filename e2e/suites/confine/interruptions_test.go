@@ -135,13 +135,13 @@ func TestLostPermanentRunner_NeedsAnOperatorIfTheActionHoldsTheScope(t *testing.
 }
 
 // This is the control: it shows that a trial finds both an overlap and a block.
-func TestInterruptions_OverlapOrBlockWithOnlyReopenAfter(t *testing.T) {
+func TestInterruptions_OverlapOrBlockUnderConnections(t *testing.T) {
 	m := enterTeamWithRunners(t)
 	if m == nil {
 		return
 	}
 	require.NoError(t, m.authority.Stop())
-	m.run("sed", "-i", "/reopen_covers:/d; s/^  version: 1/  version: 2/", authorityConfig)
+	m.run("sed", "-i", "s/reopen_covers: interruptions/reopen_covers: connections/; s/^  version: 1/  version: 2/", authorityConfig)
 	m.startAuthority()
 
 	cancelled := &trial{deployment: polledRollout, by: gitHubCancel, on: permanentRunner}

@@ -44,8 +44,10 @@ const (
 	usualPolicy     scopePrefix = "acme/environment:"
 	freePolicy      scopePrefix = "acme/environment:free-"
 	perEffectPolicy scopePrefix = "acme/environment:confirmed-"
+	servicePolicy   scopePrefix = "acme/environment:service-"
 
 	policyRules = `[{match: "` + string(freePolicy) + `*", on_unclean_end: free}, ` +
+		`{match: "` + string(servicePolicy) + `*", reopen_covers: connections}, ` +
 		`{match: "` + string(perEffectPolicy) + `*", on_unclean_end: reconcile, confirm: per-effect}]`
 )
 

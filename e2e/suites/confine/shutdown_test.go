@@ -15,6 +15,7 @@ const (
 )
 
 // TestShutdown stops the sidecar and its jobs at once. Their commands end when the sidecar is gone.
+// Under any other policy than that of a service, the cancel alone would block each scope.
 func TestShutdown(t *testing.T) {
 	m := enterMachine(t, []string{"unshare"})
 	if m == nil {
@@ -48,7 +49,7 @@ func TestShutdown(t *testing.T) {
 	m.startSidecar()
 
 	for i, row := range rows {
-		scope := string(usualPolicy) + jobs[i].name
+		scope := string(servicePolicy) + jobs[i].name
 		if row.leaves == open {
 			m.run("forgeyard", "run", "--scope", scope, "--wait", "2m", "--patient", "--", "true")
 		} else {
@@ -68,7 +69,7 @@ func (m *machine) startUntilShutdown(row ending) *job {
 		await_shutdown() { until [ -e %s ]; do sleep 0.1; done; }
 		trap 'await_shutdown; exit 143' TERM; `
 	script := fmt.Sprintf(prelude, j.folder, sidecarGone) + row.script
-	j.startCommand(row.command+`bash -c "$JOB"`, "SCOPE="+string(usualPolicy)+j.name, "JOB="+script, fmt.Sprint("TEST_PID=", os.Getpid()))
+	j.startCommand(row.command+`bash -c "$JOB"`, "SCOPE="+string(servicePolicy)+j.name, "JOB="+script, fmt.Sprint("TEST_PID=", os.Getpid()))
 	j.awaitFile("started")
 	return j
 }

@@ -171,11 +171,12 @@ func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
 	for name, c := range map[string]struct {
 		script string
 		code   int
+		check  func(t *testing.T, scope string)
 	}{
-		"success": {`forgeyard run --scope $S -- true`, 0},
-		"failure": {`forgeyard run --scope $S -- sh -c 'exit 3'`, 3},
-		"cancel":  {`forgeyard run --scope $S -- true; kill $$; sleep 60`, 143},
-		"acquire": {`eval "$(forgeyard acquire --scope $S --for 1h)"`, 0},
+		"success": {`forgeyard run --scope $S -- true`, 0, s.requireFree},
+		"failure": {`forgeyard run --scope $S -- sh -c 'exit 3'`, 3, s.requireFree},
+		"cancel":  {`forgeyard run --scope $S -- true; kill $$; sleep 60`, 143, s.requireFree},
+		"acquire": {`eval "$(forgeyard acquire --scope $S --for 1h)"`, 0, s.requireInterrupted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -185,7 +186,7 @@ func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
 			j.env = append(j.env, "S="+scope, "CI_JOB_ID="+name, "FORGEYARD_SIDECAR_JOB_ENABLED=true")
 			j.startContainer(recipe + c.script).awaitExit()
 			require.Equal(t, c.code, j.cmd.ProcessState.ExitCode())
-			s.requireFree(t, scope)
+			c.check(t, scope)
 			code, nodes := s.RunAsOperator("nodes")
 			require.Zero(t, code, nodes)
 			require.NotContains(t, nodes, "job-"+name)

@@ -13,7 +13,7 @@ import (
 
 func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newSiteWithFreeCancels(t)
 	runners := map[string]func(j *job, scope string) *job{
 		"act":    func(j *job, scope string) *job { return j.startAct(inputs{"scope": scope}) },
 		"github": func(j *job, scope string) *job { return j.startWorker([]inputs{{"scope": scope}}, work) },
@@ -78,7 +78,7 @@ func TestACancelOnGitHubLetsTheCommandCleanUp(t *testing.T) {
 			j.signal(syscall.SIGINT)
 			require.False(t, j.awaitExit())
 			require.Contains(t, j.readLog(), "cleaned up")
-			s.requireFree(t, scope)
+			s.requireInterrupted(t, scope)
 		})
 	}
 }

@@ -21,7 +21,7 @@ func TestOrdinal_RefusesAnOlderBuildOnlyAfterASuccess(t *testing.T) {
 	for name, start := range holders {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t)
+			s := newSiteWithFreeCancels(t)
 			startBuild := func(ordinal string) *job { return start(s.newJob(t), inputs{"scope": prod, "ordinal": ordinal}) }
 
 			startBuild("44").awaitLog(holding).signal(syscall.SIGINT)

@@ -29,6 +29,8 @@ const (
 	pollInterval = 50 * time.Millisecond
 	// busy is the exit code of a run whose scope another one holds.
 	busy = 113
+	// blocked is the exit code of a run whose scope needs a check.
+	blocked = 118
 	// work is the script of a job. It runs until the test gives it an exit code.
 	work = `echo "holds with epoch $FORGEYARD_EPOCH"; while [ ! -s "$CODE" ] && [ -d "${CODE%/*}" ]; do sleep 0.1; done; exit "$(cat "$CODE")"`
 	// holding is printed by work, and is not in the scripts that a runner echoes.
@@ -48,6 +50,13 @@ func newSite(t *testing.T) *site {
 	stack := fixture.New(t)
 	stack.StartDevAuthority("")
 	return newSiteOn(t, stack)
+}
+
+// newSiteWithFreeCancels has a policy under which only an unknown outcome blocks an environment.
+func newSiteWithFreeCancels(t *testing.T) *site {
+	t.Helper()
+	policy := map[string]any{"rules": []any{map[string]string{"match": "acme/environment:*", "reopen_covers": "connections"}}}
+	return newSiteOn(t, fixture.Start(t, cluster.Serving{More: map[string]any{"policy": policy}}))
 }
 
 // newLab has the devices rack-1 and rack-2. Their model has a space.
@@ -98,6 +107,14 @@ func (s *site) requireHeld(t *testing.T, scope string) {
 func (s *site) requireFree(t *testing.T, scope string) {
 	t.Helper()
 	s.runForgeyard(t, s.other, 0, "run", "--scope", scope, "--wait", "45s", "--", "true")
+}
+
+// requireInterrupted is requireFree for a job that did not end by itself, and has left no unknown outcome.
+func (s *site) requireInterrupted(t *testing.T, scope string) {
+	t.Helper()
+	code, out := s.RunAsJob(s.other, "run", "--scope", scope, "--wait", "45s", "--", "true")
+	require.Equal(t, blocked, code, out)
+	require.Contains(t, out, "remote work that it has started may still be running")
 }
 
 // job is a runner with one job, in a folder of its own.

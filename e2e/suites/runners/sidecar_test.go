@@ -55,7 +55,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 		j.startWorker([]inputs{with}, work).awaitLog(holding)
 		j.signal(syscall.SIGKILL)
 		j.awaitExit()
-		s.requireFree(t, with["scope"])
+		s.requireInterrupted(t, with["scope"])
 		require.Eventually(t, func() bool {
 			conn, err := net.Dial("unix", j.sidecarFiles("sidecar.sock")[0])
 			if err == nil {

@@ -38,6 +38,28 @@ func (b *bench) runNextJob(node *cluster.Sidecar) string {
 	return b.runScriptAsJob(node, 0, "forgeyard run --wait 5m --scope "+coveredScope+" true")
 }
 
+func TestInterruption_OfAJobNeedsACheckWithoutARule(t *testing.T) {
+	t.Parallel()
+	for name, cancelledJob := range map[string]string{
+		"run":     "forgeyard run --wait 5m --scope " + coveredScope + " -- sh -c 'kill -TERM $$' || true",
+		"acquire": `eval "$(forgeyard acquire --wait 5m --for 1h --scope ` + coveredScope + `)"; FORGEYARD_CANCELLED_AT=now forgeyard release`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := startWith(t, "sqlite", map[string]any{"version": 1})
+			node := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+			const reason = "remote work that it has started may still be running"
+
+			require.Contains(t, b.runScriptAsJob(node, 0, cancelledJob), reason)
+			require.Contains(t, b.runScriptAsJob(node, 118, "forgeyard run --wait 5m --scope "+coveredScope+" true"), reason)
+			b.waitUntilExplained(coveredScope, "With reopen_after in the policy")
+
+			b.runScriptAsJob(node, 0, "forgeyard reopen "+coveredScope+" --seen 'the rollout has ended'")
+			b.runNextJob(node)
+		})
+	}
+}
+
 func TestInterruption_OfAnHTTPHolderGetsTheTime(t *testing.T) {
 	t.Parallel()
 	b := startWithBothKeys(t)

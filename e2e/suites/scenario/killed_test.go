@@ -31,6 +31,10 @@ func hasOneUnknownEffect(e client.Evidence) bool {
 	return isBlocked(e) && len(e.Unsettled) == 1 && e.Unsettled[0].Accounted && e.Unsettled[0].Unknown == 1
 }
 
+func isOnlyInterrupted(e client.Evidence) bool {
+	return isBlocked(e) && len(e.Unsettled) == 1 && e.Unsettled[0].Accounted && e.Unsettled[0].Unknown == 0
+}
+
 // TestFC12_AMigrationThatAForcedReleaseKillsKeepsTheScopeClosed: the database may go on with it.
 func TestFC12_AMigrationThatAForcedReleaseKillsKeepsTheScopeClosed(t *testing.T) {
 	t.Parallel()
@@ -44,15 +48,16 @@ func TestFC12_AMigrationThatAForcedReleaseKillsKeepsTheScopeClosed(t *testing.T)
 	w.waitForEvidence("its outcome is not unknown", hasOneUnknownEffect)
 }
 
-// TestFC12_ACommandThatEndedBesideAFrozenSidecarKeepsNothingClosed: the sidecar finds the release when
+// TestFC12_ACommandThatEndedBesideAFrozenSidecarHasAnOutcome: the sidecar finds the release when
 // it goes on. After a command that had to be killed it finds none.
-func TestFC12_ACommandThatEndedBesideAFrozenSidecarKeepsNothingClosed(t *testing.T) {
+func TestFC12_ACommandThatEndedBesideAFrozenSidecarHasAnOutcome(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		script string
 		left   func(client.Evidence) bool
 	}{
-		"ended": {"sleep 1000", isOpen}, "killed": {"trap '' TERM; while :; do sleep 1000; done", hasOneUnknownEffect},
+		"ended":  {"sleep 1000", isOnlyInterrupted},
+		"killed": {"trap '' TERM; while :; do sleep 1000; done", hasOneUnknownEffect},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

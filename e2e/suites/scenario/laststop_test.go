@@ -85,7 +85,8 @@ func TestLastStop_ReleaseOnStopWaitsForTheAuthority(t *testing.T) {
 
 	p.requireSuccess(sidecar)
 	require.NotContains(t, p.MustRun("concurrency", "leases"), p.name)
-	p.requireNothingBlocked()
+	const onlyInterrupted = "remote work that it has started may still be running" // so the authority has the report
+	require.Contains(t, p.MustRun("concurrency", "blocked"), onlyInterrupted)
 }
 
 func TestLastStop_EndsWithTheGrace(t *testing.T) {
