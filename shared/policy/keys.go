@@ -40,7 +40,7 @@ func visitKeys(v *keyVisitor, r *Rule, p *lease.Policy) {
 	visit(v, "check", setFlag(&p.AllowCheck, r.Check, CheckAllowed), choose(p.AllowCheck, CheckAllowed, CheckForbidden), ifSet)
 	visit(v, "reopen", setFlag(&p.OnlyOperatorsReopen, r.Reopen, ReopenByOperators), choose(p.OnlyOperatorsReopen, ReopenByOperators, ReopenByAnyone), ifSet)
 	visit(v, "reopen_after", setOptional(&p.ReopenAfter, r.ReopenAfter), p.ReopenAfter, ifSet)
-	visit(v, "reopen_covers", set(&p.ReopenCovers, r.ReopenCovers), cmp.Or(p.ReopenCovers, "not set"), ifSet)
+	visit(v, "reopen_covers", set(&p.ReopenCovers, lease.ReopenCovers(r.ReopenCovers)), cmp.Or(p.ReopenCovers, "not set"), ifSet)
 	visit(v, "force_release_people", set(&p.ForceReleasePeople, r.ForceReleasePeople), max(p.ForceReleasePeople, 1), onlyIf(p.ForceReleasePeople > 0))
 	visit(v, "second_person_within", set(&p.SecondPersonWithin, r.SecondPersonWithin), p.SecondPersonTime(), onlyIf(p.ForceReleasePeople > 1))
 }

@@ -126,17 +126,17 @@ func TestReopen_RejectsAWrongValueAndACheckBesideIt(t *testing.T) {
 
 func TestReopenCovers_RejectsAWrongValueAndAMissingTime(t *testing.T) {
 	t.Parallel()
-	listProblems := func(covers lease.ReopenCovers) []policy.Problem {
+	listProblems := func(covers policy.ReopenCovers) []policy.Problem {
 		return policy.Config{Version: 1, Rules: []policy.Rule{{Match: "*", ReopenCovers: covers}}}.Problems()
 	}
 	require.Contains(t, listProblems("all")[0].Text, "interruptions")
-	require.Contains(t, listProblems(lease.CoversInterruptions)[0].Text, "set reopen_after in the same rule")
-	require.Empty(t, listProblems(lease.CoversConnections), "it exempts a scope from an earlier rule")
+	require.Contains(t, listProblems(policy.CoversInterruptions)[0].Text, "set reopen_after in the same rule")
+	require.Empty(t, listProblems(policy.CoversConnections), "it exempts a scope from an earlier rule")
 }
 
 func TestReopenCovers_StatedConnectionsDiffersFromNoKey(t *testing.T) {
 	t.Parallel()
-	stated := []policy.Rule{{Match: "*", ReopenCovers: lease.CoversConnections}}
+	stated := []policy.Rule{{Match: "*", ReopenCovers: policy.CoversConnections}}
 	differences := policy.Compare(stated, nil, "acme/environment:prod", func(scope.Scope) bool { return true })
 	require.Len(t, differences, 1)
 	require.Equal(t, "connections", differences[0].Ours)

@@ -144,9 +144,9 @@ const maxReopenAfter = 24 * time.Hour
 func (r Rule) checkReopenAfter(out *problemList) {
 	d := derefOrZero(r.ReopenAfter)
 	out.addUnless(d >= 0 && d <= maxReopenAfter, "reopen_after", "%s: must be 0s to %s", d, maxReopenAfter)
-	checkOneOf(out, "reopen_covers", r.ReopenCovers, lease.CoversInterruptions, lease.CoversConnections)
+	checkOneOf(out, "reopen_covers", r.ReopenCovers, CoversInterruptions, CoversConnections)
 	if d <= 0 {
-		out.addUnless(r.ReopenCovers != lease.CoversInterruptions,
+		out.addUnless(r.ReopenCovers != CoversInterruptions,
 			"reopen_covers", "%q: has no effect without a time; set reopen_after in the same rule", r.ReopenCovers)
 		return
 	}

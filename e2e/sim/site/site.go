@@ -110,7 +110,7 @@ func policyOf(scopes []story.Scope) policy.Config {
 			r.Reopen = policy.ReopenByOperators
 		}
 		if s.Connections {
-			r.ReopenCovers = lease.CoversConnections
+			r.ReopenCovers = policy.CoversConnections
 		}
 		if s.Reconcile {
 			r.OnUncleanEnd = "reconcile"
@@ -119,7 +119,7 @@ func policyOf(scopes []story.Scope) policy.Config {
 		if s.ReopenAfter > 0 { // in a rule of its own, because the first may have a key that wins over it
 			timed := policy.Rule{Match: r.Match, ReopenAfter: &s.ReopenAfter}
 			if s.Interruptions {
-				timed.ReopenCovers = lease.CoversInterruptions
+				timed.ReopenCovers = policy.CoversInterruptions
 			}
 			c.Rules = append(c.Rules, timed)
 		}

@@ -13,7 +13,7 @@ import (
 
 func TestRecordInterruption_BlocksNothingWithoutADataLoss(t *testing.T) {
 	t.Parallel()
-	b := startTimedReplica(t, policy.Rule{ReopenAfter: new(reopenAfter), ReopenCovers: lease.CoversInterruptions})
+	b := startTimedReplica(t, policy.Rule{ReopenAfter: new(reopenAfter), ReopenCovers: policy.CoversInterruptions})
 	record := func(scope string, change func(*nodes.Ref)) (lease.Answer, error) {
 		ref := nodes.Ref{Request: b.node.Request(), Scope: scope, Lease: ulid.Make().String(), Epoch: 1}
 		change(&ref)

@@ -16,7 +16,7 @@ import (
 
 func TestReport_OfALostRunnerAfterTheTimeIsAuditedAndBlocksNothing(t *testing.T) {
 	t.Parallel()
-	b := startTimedReplica(t, policy.Rule{ReopenAfter: new(reopenAfter), ReopenCovers: lease.CoversInterruptions})
+	b := startTimedReplica(t, policy.Rule{ReopenAfter: new(reopenAfter), ReopenCovers: policy.CoversInterruptions})
 	request := b.node.Acquisition(timedScope, "lost", 0)
 	request.Confined = true
 	l := b.node.Claim(*b.node.Acquire(request, lease.Acquired).Lease)
