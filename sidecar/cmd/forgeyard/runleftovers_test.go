@@ -88,7 +88,7 @@ func TestLeftovers_WithUnfinishedWorkRecordNoSuccess(t *testing.T) {
 func TestLeftovers_FailTheRunIfTheyConnectAfterABusyStart(t *testing.T) {
 	t.Parallel()
 	s, accept := withConsole(t)
-	const outlastsGrace = `perl -e '1 while (times)[0] + (times)[1] < 1.2'; `
+	const outlastsGrace = `perl -e '1 while time - $^T < 3'; ` // 2 to 3 s, whatever share of the CPU it gets
 	p := startRun(t, s.Socket, nil, "bash", "-c", `(`+outlastsGrace+startRemoteWork+`sleep 1000) &`)
 	serveLikeSSH(t, accept())
 	code, line := p.end()
