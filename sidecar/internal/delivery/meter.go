@@ -204,10 +204,23 @@ func (m *Meter) HasDropped() bool { return m.hasDropped.Load() }
 // the stream has ended, in this way or by its sender.
 func (m *Meter) EndIfIdle() bool {
 	m.reading.inspect(func() {
-		hasPaused := m.hasResponded.Load() || !m.isRecent(m.lastDataAt)
-		if hasPaused && m.estimateUnreadLocked() == 0 {
+		if m.isIdleLocked() {
 			m.hasEnded.Store(true)
 		}
 	})
 	return m.hasEnded.Load()
+}
+
+// IsBusy reports whether the sender is in the middle of data that the receiver could still take.
+func (m *Meter) IsBusy() (isBusy bool) {
+	if m.hasEnded.Load() || m.isReceiverGone() {
+		return false
+	}
+	m.reading.inspect(func() { isBusy = !m.isIdleLocked() })
+	return isBusy
+}
+
+func (m *Meter) isIdleLocked() bool {
+	hasPaused := m.hasResponded.Load() || !m.isRecent(m.lastDataAt)
+	return hasPaused && m.estimateUnreadLocked() == 0
 }

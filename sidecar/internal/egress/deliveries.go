@@ -2,6 +2,7 @@ package egress
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,11 +69,41 @@ func (d *Deliveries) Flush(holds []ownership.Key) {
 	defer interrupt()
 	f := &flush{interrupt: interrupt}
 	defer d.removeFlush(holds[0], f)
-	d.awaitStages(ctx, holds, func(t *Transfer) {
+	onPending := func(t *Transfer) {
 		if f.waitingFor.Swap(t) == nil {
 			d.addFlush(holds[0], f)
 		}
-	})
+	}
+	d.awaitStages(ctx, holds, onPending)
+	// The release cuts these calls, after it has recorded a success. So what they have sent meanwhile counts too.
+	d.awaitPauses(ctx, holds)
+	d.awaitTransfers(ctx, holds, d.listEndingTransfers(holds), onPending)
+}
+
+func (d *Deliveries) listEndingTransfers(holds []ownership.Key) []*Transfer {
+	return slices.DeleteFunc(d.listTransfers(holds, Sending), func(t *Transfer) bool { return !t.endsWith(holds) })
+}
+
+// awaitPauses gives callers that are still sending a moment to finish, and gives up the others.
+func (d *Deliveries) awaitPauses(ctx context.Context, holds []ownership.Key) {
+	busy := d.listEndingTransfers(holds)
+	pauses := clock.NewBackoff(firstPollInterval, maxPollInterval, 0)
+	var waited time.Duration
+	for {
+		busy = slices.DeleteFunc(busy, func(t *Transfer) bool { return t.hasEnded.Load() || !t.sender.IsBusy() })
+		if len(busy) == 0 {
+			return
+		}
+		if d.Gate.IsUncertain(holds[0]) { // the sidecar itself holds the data back
+			waited = 0
+		}
+		pause := pauses.NextBackOff()
+		waited += pause
+		if waited > pauseTimeout || clock.Wait(ctx, d.Clock, pause) != nil {
+			d.giveUpTransfers(holds, busy, undelivered.StillSending)
+			return
+		}
+	}
 }
 
 // GiveUp is Flush without a wait. It also ends a Flush of the same holds.
@@ -86,12 +117,6 @@ func (d *Deliveries) GiveUp(holds []ownership.Key) {
 }
 
 func (d *Deliveries) awaitStages(ctx context.Context, holds []ownership.Key, onPending func(*Transfer)) {
-	wait := delivery.Wait[*Transfer]{
-		Clock:      d.Clock,
-		Timeout:    d.Timeout,
-		IsHeldBack: func() bool { return d.Gate.IsUncertain(holds[0]) },
-		OnPending:  onPending,
-	}
 	// Before a connection sends, it is tracked only under the hold that its caller has named.
 	possibleCallers := append(d.listJobHolds(holds[0], func(ownership.Term) bool { return true }), ownership.Key{})
 	possibleCallers = append(possibleCallers, holds...)
@@ -100,10 +125,20 @@ func (d *Deliveries) awaitStages(ctx context.Context, holds []ownership.Key, onP
 		if stage == Sending {
 			keys = holds
 		}
-		stalled, pending := wait.Await(ctx, d.listTransfers(keys, stage))
-		d.giveUpTransfers(holds, stalled, undelivered.Stalled)
-		d.giveUpTransfers(holds, pending, undelivered.Interrupted)
+		d.awaitTransfers(ctx, holds, d.listTransfers(keys, stage), onPending)
 	}
+}
+
+func (d *Deliveries) awaitTransfers(ctx context.Context, holds []ownership.Key, transfers []*Transfer, onPending func(*Transfer)) {
+	wait := delivery.Wait[*Transfer]{
+		Clock:      d.Clock,
+		Timeout:    d.Timeout,
+		IsHeldBack: func() bool { return d.Gate.IsUncertain(holds[0]) },
+		OnPending:  onPending,
+	}
+	stalled, pending := wait.Await(ctx, transfers)
+	d.giveUpTransfers(holds, stalled, undelivered.Stalled)
+	d.giveUpTransfers(holds, pending, undelivered.Interrupted)
 }
 
 // giveUpTransfers fails only these holds, because a stream may go on under another one.

@@ -23,9 +23,17 @@ type Transfer struct {
 	stage      Stage
 	provider   string // empty: it is not known yet
 	source     delivery.Source
+	sender     Sender // nil unless TrackCall has made it
 	hasEnded   atomic.Bool
 
 	holds []ownership.Key // guarded by the mutex of deliveries
+}
+
+// Sender is the source of a call.
+type Sender interface {
+	delivery.Source
+	// IsBusy reports whether the caller is in the middle of its data, which the release of its last hold would cut.
+	IsBusy() bool
 }
 
 // Track begins a Transfer under one hold. With the zero key each release waits for it, and provider must be empty.
@@ -37,8 +45,8 @@ func (d *Deliveries) Track(key ownership.Key, stage Stage, provider string, sour
 
 // TrackCall begins a Transfer under each hold of a job that may use the provider. The sidecar cannot tell which part
 // of the job has made the call.
-func (d *Deliveries) TrackCall(c Call, provider string, source delivery.Source) *Transfer {
-	t := &Transfer{deliveries: d, stage: Sending, provider: provider, source: source}
+func (d *Deliveries) TrackCall(c Call, provider string, sender Sender) *Transfer {
+	t := &Transfer{deliveries: d, stage: Sending, provider: provider, source: sender, sender: sender}
 	for _, key := range d.listJobHolds(c.Hold, c.MayUse) {
 		t.addHold(key)
 	}
@@ -84,6 +92,13 @@ func (t *Transfer) listHolds() []ownership.Key {
 	t.deliveries.mu.Lock()
 	defer t.deliveries.mu.Unlock()
 	return slices.Clone(t.holds)
+}
+
+// endsWith reports whether the transfer is a call that has no other holds than these.
+func (t *Transfer) endsWith(released []ownership.Key) bool {
+	isOther := func(key ownership.Key) bool { return !slices.Contains(released, key) }
+	holds := t.listHolds()
+	return t.sender != nil && len(holds) > 0 && !slices.ContainsFunc(holds, isOther)
 }
 
 // Measure implements delivery.Source.

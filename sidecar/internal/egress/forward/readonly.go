@@ -5,6 +5,7 @@ import (
 	"io"
 	"syscall"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 )
 
@@ -31,13 +32,14 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	}
 	defer c.Close()
 	enableResetOnClose(c)
+	enableResetOnClose(up) // the provider must not take a part for the whole
 	upload := f.trackUpload(c, w)
 	defer upload.End(undelivered.Cut)
 	upload.Meter.SetReceiver(up)
 	stopCutting := context.AfterFunc(ctx, func() {
 		upload.Meter.NoteCut()
-		if upload.Meter.HasDropped() {
-			enableResetOnClose(up)
+		if !upload.Meter.HasDropped() && upload.Meter.EndIfIdle() {
+			disableResetOnClose(up)
 		}
 		up.Close()
 		c.Close()
@@ -49,6 +51,9 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 		upload.Meter.NoteReceiverGone() // the sidecar has not caused this end
 		cancel()
 	})
+	if ctx.Err() == nil && egress.WaitDelivered(ctx, f.cfg.Clock, up, nil) == nil {
+		disableResetOnClose(up)
+	}
 }
 
 // copyBothWays returns when both halves have ended. It calls cut if either side breaks the connection.

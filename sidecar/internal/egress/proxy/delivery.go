@@ -151,13 +151,15 @@ type trackedWrite struct {
 	caller   syscall.Conn
 	arrived  boottime.Instant
 
-	provider   atomic.Pointer[syscall.Conn] // nil before the dial
-	isWritten  atomic.Bool                  // the kernel has the whole request
-	isAccepted atomic.Bool                  // the provider has responded with a success, and may still read
-	hasDropped atomic.Bool
+	provider    atomic.Pointer[syscall.Conn] // nil before the dial
+	isReceiving atomic.Bool                  // the sidecar sends nothing until it has the whole request
+	isReceived  atomic.Bool                  // the sidecar has the whole request
+	isWritten   atomic.Bool                  // the kernel has the whole request
+	isAccepted  atomic.Bool                  // the provider has responded with a success, and may still read
+	hasDropped  atomic.Bool
 }
 
-// Measure implements delivery.Source. A request whose caller is still there and sends nothing is left to that caller.
+// Measure implements delivery.Source. It does not wait for a caller that has paused in the middle of its request.
 func (t *trackedWrite) Measure() delivery.Progress {
 	p := delivery.PendingIf(t.hasDropped.Load() || t.hasBacklog() && t.needsRelease())
 	if provider := t.provider.Load(); provider != nil {
@@ -166,8 +168,13 @@ func (t *trackedWrite) Measure() delivery.Progress {
 	return p
 }
 
+// IsBusy implements egress.Sender.
+func (t *trackedWrite) IsBusy() bool { return t.isReceiving.Load() && !t.isReceived.Load() }
+
 func (t *trackedWrite) needsRelease() bool {
-	return t.isAccepted.Load() || delivery.IsReadable(t.caller)
+	mayBeUnparsed := t.proxy.cfg.Clock.Boot().Sub(t.arrived) < delivery.IdleTime // the body came with the head
+	isLeftToSidecar := t.isReceived.Load() || t.isAccepted.Load()
+	return mayBeUnparsed || isLeftToSidecar || delivery.IsReadable(t.caller)
 }
 
 func (t *trackedWrite) hasBacklog() bool {
@@ -208,8 +215,27 @@ func (t *trackedWrite) noteCut() {
 	}
 }
 
-// noteEarlyResponse keeps the write tracked beyond its handler, if the provider has accepted it.
-func (t *trackedWrite) noteEarlyResponse(isAccepted bool) {
+// noteAbort follows a cut of a request that the provider has accepted.
+func (t *trackedWrite) noteAbort() {
+	if t != nil && !t.isWritten.Load() {
+		t.hasDropped.Store(true)
+	}
+}
+
+func (t *trackedWrite) noteReceiving() {
+	if t != nil {
+		t.isReceiving.Store(true)
+	}
+}
+
+func (t *trackedWrite) noteReceived() {
+	if t != nil {
+		t.isReceived.Store(true)
+	}
+}
+
+// noteResponse keeps the write tracked beyond its handler, if the provider has accepted it.
+func (t *trackedWrite) noteResponse(isAccepted bool) {
 	if t != nil {
 		t.isAccepted.Store(isAccepted)
 	}

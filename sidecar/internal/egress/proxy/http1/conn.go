@@ -52,6 +52,7 @@ type Conn struct {
 	uploaded   chan error  // the result of a write that runs beside the read; nil if there is none
 	unwatch    func() bool // takes the connection from the context of the call
 	isAccepted bool        // the response of the call is a success
+	hasStalled bool        // waitForUpload has given up an accepted request
 	reusable   bool        // the last call has ended cleanly
 }
 
@@ -70,6 +71,7 @@ func (c *Conn) RoundTrip(req *http.Request, written func()) (*http.Response, err
 	ctx := req.Context()
 	c.reusable = false
 	c.uploaded = nil
+	c.hasStalled = false
 	c.source = limitedReader{from: c.conn, left: maxHeaderBytes, recorded: c.source.recorded}
 	c.unwatch = context.AfterFunc(ctx, c.Abort)
 	resp, err := c.sendAndReadHeaders(req, written)
@@ -141,7 +143,8 @@ func isUpgradeResponse(resp *http.Response) bool {
 		httpguts.HeaderValuesContainsToken(resp.Header["Connection"], "Upgrade")
 }
 
-// finishCall closes the connection, unless keep is set and the whole request was written.
+// finishCall closes the connection, unless keep is set and the whole request was written. If the kernel still sends
+// an accepted request, the owner closes it, because that may drop the rest.
 func (c *Conn) finishCall(keep bool) {
 	isSent := c.uploaded == nil
 	if !isSent {
@@ -153,7 +156,8 @@ func (c *Conn) finishCall(keep bool) {
 		return
 	}
 	c.reusable = keep
-	if !keep {
+	isStillSending := c.isAccepted && egress.HasUnackedBytes(c.socket)
+	if !keep && !isStillSending {
 		c.Close()
 	}
 }
@@ -166,6 +170,9 @@ func (c *Conn) Close() error { return c.conn.Close() }
 
 // ReceivedAnyByte reports whether a byte of a response has arrived in the last call.
 func (c *Conn) ReceivedAnyByte() bool { return c.source.received }
+
+// HasUploadStalled reports whether the last call has cut a request that the server had accepted, and did not read.
+func (c *Conn) HasUploadStalled() bool { return c.hasStalled }
 
 // Reusable reports whether the last call has ended cleanly, and has left the connection open.
 func (c *Conn) Reusable() bool { return c.reusable }

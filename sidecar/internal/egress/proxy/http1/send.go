@@ -91,8 +91,12 @@ func (c *Conn) waitForUpload(keep bool) bool {
 		before := c.sink.written.Load()
 		err := c.awaitUploadEnd(uploadStallLimit)
 		hasMoved := c.sink.written.Load() > before
-		if !errors.Is(err, errStillUploading) || !hasMoved {
+		if !errors.Is(err, errStillUploading) {
 			return err == nil
+		}
+		if !hasMoved {
+			c.hasStalled = true
+			return false
 		}
 	}
 }
