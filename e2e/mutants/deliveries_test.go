@@ -15,7 +15,7 @@ func deliveryGuards() []mutant {
 		{"a flush has no timeout while the hold is uncertain", inAwait, "if w.IsHeldBack() {", "if false {", awaitTests + "HasNoTimeout"},
 		{"a flush counts the receive queue", inMeter, "return buffered + CountUnread(m.sender.Socket)", "return buffered", meterTests},
 		{"a flush counts the send queue", inMeter, "max(forwarded-CountUnacked(*receiver), 0)", "forwarded", meterTests},
-		{"a stream ends cleanly only where its sender has paused", inMeter, "if hasPaused && ", "if (hasPaused || true) && ", meterTests},
+		{"a stream ends cleanly only where its sender has paused", inMeter, "return hasPaused && ", "return (hasPaused || true) && ", meterTests},
 		{"a provider's own close drops nothing", inMeter, " || receiver != nil && isEndedByPeer(*receiver)", " || receiver != nil && false", meterTests},
 		{"a stalled flush fails its job", inEgress + "deliveries.go", "d.giveUpTransfers(holds, stalled, ", "d.giveUpTransfers(holds, stalled[:0], ", egressTests + "TestFlush_Fails"},
 		{"a cut fails its job", inEgress + "transfer.go", "if u.Meter.HasDropped() {", "if false {", egressTests + "TestHangUp_Resets"},

@@ -143,7 +143,7 @@ func (r *reception) serve() received {
 	if r.Stalls {
 		<-r.resumed
 	}
-	time.Sleep(r.Delay)
+	beSlow(r.Delay)
 	if r.End == resetsEarly {
 		n, _ := stream.Read(make([]byte, 1))
 		_ = c.(*net.TCPConn).SetLinger(0)

@@ -119,7 +119,7 @@ func (s sender) send(getenv func(string) string, p *progress) (duplex, error) {
 		return c, err
 	}
 	err = s.finish(c, responses)
-	time.Sleep(s.Pause)
+	beSlow(s.Pause)
 	return c, err
 }
 
@@ -208,7 +208,7 @@ func (s sender) writeStream(c duplex, p *progress) error {
 			p.onHalf()
 		}
 		if s.SendsFor > 0 {
-			time.Sleep(pacedInterval)
+			beSlow(pacedInterval)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package delivery_test
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
@@ -114,4 +116,9 @@ func (n *node) listEffectStates(t *testing.T, scope string) (states []string) {
 		states = append(states, e.GetState())
 	}
 	return states
+}
+
+// beSlow is a pause of a sender or a provider. It is an input of a trial: no test waits for a result with it.
+func beSlow(pause time.Duration) {
+	_ = clock.Wait(context.Background(), clock.System(), pause) // that context never ends
 }
