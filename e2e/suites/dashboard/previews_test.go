@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // previewCase compares previews with what then happens, for the forms with these paths.
@@ -25,6 +26,7 @@ func previewCases() []previewCase {
 	release := []string{"/force-release"}
 	return []previewCase{
 		{"force release of a job that exits", releaseJobThatExits, release},
+		{"force release of a job that has sent nothing", releaseJobThatHasSentNothing, release},
 		{"force release of a job that is killed, then reopen", releaseJobThatIsKilled, []string{"/force-release", "/scope"}},
 		{"force release during a call, then open unchecked", releaseDuringCall, []string{"/force-release", "/open-unchecked"}},
 		{"force release on a dead node", releaseOnDeadNode, release},
@@ -101,10 +103,19 @@ func longGraceSession() cluster.Session {
 func releaseJobThatExits(c *scene) {
 	c.start(cluster.Serving{})
 	c.startJobs(c.startNode("node-b", "", longGraceSession()), prod, "web-6", "web-7", "patient-8")
-	c.releaseWeb6(0, afterCleanStop())
+	c.releaseWeb6(1, afterUncleanStop())
 	code, log := c.jobs["web-6"].wait()
 	require.Equal(c.t, 115, code)
 	require.Contains(c.t, log, "TERM to the command")
+}
+
+func releaseJobThatHasSentNothing(c *scene) {
+	exectest.NeedNamespaces(c.t)
+	c.start(cluster.Serving{})
+	node := c.startNode("node-b", "", longGraceSession())
+	c.jobs["web-6"] = c.startJob(node, "run:web-6", prod, "--confine")
+	c.startJobs(node, prod, "web-7", "patient-8")
+	c.releaseWeb6(0, afterCleanStop())
 }
 
 func releaseJobThatIsKilled(c *scene) {

@@ -59,7 +59,7 @@ func releaseAsOther(s *scene) {
 	require.NoError(s.t, err)
 	require.Len(s.t, status.GetHolds(), 1)
 	_, err = local.Release(s.t.Context(), status.GetHolds()[0].GetHoldKey())
-	require.NoError(s.t, err)
+	require.ErrorContains(s.t, err, "lost before its release: caller-gone", "its command still runs")
 }
 
 func stopSidecar(s *scene) { require.NoError(s.t, s.gate.Terminate(s.t.Context())) }
