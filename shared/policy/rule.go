@@ -91,8 +91,8 @@ type ReopenCovers string
 
 // The two choices.
 const (
-	CoversInterruptions = ReopenCovers(lease.CoversInterruptions)
-	CoversConnections   = ReopenCovers(lease.CoversConnections)
+	CoversInterruptions ReopenCovers = "interruptions"
+	CoversConnections   ReopenCovers = "connections"
 )
 
 // Reservations says what a reservation does to leases.
