@@ -73,7 +73,7 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 	s.cfg.Listen = ListenConfig{Nodes: "127.0.0.1:0", People: "127.0.0.1:0", Ops: "127.0.0.1:0"}
 	// Sites then talk every 5 s. With much faster sweeps, the idle sites of a few tests fill a core under -race.
 	s.cfg.Timing.Sweep = 500 * time.Millisecond
-	require.NoError(t, Migrate(t.Context(), s.cfg))
+	require.NoError(t, Migrate(t.Context(), s.cfg, io.Discard))
 	token, err := os.ReadFile(o.In("admin.token"))
 	require.NoError(t, err)
 	s.admin = metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+strings.TrimSpace(string(token)))

@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -23,7 +24,7 @@ func (s *testSite) useEmptyStore(kind string) {
 	if kind == StorePostgres {
 		s.cfg.Store.Path, s.cfg.Store.URL = "", pgtest.Database(s.t)
 	}
-	require.NoError(s.t, Migrate(s.t.Context(), s.cfg))
+	require.NoError(s.t, Migrate(s.t.Context(), s.cfg, io.Discard))
 }
 
 // startRefused returns why the authority does not start.

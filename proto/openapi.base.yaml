@@ -62,10 +62,6 @@ components:
         Names the command, so that a retry gets the first response and changes nothing. Send either this header
         or `command_id`. A retry gets 409 while the first request runs, and 422 if its content differs.
       schema: {type: string, minLength: 1}
-  headers:
-    Warning:
-      description: Names the query parameters that were ignored. Only paths of the first release ignore any.
-      schema: {type: string}
   responses:
     Problem:
       description: The request failed.

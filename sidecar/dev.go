@@ -3,11 +3,11 @@ package sidecar
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 )
@@ -38,7 +38,7 @@ func Dev(o DevOptions, cfg *Config) (places.DevAuthority, error) {
 		return a, err
 	}
 	if socket := cfg.Socket(); len(socket) > places.MaxSocketPath {
-		return a, fmt.Errorf("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, places.MaxSocketPath)
+		return a, cmdline.Usagef("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, places.MaxSocketPath)
 	}
 	cfg.Authority = AuthorityConfig{Addresses: []string{a.Nodes}, PeopleAddress: a.People, CAFile: a.CA, JoinTokenFile: a.JoinTokenFile}
 	cfg.Node = cmp.Or(o.Node, cfg.Node, defaultDevNodeName(cfg.DataDir))
@@ -51,19 +51,19 @@ func addDevProviders(texts []string, cfg *Config) error {
 	for _, text := range texts {
 		name, url, ok := strings.Cut(text, "=")
 		if !ok || name == "" || !strings.Contains(url, "://") {
-			return fmt.Errorf("--provider %q: must read NAME=URL with a URL that starts with connect://, http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080", text)
+			return cmdline.Usagef("--provider %q: must read NAME=URL with a URL that starts with connect://, http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080", text)
 		}
 		p := ProviderConfig{Name: name, URL: url}
 		if _, err := (Config{DataDir: cfg.DataDir, Providers: []ProviderConfig{p}}).buildProviders(); err != nil {
-			return fmt.Errorf("--provider %q: %s", text, strings.TrimLeft(strings.TrimPrefix(err.Error(), "[0]"), ".: "))
+			return cmdline.Usagef("--provider %q: %s", text, strings.TrimLeft(strings.TrimPrefix(err.Error(), "[0]"), ".: "))
 		}
 		for _, other := range cfg.Providers {
 			if other.Name == name {
-				return fmt.Errorf("--provider %q: there is a provider %s already, with the URL %s", text, name, other.URL)
+				return cmdline.Usagef("--provider %q: there is a provider %s already, with the URL %s", text, name, other.URL)
 			}
 		}
 		if err := p.checkEnvVarConflicts(cfg.Providers); err != nil {
-			return fmt.Errorf("--provider %q: name %w", text, err)
+			return cmdline.Usagef("--provider %q: name %w", text, err)
 		}
 		cfg.Providers = append(cfg.Providers, p)
 	}

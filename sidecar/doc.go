@@ -1,6 +1,5 @@
 // Package sidecar assembles the agent that runs beside controllers: cache,
 // journal, gate, proxy, keeper, uplink and the local API.
-// Programs of users need not import this package.
 //
 // Config holds the settings of the configuration file. New checks them and
 // builds every part. Run starts the parts and stops them in order.

@@ -1,6 +1,5 @@
 // Package referencetest generates the reference from the code: commands.md, configuration.md and
 // codes.md in docs/reference, the JSON Schemas in deploy/config, and the man pages in deploy/man.
-// Programs of users need not import this package.
 //
 // The command trees are unexported, so tests do the work. Each TestGeneratedReference compares
 // files with the code, and writes them under -update. `make generate` runs them all.

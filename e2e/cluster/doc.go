@@ -1,6 +1,5 @@
 // Package cluster runs the real programs as processes: an authority in dev
 // mode, sidecars, and whatever a scenario needs beside them.
-// Programs of users need not import this package.
 //
 // Guarantees: a process that Start returned is known to serve; Stop, Kill and
 // Close return after it is gone. With Options.Detached the processes outlive

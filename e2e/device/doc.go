@@ -2,7 +2,6 @@
 // address of its own and takes commands much as adb does. It keeps what was
 // installed until it is reset, and refuses nobody: who may write is for the
 // sidecars to see to, and Judge says from the log whether they did.
-// Programs of users need not import this package.
 //
 // A command is four hexadecimal digits for its length, then its text; the answer
 // is OKAY or FAIL, and a text of the same form. The first command of a connection

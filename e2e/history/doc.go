@@ -1,5 +1,4 @@
 // Package history holds what a run of real processes did, and judges it.
-// Programs of users need not import this package.
 //
 // A history is a list of grants, as clients saw them, and of writes, as the
 // provider saw them, on one monotonic clock. Two judges look at it:

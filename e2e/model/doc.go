@@ -1,7 +1,6 @@
 // Package model searches every order of events in a small world, within bounds. The world runs the
 // product: the core of sidecar/node, the decisions of sidecar/gate, and one replica of
 // authority/inmemory. This package supplies only clocks, disks, callers and the network.
-// Programs of users need not import this package.
 //
 // # Properties, checked after every move
 //

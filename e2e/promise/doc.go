@@ -1,5 +1,4 @@
 // Package promise ends a test program when a promise to users was broken.
-// Programs of users need not import this package.
 //
 // A second owner or a repeated epoch is the worst result that a test can have. It panics, so that
 // it is the last thing printed, and nobody takes it for an ordinary failure.

@@ -1,6 +1,5 @@
 // Package shards runs a controller with three replicas and 200 shards through faults, and measures its
 // takeovers. The suite controllers runs it on Forgeyard, and `make bench-shards` also on etcd.
-// Programs of users need not import this package.
 //
 // The controller on Forgeyard and its policy are taken from the text of docs/guides/go.md.
 //

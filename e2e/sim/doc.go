@@ -1,7 +1,6 @@
 // Package sim plays whole histories of Forgeyard in virtual time: the real node core, gate and authority
 // among simulated jobs, disks, clocks and networks that fail. README.md describes faults, judges and
 // stories.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

@@ -1,5 +1,4 @@
 // Package sitemodel checks the rules by which sites share scopes (DESIGN 5.10), in three ways.
-// Programs of users need not import this package.
 //
 // Search tries every order of events over the real rules of package domain. Sites stop, start, are
 // backed up, restored and put back to snapshots. Questions and answers are lost, late or repeated. People name standbys,

@@ -1,4 +1,3 @@
 // Package web uses the dashboard as a browser without JavaScript does: it keeps cookies, follows
 // links by their text, and sends forms with their hidden fields.
-// Programs of users need not import this package.
 package web

@@ -1,6 +1,5 @@
 // Package archtest holds the architecture of the repository as rules that a
 // test checks (DESIGN 9).
-// Programs of users need not import this package.
 //
 // A Rule checks a Tree, the packages as `go list` sees them plus their
 // syntax, and reports each place that breaks it with the reason. Each rule is

@@ -15,8 +15,8 @@ var (
 	listedRelease = regexp.MustCompile(`(?m)^(\d+\.\d+)\.\d+`)
 	// peerMark begins a comment on code that calls a program of that release. The code ends with it.
 	peerMark = regexp.MustCompile(`\bPeer (\d+\.\d+):`)
-	// releaseMark also matches the marks of code that stays: it serves a caller, or reads stored data.
-	releaseMark = regexp.MustCompile(`\b(Peer|Caller|Data) \d+\.\d+:`)
+	// releaseMark also matches the marks of code that stays: it reads stored data.
+	releaseMark = regexp.MustCompile(`\b(Peer|Data) \d+\.\d+:`)
 	oldProgram  = regexp.MustCompile(
 		`(?i)\b(old|older|earlier) (sidecar|authorit(y|ies)|replica|client|program|peer|release|version)s?\b|\b(of|before|since|until|release) 0\.[1-9]\b[^.\d]`)
 )
@@ -69,7 +69,7 @@ func (t *Tree) findUnmarkedComments() []string {
 			for _, comment := range f.Syntax.Comments {
 				text := strings.Join(strings.Fields(comment.Text()), " ") + " "
 				if oldProgram.MatchString(text) && !releaseMark.MatchString(text) {
-					out = append(out, t.formatPosition(f, comment)+": does not name its release with Peer, Caller or Data")
+					out = append(out, t.formatPosition(f, comment)+": does not name its release with Peer or Data")
 				}
 			}
 		}

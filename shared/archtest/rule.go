@@ -22,7 +22,7 @@ func Rules() []Rule {
 		{"state", "package variables that change are shared by everybody who did not ask", checkNoMutableGlobals},
 		{"names", "a package is named for what it holds", checkPackageNames},
 		{"prose", "a text for users changes; a decision reads a typed field, and only a legacy.go parses the texts of older releases", checkNoProseMatching},
-		{"shared-folders", "each folder of shared is public for ever; new code belongs in one that exists, or in an internal one", checkNoNewSharedFolder},
+		{"shared-folders", "a drawer of folders hides the architecture; new code belongs in one that exists, or in an internal one", checkNoNewSharedFolder},
 		{"docs", "each package says what it guarantees", checkPackageDocs},
 		{"test-commands", "`go test` of such a package prints ok, and has run little of it", checkTestCommands},
 		{"citations", "a comment that cites a rule sends its reader there", checkCitations},

@@ -1,5 +1,4 @@
 // Package atomicfile replaces files as a whole: a reader sees the former text or the new one.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

@@ -1,5 +1,4 @@
 // Package buildinfo reports which build a program is, and has the list of releases.
-// Programs of users need not import this package.
 //
 // The version of Forgeyard's programs is the last line of releases.txt, so it needs no git tag.
 // The go command records the revision, and whether the checkout had other changes. No variable is

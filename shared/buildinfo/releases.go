@@ -53,22 +53,3 @@ func versionOfBuild(listed string, recorded Info) string {
 	}
 	return version
 }
-
-// WithRelease adds the version to the [Software] of a peer that reports only the commit of a
-// release. It returns any other text unchanged.
-// Caller 0.3: its programs, and those of 0.2, name no release.
-func WithRelease(software string) string {
-	program, build, _ := strings.Cut(software, "/")
-	for _, r := range listReleases() {
-		if r.commit == "" {
-			continue
-		}
-		revision := r.commit[:shortRevision]
-		asPseudoVersion := strings.HasSuffix(build, "-"+revision)
-		asRevision := build == Info{Version: Unknown, Revision: revision}.String()
-		if asPseudoVersion || asRevision {
-			return program + "/" + Info{Version: r.version, Revision: revision}.String()
-		}
-	}
-	return software
-}

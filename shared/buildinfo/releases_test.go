@@ -137,20 +137,3 @@ func TestFromOwnBuild_KeepsTheVersionOfAnotherModule(t *testing.T) {
 	build := &debug.BuildInfo{Main: debug.Module{Path: "example.com/controller", Version: "v2.3.0"}}
 	require.Equal(t, "v2.3.0", fromOwnBuild(build).Version)
 }
-
-func TestWithRelease_NamesOnlyAnUnchangedRelease(t *testing.T) {
-	t.Parallel()
-	revision := listReleases()[2].commit[:shortRevision]
-	named := "forgeyard-sidecar/v0.3.0 (" + revision + ")"
-	require.Equal(t, named, WithRelease("forgeyard-sidecar/v0.0.0-20261229005516-"+revision))
-	require.Equal(t, named, WithRelease("forgeyard-sidecar/unknown ("+revision+")"))
-
-	for _, software := range []string{
-		named, "", "crowd", "forgeyard-sidecar/0.1", "forgeyard-sidecar/unknown",
-		"forgeyard-sidecar/v0.0.0-20261229005516-5c1e07a431b2",
-		"forgeyard-sidecar/v0.0.0-20261229005516-" + revision + "+dirty",
-		"forgeyard-sidecar/unknown (" + revision + ", modified)",
-	} {
-		require.Equal(t, software, WithRelease(software))
-	}
-}

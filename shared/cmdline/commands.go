@@ -38,7 +38,7 @@ func NoArgs(c *cobra.Command, args []string) error {
 
 // NewVersionCommand returns a command that prints the same as --version.
 func NewVersionCommand() *cobra.Command {
-	return StrictUsage(&cobra.Command{
+	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
 		Args:  NoArgs,
@@ -46,5 +46,5 @@ func NewVersionCommand() *cobra.Command {
 			_, err := fmt.Fprintln(c.OutOrStdout(), c.Root().Name(), "version", c.Root().Version)
 			return err
 		},
-	})
+	}
 }

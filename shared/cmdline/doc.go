@@ -1,6 +1,5 @@
 // Package cmdline reads a command line as users type it, or paste it from a document. It also prints the
 // help and reports usage errors. All three programs use it.
-// Programs of users need not import this package.
 //
 // Guarantees:
 //   - An option with a typographic dash is that option. The value of an option and the words of a

@@ -72,7 +72,7 @@ func TestSetArgs_FailsTheCommandForASeparateValue(t *testing.T) {
 	root.SilenceUsage, root.SilenceErrors = true, true
 	key := &cobra.Command{Use: "site-key FILE", Args: cobra.ExactArgs(1), Run: func(*cobra.Command, []string) {}}
 	key.Flags().Bool("rotate", false, "")
-	root.AddCommand(cmdline.StrictUsage(key))
+	root.AddCommand(key)
 
 	require.NoError(t, cmdline.SetArgs(root, []string{"site-key", "--rotate", "false"}))
 	err := cmdline.Execute(t.Context(), root)

@@ -11,34 +11,17 @@ import (
 	"github.com/spf13/pflag"
 )
 
-const strictAnnotation = "strict-usage"
-
 // usageError is an invalid command line.
-type usageError struct {
-	error
-	strict bool
-}
+type usageError struct{ error }
 
 func (e *usageError) Unwrap() error { return e.error }
 
 // Usagef returns an error for an invalid flag or argument. It formats like fmt.Errorf.
 func Usagef(format string, args ...any) error { return &usageError{error: fmt.Errorf(format, args...)} }
 
-// StrictUsage makes the usage errors of a command and its subcommands exit with 2. Without it they
-// exit with 1.
-//
-// Caller 0.5: its scripts expect 1 of the commands that it had.
-func StrictUsage(c *cobra.Command) *cobra.Command {
-	if c.Annotations == nil {
-		c.Annotations = map[string]string{}
-	}
-	c.Annotations[strictAnnotation] = "yes"
-	return c
-}
-
 // ExitCode returns the exit code for an error of Execute.
 func ExitCode(err error) int {
-	if usage, ok := errors.AsType[*usageError](err); ok && usage.strict {
+	if _, isUsage := errors.AsType[*usageError](err); isUsage {
 		return 2
 	}
 	return 1
@@ -48,13 +31,7 @@ func ExitCode(err error) int {
 func Execute(ctx context.Context, root *cobra.Command) error {
 	wrapFlagErrors(root)
 	addUsageChecks(root)
-	c, err := root.ExecuteContextC(ctx)
-	if usage, ok := errors.AsType[*usageError](err); ok {
-		for ; c != nil && !usage.strict; c = c.Parent() {
-			usage.strict = c.Annotations[strictAnnotation] != ""
-		}
-	}
-	return err
+	return root.ExecuteContext(ctx)
 }
 
 // wrapFlagErrors adds a hint to the errors of the flag parser. They become usage errors, unless the

@@ -1,6 +1,5 @@
 // Package conffile reads the configuration of a daemon: defaults, then a YAML
 // file, then the environment, then flags.
-// Programs of users need not import this package.
 //
 // Guarantees: a key that the program does not know is refused by its path,
 // wherever it came from, so that a typo never silently becomes a default; a

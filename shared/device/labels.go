@@ -67,23 +67,6 @@ func isValidValue(v string) bool {
 		!strings.ContainsAny(v, ",\t\n") && !strings.ContainsFunc(v, plaintext.Hidden)
 }
 
-// ParseLabels reads one or more labels such as "os=14, model=pixel8". It fails with *InvalidError.
-func ParseLabels(text string) (Labels, error) {
-	byName := map[string]string{}
-	for pair := range strings.SplitSeq(text, ",") {
-		name, value, ok := strings.Cut(pair, "=")
-		name = strings.TrimSpace(name)
-		if !ok {
-			return "", &InvalidError{pair, "must read name=value, for example model=pixel8"}
-		}
-		if _, twice := byName[name]; twice {
-			return "", &InvalidError{pair, nameTwice}
-		}
-		byName[name] = strings.TrimSpace(value)
-	}
-	return NewLabels(byName)
-}
-
 // All yields each name with its value, in the order of the names.
 func (l Labels) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {

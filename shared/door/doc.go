@@ -1,6 +1,5 @@
 // Package door is the HTTP server layer of an API listener. It serves gRPC and JSON on one port,
 // and keeps a slow caller from taking memory that others need.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

@@ -3,7 +3,7 @@ package effect
 import "strings"
 
 // noResponsePrefix begins the reason of a write that was sent and got no response.
-// Caller 0.4: its programs read the cause from these words.
+// Data 0.4: its effects have the cause only in these words.
 const noResponsePrefix = "no response: "
 
 // guessLegacyCause reads the cause from the texts of an effect that has no UnknownCause.

@@ -1,5 +1,4 @@
 // Package exectest writes programs that a test can start at once, also as another user.
-// Programs of users need not import this package.
 //
 // Linux refuses to start a file that any process has open for writing ("text file busy"). A
 // child that a parallel test is just starting has a copy of every open descriptor. This

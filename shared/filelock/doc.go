@@ -1,5 +1,4 @@
 // Package filelock lets one process at a time use a file. It locks the file with flock(2).
-// Programs of users need not import this package.
 //
 // Guarantees: only one process of this machine has the lock, until it closes the file or
 // ends. Closing releases the lock at once, even when a child that is just being started still

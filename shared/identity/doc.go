@@ -1,6 +1,5 @@
 // Package identity identifies the peer of a TLS connection, and issues the certificates of
 // nodes.
-// Programs of users need not import this package.
 //
 // A certificate names a node by URI SANs in the style of SPIFFE: exactly one
 // spiffe://<trust-domain>/node/<name>, and one spiffe://<trust-domain>/tenant/<t> for each

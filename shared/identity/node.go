@@ -85,7 +85,7 @@ func hasNameCharacters(n string) bool {
 }
 
 // renewsByTokenUnit marks the subject of a certificate.
-// Caller 0.2: it is no URI, because its sidecars reject a URI that they do not know.
+// Data 0.8: the certificates that it has issued have this text.
 const renewsByTokenUnit = "identity-token"
 
 func (n Node) subject() pkix.Name {

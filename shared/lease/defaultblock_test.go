@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // cancelledRun is the report on a job of `forgeyard run` that was cancelled between two calls.
@@ -141,7 +142,7 @@ func TestDefaultBlock_OutlastsADataLoss(t *testing.T) {
 	require.Equal(t, lease.Done, b.endWaitForReports())
 	require.Contains(t, b.c.Scope.Reason, "remote work that it has started")
 	require.False(t, b.ended["L1"].IsReopenScheduled())
-	require.Equal(t, lease.ActionReopenCancelled, b.lastAction())
+	require.Equal(t, auditaction.ReopenCancelled, b.lastAction())
 	b.requireCheck()
 }
 

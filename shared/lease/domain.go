@@ -298,7 +298,7 @@ type Parcel struct {
 	Nonce  string // of the request that the other site has responded to
 	From   string // the name of the other site
 
-	OrdinalState *OrdinalState // merged into the scope's own state. Caller 0.3: its sites send only Ordinal
+	OrdinalState *OrdinalState // merged into the scope's own state. Data 0.3: its stored copies have only Ordinal
 	Ordinal      *uint64       // nil: it stays
 	RaiseOnly    bool          // a higher ordinal stays
 	Add, End     []reservation.Reservation
@@ -365,7 +365,7 @@ func (p Parcel) applyToOrdinal(c Case) OrdinalState {
 		return own
 	case *p.Ordinal > own.Ordinal:
 		return own.withSuccess(*p.Ordinal, c.Scope.Epoch)
-	case *p.Ordinal < own.Ordinal && !p.RaiseOnly: // Caller 0.3: the other site has lowered it, after all grants of this site
+	case *p.Ordinal < own.Ordinal && !p.RaiseOnly: // Data 0.3: the other site has lowered it, after all grants of this site
 		return c.loweredState(*p.Ordinal, max(c.Scope.Epoch, own.Epoch, own.Lowering.Epoch))
 	}
 	return own

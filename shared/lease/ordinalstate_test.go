@@ -43,7 +43,7 @@ func TestLowerOrdinal_TakesBackTheResultsOfEndedLeases(t *testing.T) {
 	require.Equal(t, lease.Done, b.applyChange(lease.LowerOrdinal(b.facts, b.c, lease.LowerOrdinalRequest{From: 100, To: 41})).Code)
 
 	for e, want := range map[epoch.Epoch]lease.Code{ended: lease.AlreadyEnded, ofAnotherSite: lease.AlreadyEnded, held: lease.Done, later: lease.Done} {
-		_, a := lease.RecordResult(b.facts, b.c, lease.ResultRequest{Session: "a", Nonce: "a", Lease: "L", Epoch: e, Ordinal: 60})
+		_, a := b.facts.RecordResult(lease.Policy{}, b.c, lease.ResultRequest{Session: "a", Nonce: "a", Lease: "L", Epoch: e, Ordinal: 60})
 		require.Equal(t, want, a.Code, "epoch %d", e)
 	}
 }

@@ -43,11 +43,8 @@ func (s Session) checkReporter(id, nonce string) *Answer {
 // RecordResult records the ordinal of a lease, and quarantines its scope after a failed reset, as the
 // release would have done (DESIGN 5.9). It ends no lease and opens no scope. A failed reset no longer
 // counts once its lease is settled and the scope was granted again. A retry answers AlreadyEnded.
-func RecordResult(f Facts, c Case, r ResultRequest) (Change, Answer) {
-	return f.RecordResult(Policy{}, c, r)
-}
-
-// RecordResult is the function RecordResult under a policy. The failure of a HealingHook quarantines no scope:
+//
+// The failure of a HealingHook quarantines no scope:
 // the hook runs again.
 func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]

@@ -29,17 +29,17 @@ func TestFC38_AResultRecordsWhatItsReleaseWouldHave(t *testing.T) {
 			t.Parallel()
 			c := lease.Case{Scope: tc.before, Unsettled: tc.unsettled, Sessions: map[string]lease.Session{"S": {ID: "S", Node: "a", Nonce: "n"}}}
 			r := lease.ResultRequest{Session: "S", Nonce: "other", Lease: "L1", Epoch: 7, Ordinal: tc.ordinal, ResetFailed: tc.failed}
-			_, a := lease.RecordResult(lease.Facts{}, c, r)
+			_, a := lease.Facts{}.RecordResult(lease.Policy{}, c, r)
 			require.Equal(t, lease.WrongNonce, a.Reason)
 
 			r.Nonce = "n"
-			ch, a := lease.RecordResult(lease.Facts{}, c, r)
+			ch, a := lease.Facts{}.RecordResult(lease.Policy{}, c, r)
 			require.Equal(t, tc.code, a.Code)
 			c, err := lease.Validate(c, ch)
 			require.NoError(t, err)
 			require.Equal(t, tc.after, lease.Record{State: c.Scope.State, Ordinal: c.Scope.Ordinal})
 
-			ch, a = lease.RecordResult(lease.Facts{}, c, r)
+			ch, a = lease.Facts{}.RecordResult(lease.Policy{}, c, r)
 			require.Equal(t, lease.AlreadyEnded, a.Code, "a retry")
 			require.Zero(t, ch)
 		})

@@ -21,7 +21,7 @@ func setupHolder(t *testing.T, afterUncleanEnd lease.OnUncleanEnd) (*testbed, ep
 
 func (b *testbed) reportSurvivors(session string, e epoch.Epoch) lease.Answer {
 	b.t.Helper()
-	return b.applyChange(lease.RecordResult(b.facts, b.c, lease.ResultRequest{Session: session, Nonce: session, Lease: "L1", Epoch: e, Survivors: survivor}))
+	return b.applyChange(b.facts.RecordResult(lease.Policy{}, b.c, lease.ResultRequest{Session: session, Nonce: session, Lease: "L1", Epoch: e, Survivors: survivor}))
 }
 
 // passDrainTime lets more time pass than a drain takes. The sessions stay alive, and apply nothing new.

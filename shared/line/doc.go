@@ -1,7 +1,6 @@
 // Package line is the local RPC transport. It carries the calls of gRPC services over one
 // connection between two processes of a machine, without HTTP/2. It takes generated clients and
 // servers as they are. A call costs a fraction of the CPU time, because it has no headers, windows or pings.
-// Programs of users need not import this package.
 //
 // The connection begins as an HTTP/1.1 upgrade (RFC 9110, 7.8), so it shares its socket with gRPC and
 // JSON, and an older server says that it lacks it. Then both ends send frames: a length, the number

@@ -3,7 +3,6 @@
 // Last the bound of a search in the past, and Duration a length of time. NextEnd, LastStart and
 // LastEnd read one end of a range together with the other. The caller provides the present time, and
 // its location is that of a text without a zone.
-// Programs of users need not import this package.
 //
 // Guarantees:
 //   - Every word counts, or the text is refused (TestTimesToCome, TestTimesThatHavePassed, TestDurations).

@@ -1,5 +1,4 @@
 // Package outbox hands items from many goroutines to one that sends them in batches.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

@@ -1,6 +1,5 @@
 // Package pgtest runs a real Postgres server for tests: one server for each test process, and
 // one database for each test.
-// Programs of users need not import this package.
 //
 // The server keeps its files in a temporary directory, listens only on a unix socket and a
 // loopback port, and ends with the test process. A test that runs as root starts it as the

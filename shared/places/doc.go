@@ -1,7 +1,6 @@
 // Package places has the default paths at which the programs of one machine find each other when
 // nobody names one: the socket of the sidecar, the file that says how to reach the authority, and
 // the directory of the dev authority.
-// Programs of users need not import this package.
 //
 // Guarantees: every program and the Go library find the same sidecar
 // (TestSocketIsTheFirstPlaceThatIsThere), with XDG_RUNTIME_DIR and without

@@ -1,6 +1,5 @@
 // Package plaintext keeps a text that a user chose from acting as anything but text in a terminal,
 // a job log, a table, a page or a header.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

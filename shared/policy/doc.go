@@ -1,7 +1,6 @@
 // Package policy finds the policy of a scope. It takes the default of the scope's kind, and
 // applies the rules of the configuration in their order (DESIGN 3, ScopePolicy). Resolve
 // decides what an operation needs of its scopes before anything is acquired.
-// Programs of users need not import this package.
 //
 // # Guarantees, and the tests that prove them
 //

@@ -1,5 +1,4 @@
 // Package sdnotify sends the messages of sd_notify(3) to systemd, and recognises the commands of a unit.
-// Programs of users need not import this package.
 //
 // Guarantees: without NOTIFY_SOCKET, nothing is sent and nothing fails. The variable may name a
 // path, or an abstract socket with a leading @ (TestReadyReachesTheServiceManager).

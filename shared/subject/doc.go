@@ -1,7 +1,6 @@
 // Package subject makes the name of a workflow group from the subject of its work: a project,
 // an environment, a component, a branch, or a type of the team's own. The name is a scope like
 // any other (DESIGN 3, Scope 1), in the tenant of the caller:
-// Programs of users need not import this package.
 //
 //	acme/workflow-group:project:shop+environment:prod+branch:feature/@proj@-12
 //

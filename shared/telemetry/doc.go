@@ -1,7 +1,6 @@
 // Package telemetry provides the logger of every daemon, and the HTTP routes for its
 // operators: /metrics, /healthz and /readyz. A daemon never waits for a log that nobody reads
 // (TestNobodyWaitsForAStalledLog). NewGCBallast tunes its garbage collector.
-// Programs of users need not import this package.
 //
 // Not guaranteed: authentication. Serve these routes on loopback or in a management network.
 package telemetry

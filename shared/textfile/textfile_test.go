@@ -26,7 +26,6 @@ func TestEveryWayToSaveGivesTheSameText(t *testing.T) {
 		"":                                  "",
 		"\xff\xfe":                          "",
 		"\xff\xfe\x3d\xd8\x80\xde":          "🚀",
-		"\xff\xfea\x00\n":                   "a",
 		"\ufeffa\r\n\ufeffb\r\n\x1a":        "a\nb\n",
 		"имя: 名前\n":                         "имя: 名前\n",
 		"\xff\xfe\xff\xfea\x00\r\x00\n\x00": "a\n",
@@ -41,10 +40,12 @@ func TestWhatNeedsAGuessIsRefusedWithItsLine(t *testing.T) {
 	t.Parallel()
 	for raw, want := range map[string]string{
 		"secret\r\nb\x00:\x00 \x00":        "line 2 has a zero byte",
-		"secret\n\xff\xfeb\x00":            "line 2 has a zero byte",
-		"secret café\r\rcaf\xe9\n":         "line 3 is not UTF-8, although other parts",
-		"secret\n\xef\xf0\xe8\xe2\xe5\xf2": "line 2 is neither UTF-8, UTF-16 nor Windows-1252",
-		"secret\x81":                       "line 1 is neither",
+		"secret\n\xff\xfeb\x00":            "line 2 is not UTF-8",
+		"secret café\r\rcaf\xe9\n":         "line 3 is not UTF-8",
+		"secret\n\xef\xf0\xe8\xe2\xe5\xf2": "line 2 is not UTF-8",
+		"secret\x81":                       "line 1 is not UTF-8",
+		"\ufeffsecret\nM\xfcller":          "line 2 is not UTF-8",
+		"a\x00:\x00":                       "line 1 has a zero byte",
 		"\xff\xfea\x00\n\x00\x3d\xd8a\x00": "line 2 has a broken character of UTF-16",
 		"\xff\xfea\x00b":                   "line 1 has a broken character of UTF-16",
 	} {
@@ -52,7 +53,7 @@ func TestWhatNeedsAGuessIsRefusedWithItsLine(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(raw), 0o600))
 		_, err := textfile.Read(path)
 		require.ErrorContains(t, err, path+": "+want, "%q", raw)
-		require.ErrorContains(t, err, "save the text as UTF-8")
+		require.ErrorContains(t, err, "save it as UTF-8")
 		require.NotContains(t, err.Error(), "secret")
 	}
 }

@@ -1,7 +1,6 @@
 // Package tracing makes the OpenTelemetry spans of all three programs and of the Go client, and
 // carries their context from one to the next in the W3C form "traceparent". It uses only the
 // OpenTelemetry API. Package otlp has the SDK, and sends the spans.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

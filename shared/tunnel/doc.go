@@ -1,7 +1,6 @@
 // Package tunnel connects a sidecar and the authority by one mutually authenticated TLS
 // connection, on which both ends open streams and speak gRPC (DESIGN 7.1). The one call that lasts as
 // long as the connection can use a [DirectStream] instead.
-// Programs of users need not import this package.
 //
 // The sidecar opens the connection, because the authority could not reach it. The authority
 // opens its own streams on the same connection. yamux multiplexes the streams, and no other

@@ -1,6 +1,5 @@
 // Package typed parses text input. It reads names and numbers that users type, or copy from a
 // sentence, a table or a document.
-// Programs of users need not import this package.
 //
 // Guarantees:
 //   - What surrounds a copied word is removed, and a name that is valid as it stands is not changed

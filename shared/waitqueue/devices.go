@@ -20,7 +20,7 @@ type DeviceAsk struct {
 
 // unmatchedLabels matches no device. So a waiter whose Selector is lost is refused, and gets no device that it has
 // excluded.
-// Caller 0.4: code that was written for it reads only Labels.
+// Data 0.8: its stored waiters and digests have this text.
 const unmatchedLabels device.Labels = "labels that this replica can match: its release lacks selectors such as name!=value; upgrade all replicas"
 
 // NewDeviceAsk returns the ask for a device that is to get the lease with this id.

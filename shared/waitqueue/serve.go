@@ -19,16 +19,15 @@ const (
 	Undecided Turn = 4
 )
 
-// Serve tries to serve waiters in queue order.
+// ServeAt tries to serve waiters in queue order.
 //
 // Each scope is strictly head-of-line: what a waiter cannot have yet is not
 // given to one that comes later, and a waiter for a set keeps its position in all
 // of its queues until all of them can be granted together. turn grants a request if it
 // can, and is called only for requests with no other one before them. A request that takes
 // no units of a scope waits for nobody there, and blocks nobody.
-func Serve(waiters []Waiter, turn func(Waiter) Turn) { ServeAt(time.Time{}, waiters, turn) }
-
-// ServeAt is Serve with one exception: a request for one scope may pass earlier requests for sets of
+//
+// There is one exception: a request for one scope may pass earlier requests for sets of
 // scopes, if each of them still allows that at the time now. See [Waiter.LetsPass].
 func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 	kept := map[scope.Scope]bool{}       // scopes for which an earlier request still waits

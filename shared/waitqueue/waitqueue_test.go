@@ -40,7 +40,7 @@ func askForOneUnit(name string) waitqueue.Ask { return askForUnits(name, 1) }
 // were granted. It does not change free.
 func grantWhatFits(waiters []waitqueue.Waiter, free map[string]int) (granted []waitqueue.Waiter) {
 	left := maps.Clone(free)
-	waitqueue.Serve(waiters, func(w waitqueue.Waiter) waitqueue.Turn {
+	waitqueue.ServeAt(time.Time{}, waiters, func(w waitqueue.Waiter) waitqueue.Turn {
 		if w.Parked != "" {
 			return waitqueue.Passes
 		}
@@ -197,7 +197,7 @@ func withLineage(lineage string, w waitqueue.Waiter) waitqueue.Waiter {
 
 func expectCycle(t *testing.T, waiters []waitqueue.Waiter, held []lease.Lease, units func(scope.Scope) int, want ...string) {
 	t.Helper()
-	if got := waitqueue.Ring(waiters, held, units, ""); !slices.Equal(got, want) {
+	if got := waitqueue.FindDeadlock(waiters, held, units, nil, ""); !slices.Equal(got, want) {
 		t.Fatalf("ring %v, not %v", got, want)
 	}
 }

@@ -1,6 +1,5 @@
 // Package wire converts between the values of the domain and the generated messages, in both
 // directions.
-// Programs of users need not import this package.
 //
 // Guarantees: messages carry durations and never deadlines (DESIGN 4.3). A replayed response
 // carries no duration (DESIGN 3, Session 6). A malformed message is an error that names the

@@ -68,13 +68,13 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 		Unsettled:    m.GetUnsettled(),
 		Accounted:    m.GetAccounted(),
 		Confirm:      m.GetConfirm(),
+		Supersedable: m.GetSupersedable(),
 		Lineage:      m.GetLineage(),
 		SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
 		Origin:       FromOrigin(m.GetOrigin()),
 		Marks:        convertMarks[lease.Mark](m.GetMarks()),
 		OnUncleanEnd: lease.OnUncleanEnd(m.GetOnUncleanEnd()),
 	}
-	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // Caller 0.2: its messages have no such field
 	for _, slot := range m.GetSlots() {
 		l.Slots = append(l.Slots, int(slot))
 	}

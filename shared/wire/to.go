@@ -62,7 +62,7 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		MaxUntil:           ToTime(l.MaxUntil),
 		EndedAt:            ToTime(l.EndedAt),
 		EndReason:          string(l.EndReason),
-		EndedBy:            toLegacyEndedBy(&l),
+		EndedBy:            toEndedBy(&l),
 		EndDetail:          l.EndDetail,
 		UnknownEffects:     int32(l.Unknown),
 		Exclusive:          l.Exclusive,
@@ -220,4 +220,12 @@ func sanitizeText(text string) string {
 		end--
 	}
 	return text[:end] + "..."
+}
+
+// toEndedBy is empty for a lease without an end, whose EndedBy may stand for a mark.
+func toEndedBy(l *lease.Lease) string {
+	if l.EndReason == "" {
+		return ""
+	}
+	return l.EndedBy
 }

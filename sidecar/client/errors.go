@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -250,4 +251,9 @@ func Waited(d time.Duration) Option {
 			o.request.Waited = durationpb.New(d)
 		}
 	}
+}
+
+// detailNamesReason reports whether the detail begins with the reason.
+func (e *RefusedError) detailNamesReason() bool {
+	return strings.HasPrefix(e.Detail, e.Reason+": ")
 }

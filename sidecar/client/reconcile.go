@@ -17,7 +17,7 @@ type Evidence struct {
 	Effects   []lease.Evidence // open and unknown ones first
 	Complete  bool             // if false, there may be effects that no node has reported
 
-	// These fields are set only for a closed scope, and not by a sidecar or an authority before 0.6.
+	// These fields are set only for a closed scope.
 	Finished  []lease.Evidence // effects that have succeeded or failed, which cannot be resolved
 	Checklist *lease.Checklist // which effects Reopen needs an outcome for
 

@@ -1,5 +1,4 @@
 // Package gate decides whether one outgoing request may be sent at this instant.
-// Programs of users need not import this package.
 //
 // Admit counts the request before it reads the term, and the keeper publishes Releasing
 // before it reads the count. In either order, a quiescence receipt never misses a request

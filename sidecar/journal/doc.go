@@ -1,6 +1,5 @@
 // Package journal records every outgoing request durably before its first byte is sent
 // (I4).
-// Programs of users need not import this package.
 //
 // The journal is a store (bbolt) with a log in front of it (package wal). One goroutine commits to
 // the log. Records that arrive during a sync go with the next one, which starts without a delay.

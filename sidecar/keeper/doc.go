@@ -1,5 +1,4 @@
 // Package keeper runs package node in a sidecar. It decides nothing about leases.
-// Programs of users need not import this package.
 //
 // One goroutine hands events to the node and does its work: for the gate, the journal, processes, the
 // disk and the link to the authority, each in a file of that name. What can block runs outside that

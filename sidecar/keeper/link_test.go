@@ -91,6 +91,11 @@ func (l *link) Do(ctx context.Context, c node.Command) (lease.Answer, error) {
 	return o.answer, o.err
 }
 
+// Send implements keeper.Link.
+func (l *link) Send(ctx context.Context, c node.Command, done func(lease.Answer, error)) {
+	go func() { done(l.Do(ctx, c)) }()
+}
+
 func (l *link) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
 	o := l.send(ctx, &call{learn: scope})
 	return o.found, o.err

@@ -2,7 +2,6 @@
 // goroutines, clocks or I/O: [Node.Step] takes a [Moment] and an [Event], and returns [Work]. The same
 // [Config] and events give the same work. Package keeper runs it in a sidecar, and the simulator and
 // the exhaustive search run it in virtual time.
-// Programs of users need not import this package.
 //
 // This package is released and stays compatible.
 //

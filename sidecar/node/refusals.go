@@ -14,7 +14,6 @@ import (
 const maxRetryJitter = 10 * time.Second
 
 // scopeIsBusy begins the detail of a request that was refused only because others use the scope.
-// Caller 0.3: its `forgeyard run` skips a run by this text, so no other detail may begin with it.
 const scopeIsBusy = "the scope is busy"
 
 // handleDeclined handles a response that neither grants a request nor queues it.

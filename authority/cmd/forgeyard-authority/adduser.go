@@ -64,7 +64,7 @@ func newAddUserCommand(environ []string) *cobra.Command {
 	for _, name := range []string{"role", "tenant"} {
 		_ = cmd.MarkFlagRequired(name)
 	}
-	return cmdline.StrictUsage(cmd)
+	return cmd
 }
 
 // findSudoCaller returns the user who has started this command with sudo. They have to copy the operator's file.

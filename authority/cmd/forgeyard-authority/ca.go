@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"time"
 
@@ -44,7 +43,7 @@ func loadConfigOrDevDir(l *configLoader, cmd *cobra.Command, dir string) (author
 		err = authority.CompleteDev(dir, &cfg)
 		return cfg, err
 	}
-	errUnnamed := errors.New("--config: must name the configuration, or --data-dir the directory of a dev authority")
+	errUnnamed := cmdline.Usagef("--config: must name the configuration, or --data-dir the directory of a dev authority")
 	if cmd.Flags().Changed("data-dir") && l.path == "" { // an empty value does not mean the installed CA
 		return authority.Config{}, errUnnamed
 	}

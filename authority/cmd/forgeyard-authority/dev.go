@@ -80,7 +80,7 @@ func (o *devOptions) addDataDirHint(err error) error {
 func (o *devOptions) applyToConfig(cfg *authority.Config, l *configLoader) error {
 	cfg.Listen = authority.ListenConfig{Nodes: o.nodes, People: o.operators, Ops: o.ops}
 	if err := checkSiteFlag(o.site); err != nil {
-		return fmt.Errorf("--site %w", err)
+		return cmdline.Usagef("--site %w", err)
 	}
 	cfg.Site.Name = cmp.Or(o.site, cfg.Site.Name)
 	if o.policyFile != "" {

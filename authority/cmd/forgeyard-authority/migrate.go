@@ -30,7 +30,7 @@ func newMigrateCommand(l *configLoader) *cobra.Command {
 				}
 				return nil
 			}
-			if err := authority.MigrateWithProgress(cmd.Context(), cfg, cmd.ErrOrStderr()); err != nil {
+			if err := authority.Migrate(cmd.Context(), cfg, cmd.ErrOrStderr()); err != nil {
 				return fmt.Errorf("migrate %s: %w", cfg.Store.Kind, err)
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")

@@ -42,13 +42,13 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 		Args:  cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
-				return fmt.Errorf("--reason %q: must say why, for the audit log", reason)
+				return cmdline.Usagef("--reason %q: must say why, for the audit log", reason)
 			}
 			if cmd.Flags().Changed("revoked") && len(revoked) == 0 {
-				return fmt.Errorf("--revoked is empty: must name nodes, or be %s", noNodes)
+				return cmdline.Usagef("--revoked is empty: must name nodes, or be %s", noNodes)
 			}
 			if len(revoked) > 1 && slices.Contains(revoked, noNodes) {
-				return fmt.Errorf("--revoked %q: %s must stand alone. Remove it from the list", strings.Join(revoked, ","), noNodes)
+				return cmdline.Usagef("--revoked %q: %s must stand alone. Remove it from the list", strings.Join(revoked, ","), noNodes)
 			}
 			cfg, err := l.loadRequired(cmd)
 			if err != nil {

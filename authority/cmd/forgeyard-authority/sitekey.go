@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -95,7 +96,7 @@ func (o siteKeyOptions) updateKeyFile(path string) (string, error) {
 // checkSiteFlag accepts an empty name.
 func checkSiteFlag(name string) error {
 	if name != "" && domain.CheckName(name) != nil {
-		return fmt.Errorf("%q: must be 1 to 63 of a-z, 0-9 and -, and not begin with -", name)
+		return cmdline.Usagef("%q: must be 1 to 63 of a-z, 0-9 and -, and not begin with -", name)
 	}
 	return nil
 }

@@ -127,11 +127,23 @@ func splitFinished(evidence []lease.Evidence, unsettled []lease.Lease) (others, 
 		if isFinished {
 			finished = append(finished, e)
 		}
-		if !isFinished || isLegacyEvidence(e.Effect, unsettled) {
+		if !isFinished || isListedTwice(e.Effect, unsettled) {
 			others = append(others, e)
 		}
 	}
 	return others, finished
+}
+
+// isListedTwice reports whether the finished effect e is in Left.Effects as well as in Left.Finished. A check that
+// reads only the former needs it.
+func isListedTwice(e effect.Effect, unsettled []lease.Lease) bool {
+	if e.Key != "" {
+		return true
+	}
+	return slices.ContainsFunc(unsettled, func(l lease.Lease) bool {
+		listsAll := l.Confirm || !l.Accounted
+		return l.ID == e.Lease && listsAll
+	})
 }
 
 // CheckFinding refuses a finding that is empty or malformed.

@@ -86,7 +86,6 @@ func TestBadInputNamesFieldAndValue(t *testing.T) {
 			Why:   "boredom",
 		}}},
 		//lint:ignore SA1019 the field was released, so it is still served
-		`extend "0s": must be above 0`: {Action: &pb.Command_Renew{Renew: &pb.RenewLease{Lease: &pb.LeaseRef{Scope: prod}}}},
 	} {
 		require.Contains(t, a.command(c).GetFault().GetMessage(), want)
 	}

@@ -86,22 +86,23 @@ func TestEveryErrorIsAProblem(t *testing.T) {
 	require.Equal(t, "wrong-method", b.sendRaw("", "PUT", "/openapi.json", "").body["reason"])
 }
 
-func TestUnknownParametersAreRefusedOnNewPathsAndWarnedOfOnOldOnes(t *testing.T) {
+func TestQuery_RejectsAnUnknownParameter(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.join("node-a", "acme").hold(prod)
 
-	old := b.sendRaw("reader", "GET", "/v1/concurrency/explain?scope="+prod+"&tenant=x&%0D%0AX:%E2%80%AE=1", "")
-	require.Equal(t, prod, old.body["scope"])
-	require.Contains(t, old.header.Get("Forgeyard-Warning"), `unknown query parameter "\r\nX:\u202e", "tenant": must be one of scope`)
+	odd := b.sendRaw("reader", "GET", "/v1/concurrency/explain?scope="+prod+"&tenant=x&%0D%0AX:%E2%80%AE=1", "")
+	require.Equal(t, 400, odd.status)
+	require.Contains(t, odd.body["detail"], `unknown query parameter "\r\nX:\u202e", "tenant": must be one of scope`)
+	require.Equal(t, 400, b.sendRaw("admin", "GET", "/v1/concurrency/leases?scop="+prod, "").status)
 
 	known := b.sendRaw("admin", "GET", "/v1/concurrency/leases?limit=1&pageToken=", "")
-	require.Equal(t, 200, known.status)
-	require.Empty(t, known.header.Get("Forgeyard-Warning"), "the gateway takes names in camel case too")
+	require.Equal(t, 200, known.status, "the gateway takes names in camel case too")
 
-	form := b.sendRaw("reader", "POST", "/v1/concurrency/explain", "scope="+prod+"&x=1", "Content-Type", "application/x-www-form-urlencoded")
-	require.Equal(t, prod, form.body["scope"], "curl -d has always worked on a GET route")
-	require.Contains(t, form.header.Get("Forgeyard-Warning"), `"x"`)
+	const formType = "application/x-www-form-urlencoded"
+	form := b.sendRaw("reader", "POST", "/v1/concurrency/explain", "scope="+prod, "Content-Type", formType)
+	require.Equal(t, prod, form.body["scope"], "curl -d works on a GET route")
+	require.Equal(t, 400, b.sendRaw("reader", "POST", "/v1/concurrency/explain", "scope="+prod+"&x=1", "Content-Type", formType).status)
 
 	for query, want := range map[string]string{
 		"?scope=acme/environment:other": `unknown query parameter "scope"`,

@@ -1,6 +1,5 @@
 // Package memory is a store that keeps its records in memory, for tests and simulations. It is
 // released and stays compatible.
-// Programs of users need not import this package.
 //
 // A Database stands for a Postgres server, and each Store on it for one replica. A transaction
 // takes the row locks of package postgres in the same order, and reads what is committed at each

@@ -1,6 +1,5 @@
 // Package postgres is the store for an authority with one or more replicas. It keeps the
 // records in a Postgres database.
-// Programs of users need not import this package.
 //
 // A transaction takes one round trip if it can be decided on the record cache of this replica
 // (cache.go). Any other takes two. The first pipeline begins the transaction, inserts the

@@ -1,6 +1,5 @@
 // Package sqlite is the embedded store, for an authority with a single process. It keeps the
 // records in one SQLite file.
-// Programs of users need not import this package.
 //
 // Times are stored as whole microseconds since 1970 in UTC, with zero for none, durations as
 // microseconds, and epochs as integers. The file is in WAL mode with synchronous=FULL. An

@@ -1,7 +1,6 @@
 // Package memo turns a deterministic program into a graph of states, so that a search runs each of its
 // transitions once. The program needs no code for that: reflection reads everything that it points to,
 // and later writes it back to the same addresses. Closures that point into the program stay valid.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

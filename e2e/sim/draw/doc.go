@@ -1,5 +1,4 @@
 // Package draw turns a seed into a story of five minutes, or into one of two sites and ten minutes.
-// Programs of users need not import this package.
 //
 // Each story has its own mix: a few scopes, a few habits of its jobs, and a few kinds of faults. Most
 // faults strike where a job starts or ends, or where another fault has just struck. Every story stays

@@ -80,9 +80,6 @@ func (j *Judge) SuspendLost(copiedAt time.Duration) {
 	}
 }
 
-// ForgetRestored is the released name of SuspendLost.
-func (j *Judge) ForgetRestored(copiedAt time.Duration) { j.SuspendLost(copiedAt) }
-
 // LoseInTakeover notes that this site has taken a scope over, and has told its operator that it lacks
 // what the other site has acknowledged since a time.
 func (j *Judge) LoseInTakeover(s scope.Scope, since time.Duration) {

@@ -1,6 +1,5 @@
 // Package story is the language of the simulator. A story says who takes part in a history, and
 // what is done to them when. It decides the whole history.
-// Programs of users need not import this package.
 //
 // A line has a time, a verb, a subject and options:
 //

@@ -122,7 +122,6 @@ func (a *restAPI) tryCall(operation string, f fields) (*http.Response, []byte) {
 		Body:                   io.NopCloser(bytes.NewReader(text)),
 		Options:                &openapi3filter.Options{IncludeResponseStatus: true},
 	}), "%s: %s", operation, text)
-	require.Empty(a.t, resp.Header.Get("Forgeyard-Warning"), operation)
 	a.succeeded[operation] = a.succeeded[operation] || resp.StatusCode == http.StatusOK
 	return resp, text
 }

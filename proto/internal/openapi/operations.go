@@ -48,9 +48,6 @@ func (m merge) addRoute(route proto.Route) error {
 		}
 	}
 	ok := op.Responses.Status(http.StatusOK).Value.WithDescription("The request succeeded.")
-	if !m.local {
-		ok.Headers = openapi3.Headers{"Forgeyard-Warning": {Ref: "#/components/headers/Warning"}}
-	}
 	schema := ok.Content.Get(jsonType).Schema
 	if route.Call.IsStreamingServer() {
 		schema = schema.Value.Properties["result"] // the gateway would wrap each message, but the sidecar does not

@@ -1,4 +1,3 @@
 // Package disktest provides a file system that loses its power when a test says so. It needs root
 // and Linux. It also has directories in memory.
-// Programs of users need not import this package.
 package disktest

@@ -1,4 +1,3 @@
 // Package savedtest saves a text as editors and shells do, for the tests of everything that reads
 // a file or a request of a user.
-// Programs of users need not import this package.
 package savedtest

@@ -1,6 +1,5 @@
 // Package otlp sends spans to an OpenTelemetry collector, over OTLP/HTTP with the official SDK. The
 // daemons configure it with [Config], the command with the standard variables.
-// Programs of users need not import this package.
 //
 // # Guarantees
 //

@@ -1,5 +1,4 @@
 // Package lookup resolves host names for both daemons and the command, so that a slow name server is no outage.
-// Programs of users need not import this package.
 //
 // The rule is that no timeout counts the time of a lookup. The resolver has limits of its own in
 // resolv.conf. By default it waits 5 s for one name server before it asks the next, so a shorter

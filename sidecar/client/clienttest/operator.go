@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-// Authority calls f with the replica, for whatever else an operator can do. f must not block, and must
+// withReplica calls f with the replica. f must not block, and must
 // not call the Cluster.
-func (c *Cluster) Authority(f func(*inmemory.Replica)) {
+func (c *Cluster) withReplica(f func(*inmemory.Replica)) {
 	synctest.Wait()
 	defer synctest.Wait()
 	c.replica.Lock()
@@ -26,18 +26,18 @@ func (c *Cluster) operator(r *inmemory.Replica) sidecartest.Operator {
 
 // Leases lists the leases of a scope that have not ended, newest first.
 func (c *Cluster) Leases(s scope.Scope) (leases []lease.Lease) {
-	c.Authority(func(r *inmemory.Replica) { leases = c.operator(r).ListLeases(s) })
+	c.withReplica(func(r *inmemory.Replica) { leases = c.operator(r).ListLeases(s) })
 	return leases
 }
 
 // ForceRelease revokes every lease of a scope, as an operator does.
 func (c *Cluster) ForceRelease(s scope.Scope, reason string) {
 	c.t.Helper()
-	c.Authority(func(r *inmemory.Replica) { c.operator(r).ForceRelease(s, reason) })
+	c.withReplica(func(r *inmemory.Replica) { c.operator(r).ForceRelease(s, reason) })
 }
 
 // Reopen opens a blocked scope, as an operator does. It records outcome, effect.Succeeded or
 // effect.Failed, for every effect that has none.
 func (c *Cluster) Reopen(s scope.Scope, outcome effect.State) {
-	c.Authority(func(r *inmemory.Replica) { c.operator(r).Reopen(s, outcome) })
+	c.withReplica(func(r *inmemory.Replica) { c.operator(r).Reopen(s, outcome) })
 }

@@ -77,7 +77,7 @@ func newInitCommand() *cobra.Command {
 	f.BoolVar(&o.start, "start", false, "enrol the node, enable and start the systemd unit, and wait until it has connected")
 	f.StringVar(&o.dir, "dir", packagedDir, "`directory` for the files. Any other than the default also gets the sidecar's data")
 	f.BoolVar(&o.devices, "devices", false, "install the systemd drop-in that lets reset hooks use serial ports, USB, home directories, Node.js and adb")
-	return cmdline.StrictUsage(cmd)
+	return cmd
 }
 
 func (o initOptions) setUpSidecar(cmd *cobra.Command) error {

@@ -104,8 +104,8 @@ func (e *Entrance) admissionLeftLocked() time.Duration {
 	return e.admittedAll.Sub(e.clock.Boot())
 }
 
-// pausable is a listener whose socket the next process gets, so that connections can wait in it.
-type pausable interface{ SetPaused(bool) }
+// Pausable is a listener whose socket the next process gets, so that connections can wait in it.
+type Pausable interface{ SetPaused(bool) }
 
 // Wrap returns a listener that accepts nothing once the Entrance is shut. Its server notices nothing of that.
 // Connections wait if there is a copy of the socket, and are refused otherwise. A pause affects it only if inner
@@ -218,7 +218,7 @@ type listener struct {
 }
 
 func (l *listener) setPausedLocked(isPaused bool) {
-	if inner, ok := l.Listener.(pausable); ok && !l.isExempt {
+	if inner, ok := l.Listener.(Pausable); ok && !l.isExempt {
 		inner.SetPaused(isPaused)
 	}
 }

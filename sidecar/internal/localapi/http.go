@@ -107,6 +107,26 @@ func writeErrorIfUnstarted(w http.ResponseWriter, err error) {
 }
 
 // withBodyLimit refuses a body that is too large, with the limit.
+// withQueryCheck rejects unknown query parameters. It leaves unknown paths to next.
+func withQueryCheck(next http.Handler) (http.Handler, error) {
+	routes, err := apidocs.LocalRoutes()
+	if err != nil {
+		return nil, err
+	}
+	byPath := map[string]door.Parameters{"/openapi.json": nil}
+	for _, route := range routes {
+		byPath[route.Path] = door.ListParameters(route, nil)
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		allowed, isKnown := byPath[r.URL.Path]
+		if err := allowed.CheckQuery(r); err != nil && isKnown {
+			writeStatus(w, http.StatusBadRequest, status.New(codes.InvalidArgument, err.Error()))
+			return
+		}
+		next.ServeHTTP(w, r)
+	}), nil
+}
+
 func withBodyLimit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if door.TooLarge(r) {

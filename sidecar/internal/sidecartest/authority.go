@@ -166,6 +166,11 @@ func (a *Authority) Do(ctx context.Context, cmd node.Command) (lease.Answer, err
 	return retry(ctx, a.Link, a.runCommand, cmd)
 }
 
+// Send implements keeper.Link.
+func (a *Authority) Send(ctx context.Context, c node.Command, done func(lease.Answer, error)) {
+	go func() { done(a.Do(ctx, c)) }()
+}
+
 func (a *Authority) runCommand(c *nodetest.Conn, ctx context.Context, cmd node.Command) (lease.Answer, error) {
 	if cmd.Acquire != nil {
 		for _, wanted := range cmd.Acquire.Asks {

@@ -95,6 +95,11 @@ func (l *Link) Do(ctx context.Context, c node.Command) (lease.Answer, error) {
 	return retry(ctx, l, (*nodetest.Conn).Do, c)
 }
 
+// Send implements keeper.Link.
+func (l *Link) Send(ctx context.Context, c node.Command, done func(lease.Answer, error)) {
+	go func() { done(l.Do(ctx, c)) }()
+}
+
 // Confirm implements keeper.Link.
 func (l *Link) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
 	return retry(ctx, l, (*nodetest.Conn).Confirm, c)
@@ -138,4 +143,9 @@ func (l *Link) CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (
 // InspectKey implements once.Authority.
 func (l *Link) InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
 	return retryKey(ctx, l, (*nodetest.Conn).InspectKey, r)
+}
+
+// ListIdleDevices lists none, so a sidecar of this package runs no health check.
+func (*Link) ListIdleDevices(context.Context, string) (idle []lease.Record, mayCheck int, _ error) {
+	return nil, 0, nil
 }

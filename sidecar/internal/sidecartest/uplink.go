@@ -45,6 +45,11 @@ func (u *memoryUplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, 
 	return u.Authority.Do(ctx, cmd)
 }
 
+// Send implements keeper.Link.
+func (u *memoryUplink) Send(ctx context.Context, c node.Command, done func(lease.Answer, error)) {
+	go func() { done(u.Do(ctx, c)) }()
+}
+
 func (u *memoryUplink) hasWaitingRequests() bool {
 	var waiters []waitqueue.Waiter
 	u.AsOperator(func(o Operator) { waiters = o.ListWaiters() })

@@ -29,6 +29,8 @@ type Source interface {
 // Target is a Postgres database. Begin starts one transaction, which Close rolls back unless it was committed.
 type Target interface {
 	ReadState(context.Context) (Database, error)
+	// SetProgress names where Begin says who blocks its migrations.
+	SetProgress(io.Writer)
 	// Begin migrates the schema, locks all tables, and returns their columns.
 	Begin(context.Context) ([]Column, error)
 	// Clear deletes the rows that the migrations have made. It fails with ErrNotEmpty if there are others.
@@ -66,9 +68,7 @@ func Run(ctx context.Context, from Source, to Target, awaitRenewals func(context
 			return err
 		}
 	}
-	if reporter, ok := to.(progressReporter); ok {
-		reporter.SetProgress(out)
-	}
+	to.SetProgress(out)
 	copies, moveID, err := prepareStores(ctx, from, to)
 	if err != nil {
 		return err
@@ -98,9 +98,6 @@ func readStates(ctx context.Context, from Source, to Target) (File, Database, er
 	}
 	return file, db, nil
 }
-
-// progressReporter is a Target that can say who blocks its migrations.
-type progressReporter interface{ SetProgress(io.Writer) }
 
 // prepareStores migrates both stores, and locks the database. It returns the work, and the id of the move.
 func prepareStores(ctx context.Context, from Source, to Target) (_ []tableCopy, moveID string, _ error) {

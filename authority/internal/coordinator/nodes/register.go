@@ -14,7 +14,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
@@ -217,7 +216,7 @@ func (c *Coordinator) checkSeal(caller Caller, s scope.Scope, e epoch.Epoch, sea
 var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
 
 func (c *Coordinator) newVisit(caller Caller, r Registration) store.Visit {
-	software := buildinfo.WithRelease(r.Software)
+	software := r.Software
 	if input.CheckOptionalName("software", software) != nil {
 		software = "unreadable" // only displayed, so no reason to reject the node
 	}

@@ -229,7 +229,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: lease.NotBlocked, Detail: "the scope was never used"}, nil
 	}
 	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}
-	found.NamesAllEffects = one.NamesAllEffects || len(r.Without) > 0 // Caller 0.5: its command sends only --without.
+	found.NamesAllEffects = one.NamesAllEffects || len(r.Without) > 0 // without a report, no checklist is final
 	found.Silent, err = silent.silentNodes(ctx, c.core, view.Record)
 	if len(found.Silent) > 0 {
 		found.Without, found.Reason = r.Without, "they are not waited for"

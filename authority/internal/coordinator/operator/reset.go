@@ -53,13 +53,12 @@ type ResetFacts struct {
 }
 
 // HasResetHook reports whether some node resets s after an unclean end.
-// Caller 0.3: its sidecars declare no hooks, and only the replica that they poll knows of theirs.
 func HasResetHook(core *coordinator.Core, s scope.Scope) bool {
 	p := core.Config().Policies.Find(s).Policy
 	if p.OnUncleanEnd != lease.CleanAfter {
 		return false
 	}
-	return p.ResetHook != lease.NoResetHook || len(core.Cleaners(s)) > 0
+	return p.ResetHook != lease.NoResetHook
 }
 
 // DeriveReset returns nil unless the scope is blocked until a reset.

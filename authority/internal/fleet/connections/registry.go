@@ -17,17 +17,13 @@ import (
 // Remote is a connected sidecar, as the server that accepted it calls it.
 type Remote interface {
 	Nudge(ctx context.Context, session string, v lease.SetVersion) error
+	// Push sends grants with the hint, and must not block. If it returns false, the sidecar is nudged.
+	Push(decide.Moved) bool
 	Inspect(ctx context.Context, q Question) (Report, error)
 	// Wake notifies it that scopes wait for a reconciler.
 	Wake(ctx context.Context, scopes []string) error
 	// Disconnect ends the connection, whatever runs on it.
 	Disconnect() error
-}
-
-// Pusher is a Remote that takes grants with the hint, so that its sidecar need not fetch them.
-type Pusher interface {
-	// Push must not block. If it returns false, the sidecar is nudged.
-	Push(decide.Moved) bool
 }
 
 // Question selects what Inspect returns beside the holds. Package relay sends it to other replicas as JSON,
@@ -48,7 +44,6 @@ type Report struct {
 	Effects []effect.Effect
 	Tenants []string // of the node
 	// Complete: the node knows of every effect since its first lease, and Effects has all that were asked for.
-	// Caller 0.1: its sidecars never say so.
 	Complete bool
 	// IsCut says that another replica has left out the older effects.
 	IsCut bool
@@ -184,13 +179,13 @@ func (r *Registry) Nudge(moved []decide.Moved) (elsewhere []decide.Moved) {
 	return elsewhere
 }
 
-// pushGrants offers each change to a Pusher, and returns those that none has taken.
+// pushGrants offers each change to its sidecar, and returns those that none has taken.
 func (r *Registry) pushGrants(moved []decide.Moved) (left []decide.Moved) {
 	for _, m := range moved {
 		taken := false
 		for _, l := range r.connectionsOf(Node{Name: m.Node}) {
-			if p, ok := l.remote.(Pusher); ok && l.session == m.Session {
-				taken = p.Push(m)
+			if l.session == m.Session {
+				taken = l.remote.Push(m)
 			}
 		}
 		if !taken {

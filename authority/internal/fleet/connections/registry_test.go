@@ -113,3 +113,5 @@ func TestWakeReachesTheNewestConnectionAndNobodyElse(t *testing.T) {
 	require.Equal(t, []string{"acme/environment:prod"}, <-fresh.woken)
 	require.Empty(t, old.woken)
 }
+
+func (remote) Push(decide.Moved) bool { return false }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
@@ -193,9 +192,6 @@ func formatExpiry(left time.Duration) string {
 	return "expires in " + formatDuration(left)
 }
 
-// firstRelease is the version that the programs of the first release announce.
-const firstRelease = "0.1"
-
 // The commands that show which version is installed.
 const (
 	authorityVersion = "forgeyard-authority --version"
@@ -228,7 +224,7 @@ func checkVersions(f *facts) verdict {
 		if !f.rules.Alive(s) {
 			continue
 		}
-		software := buildinfo.WithRelease(f.nodeOf(s).Software) // Data 0.3: it has stored the text without a release
+		software := f.nodeOf(s).Software
 		why, advice, known := versionMismatch(software, this.Software)
 		if !known {
 			unknown++
@@ -251,12 +247,10 @@ func checkVersions(f *facts) verdict {
 func versionMismatch(program, authority string) (why, advice string, known bool) {
 	theirs, ours := parseSoftwareVersion(program), parseSoftwareVersion(authority)
 	switch {
-	case theirs == firstRelease:
-		return "the first release: it cannot report what it left after a failover", "Upgrade it.", true
 	case !semver.IsValid(theirs) || !semver.IsValid(ours):
 		return "", "", false
 	case module.IsPseudoVersion(theirs) != module.IsPseudoVersion(ours):
-		return "", "", false // Caller 0.3: for a commit that is no release, v0.0.0 does not say how old it is
+		return "", "", false // a commit that is no release does not say how old it is
 	case semver.Compare(theirs, ours) > 0:
 		return "newer than " + authority, "Upgrade the authority first: it rejects what it does not know.", true
 	case hasReleaseBetween(theirs, ours):
@@ -286,7 +280,6 @@ func hasReleaseBetween(older, newer string) bool {
 // WithCommand adds a finding to r if the program that asks does not fit the authority. software
 // names the program and its build; empty: it does not say.
 func (r Report) WithCommand(software string) Report {
-	software = buildinfo.WithRelease(software)
 	for _, replica := range r.Replicas {
 		if why, advice, _ := versionMismatch(software, replica.Software); replica.This && why != "" {
 			return r.withFinding(versionsCheck, Finding{

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/buildinfo"
 )
 
 // ReplicasCheck is the id of the check that finds a replica which has stopped responding.
@@ -39,7 +38,6 @@ func parsePeer(r store.Replica) peer {
 	if json.Unmarshal([]byte(r.Note), &p.replicaNote) != nil {
 		p.replicaNote = replicaNote{}
 	}
-	p.Software = buildinfo.WithRelease(p.Software)
 	return p
 }
 

@@ -78,7 +78,7 @@ func (s *Sender) readEvent(ctx context.Context, to Endpoint, line store.AuditLin
 		line.Reason = strings.TrimPrefix(line.Reason, "domain *: ")
 	}
 	ev := &event{kind: classifyLine(line.Audit), line: line}
-	if ev.isFailingReset() && !to.wantsEvent(eventBlocked) { // Caller 0.4: its receivers expect a quarantine here
+	if ev.isFailingReset() && !to.wantsEvent(eventBlocked) { // the device needs an operator in both cases
 		ev.kind = eventQuarantined
 	}
 	if ev.kind == "" || !to.wantsEvent(ev.kind) || !to.overlapsPattern(line.Scope) {

@@ -38,11 +38,7 @@ func (c *Maintenance) findDevicesOfDeadHosts() map[scope.Scope]bool {
 	mustClose := map[scope.Scope]bool{}
 	for _, d := range c.core.Inventory().All() {
 		hosts := c.core.ListResetNodes(d.Scope)
-		if !c.hosts.AreAllDead(d.Scope.Tenant(), hosts...) {
-			continue
-		}
-		undeclared := c.core.Cleaners(d.Scope) // Caller 0.3: its sidecars have hooks that they do not declare
-		if c.hosts.AreAllDead(d.Scope.Tenant(), slices.Concat(hosts, undeclared)...) {
+		if c.hosts.AreAllDead(d.Scope.Tenant(), hosts...) {
 			mustClose[d.Scope] = c.hosts.WasAuthorityReachable() && hasOtherNodes(d, hosts)
 		}
 	}

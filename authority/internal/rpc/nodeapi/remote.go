@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -119,3 +120,6 @@ func (r *remote) Inspect(ctx context.Context, q connections.Question) (connectio
 	}
 	return out, nil
 }
+
+// Push implements connections.Remote. Only a pushRemote has a stream for grants.
+func (*remote) Push(decide.Moved) bool { return false }

@@ -150,7 +150,7 @@ type pushRemote struct {
 	stream *stream
 }
 
-// Push implements connections.Pusher.
+// Push implements connections.Remote.
 func (p pushRemote) Push(m decide.Moved) bool {
 	news, now := &pb.News{Session: m.Session, Version: wire.ToVersion(m.Version)}, p.stream.service.Coordinator.StoreNow()
 	for _, a := range m.Grants {

@@ -5,10 +5,8 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -31,20 +29,18 @@ type API struct {
 
 	routes    []proto.Route
 	documents map[string]document // by path
-	log       *zap.Logger
-	warned    sync.Map // of sender
 }
 
 // document is a response that never changes and needs no token.
 type document struct{ contentType, text string }
 
 // New returns an API without services.
-func New(explain Explain, log *zap.Logger) (*API, error) {
+func New(explain Explain) (*API, error) {
 	routes, err := proto.Routes()
 	if err != nil {
 		return nil, err
 	}
-	a := &API{routes: routes, documents: map[string]document{}, log: log}
+	a := &API{routes: routes, documents: map[string]document{}}
 	a.Gateway = runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{MarshalOptions: marshalOptions()}}),
 		runtime.WithUnescapingMode(runtime.UnescapingModeAllExceptReserved), // %2F does not separate segments
@@ -78,7 +74,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.Gateway.ServeHTTP(w, r)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		writeMethodNotAllowed(w, r, []string{http.MethodGet, http.MethodHead})
-	case a.checkQuery(w, r, r.URL.Path, parameters{}):
+	case checkQuery(w, r, nil):
 		w.Header().Set("Content-Type", d.contentType)
 		_, _ = io.WriteString(w, d.text) // a caller that is gone reads nothing
 	}
@@ -91,9 +87,8 @@ func (a *API) withRequestChecks(next runtime.HandlerFunc) runtime.HandlerFunc {
 			ProblemOf(status.New(codes.Unauthenticated, err.Error())).Write(w)
 			return
 		}
-		route := a.matchedRoute(r)
-		fields := queryParametersOf(route, variables)
-		if a.checkQuery(w, r, route.Path, fields) && checkValues(w, r, fields) && checkBodyMatchesPath(w, r, variables) {
+		fields := door.ListParameters(a.matchedRoute(r), variables)
+		if checkQuery(w, r, fields) && checkValues(w, r, fields) && checkBodyMatchesPath(w, r, variables) {
 			next(w, r, variables)
 		}
 	}

@@ -7,8 +7,7 @@
 //     and details of a gRPC status (TestEveryErrorIsAProblem).
 //   - No service sees a request without a token, and no such request learns more than whether its
 //     path exists (TestEveryErrorIsAProblem).
-//   - An unknown query parameter is refused. On a path of the first release it is ignored with a
-//     warning (TestUnknownParametersAreRefusedOnNewPathsAndWarnedOfOnOldOnes).
+//   - An unknown query parameter is refused (TestQuery_RejectsAnUnknownParameter).
 //   - A variable of a path is decoded exactly once (TestAScopeIsNamedInThePath).
 //
 // # Not guaranteed

@@ -19,12 +19,12 @@ import (
 // checkValues rewrites the parameters that users have typed for the gateway. It refuses one that the
 // gateway could not parse, and says what is allowed: the gateway itself would pass on the error of a
 // Go function. It reports whether the request may go on.
-func checkValues(w http.ResponseWriter, r *http.Request, fields parameters) bool {
+func checkValues(w http.ResponseWriter, r *http.Request, fields door.Parameters) bool {
 	query, changed := r.URL.Query(), false
 	asTyped := func(name string) string { return r.URL.Query().Get(name) } // the loop rewrites query
 	now := clock.System().Now()
 	for name, values := range query {
-		f := fields.findField(name)
+		f := fields.FindField(name)
 		if f == nil || describeValueFormat(f) == "" {
 			continue
 		}

@@ -1010,7 +1010,7 @@ type ExplainScopeResponse struct {
 	Audit        []*AuditEntry  `protobuf:"bytes,9,rep,name=audit,proto3" json:"audit,omitempty"`                                // The last entries of the audit log.
 	Advice       []string       `protobuf:"bytes,10,rep,name=advice,proto3" json:"advice,omitempty"`                             // What the caller can do, as sentences.
 	Policy       *Policy        `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
-	PolicyValues []*PolicyValue `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"` // The keys of the scope's policy that the configuration sets. Since 0.7.
+	PolicyValues []*PolicyValue `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"` // The keys of the scope's policy that the configuration sets.
 	Queued       int32          `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"`                                  // The number of waiting requests.
 	Queue        []*Waiting     `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`                                     // The first of the waiting requests.
 	// The reservations, drains and freezes of the scope that have not ended.
@@ -1030,8 +1030,8 @@ type ExplainScopeResponse struct {
 	Finished []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
 	// About how long it takes until the scope reopens by itself, under the policy reopen_after. Absent: it does not.
 	ReopensIn     *durationpb.Duration `protobuf:"bytes,1001,opt,name=reopens_in,json=reopensIn,proto3" json:"reopens_in,omitempty"`
-	Brief         *Brief               `protobuf:"bytes,1002,opt,name=brief,proto3,oneof" json:"brief,omitempty"`                           // The advice for a terminal. An authority of 0.5 sends none.
-	Holders       []*Summary           `protobuf:"bytes,1011,rep,name=holders,proto3" json:"holders,omitempty"`                             // The present holders, the oldest first, at most 100. An authority of 0.7 sends none.
+	Brief         *Brief               `protobuf:"bytes,1002,opt,name=brief,proto3,oneof" json:"brief,omitempty"`                           // The advice for a terminal.
+	Holders       []*Summary           `protobuf:"bytes,1011,rep,name=holders,proto3" json:"holders,omitempty"`                             // The present holders, the oldest first, at most 100.
 	HolderCount   int32                `protobuf:"varint,1012,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"` // The number of all present holders.
 	Shared        bool                 `protobuf:"varint,1013,opt,name=shared,proto3" json:"shared,omitempty"`                              // True if the scope is held in shared mode.
 	unknownFields protoimpl.UnknownFields
@@ -1854,7 +1854,7 @@ type Decision struct {
 	MaxWait       *durationpb.Duration   `protobuf:"bytes,8,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`                                                    // The longest time that the request may wait.
 	Why           map[string]string      `protobuf:"bytes,9,rep,name=why,proto3" json:"why,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // For each key of the policy, the rule or the default that has set it.
 	PassFor       *durationpb.Duration   `protobuf:"bytes,10,opt,name=pass_for,json=passFor,proto3" json:"pass_for,omitempty"`                                                   // How long jobs for this scope alone may pass a waiting set of scopes.
-	PolicyValues  []*PolicyValue         `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"`                                  // The keys of the scope's policy that the configuration sets. Since 0.7.
+	PolicyValues  []*PolicyValue         `protobuf:"bytes,1010,rep,name=policy_values,json=policyValues,proto3" json:"policy_values,omitempty"`                                  // The keys of the scope's policy that the configuration sets.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -513,7 +513,7 @@ type HoldRequest struct {
 	// With the purpose reconcile: the request of the job for which the scope is checked. The scope is granted
 	// only if its evidence has may_check, and such blocks are the only obstacle of that request.
 	CheckFor *HoldRequest    `protobuf:"bytes,50,opt,name=check_for,json=checkFor,proto3" json:"check_for,omitempty"`
-	Options  *RequestOptions `protobuf:"bytes,60,opt,name=options,proto3" json:"options,omitempty"` // leave it out unless it has an option: a sidecar before 0.5 refuses it
+	Options  *RequestOptions `protobuf:"bytes,60,opt,name=options,proto3" json:"options,omitempty"`
 	// Inside `forgeyard run --confine`: FORGEYARD_HOLD_KEY of that run. The lease then fences the connections of
 	// the job, also if the sidecar cannot see its processes. A sidecar that lacks that hold refuses the request.
 	ConfinedBy string `protobuf:"bytes,61,opt,name=confined_by,json=confinedBy,proto3" json:"confined_by,omitempty"`
@@ -543,7 +543,7 @@ type HoldRequest struct {
 	// A random id of the calling process, the same for all of its holds. The caller then calls KeepAlive once in
 	// each keep_alive_interval. If it stays silent for longer than a hard deadline, the hold is lost with the reason
 	// caller-gone, unless it has a device, work or a declared effect that may run. Send it again with hold_key. Not
-	// with detach. A sidecar before 0.6 ignores this field over gRPC, and rejects it in JSON.
+	// with detach.
 	Client string `protobuf:"bytes,1043,opt,name=client,proto3" json:"client,omitempty"`
 	// With client: silence ends the hold only if all its scopes have the policy free. That is for a process that can
 	// be silent while it works. Send it again with hold_key. It needs a sidecar with the ability silence-policy.
@@ -945,7 +945,6 @@ type HoldEvent struct {
 	DeadlineIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=deadline_in,json=deadlineIn,proto3" json:"deadline_in,omitempty"`                                                                      // the hard deadline
 	Holder         *Summary               `protobuf:"bytes,10,opt,name=holder,proto3" json:"holder,omitempty"`                                                                                               // who has it instead
 	BaseUrls       map[string]string      `protobuf:"bytes,11,rep,name=base_urls,json=baseUrls,proto3" json:"base_urls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // provider -> URL
-	Socket         string                 `protobuf:"bytes,12,opt,name=socket,proto3" json:"socket,omitempty"`                                                                                               // unix socket of the hold, when configured
 	InFlight       int32                  `protobuf:"varint,13,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	UnknownEffects int32                  `protobuf:"varint,14,opt,name=unknown_effects,json=unknownEffects,proto3" json:"unknown_effects,omitempty"`
 	RetryAfter     *durationpb.Duration   `protobuf:"bytes,15,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
@@ -1130,13 +1129,6 @@ func (x *HoldEvent) GetBaseUrls() map[string]string {
 		return x.BaseUrls
 	}
 	return nil
-}
-
-func (x *HoldEvent) GetSocket() string {
-	if x != nil {
-		return x.Socket
-	}
-	return ""
 }
 
 func (x *HoldEvent) GetInFlight() int32 {
@@ -3526,7 +3518,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\x8e\x14\n" +
+	"\x11_expected_version\"\x84\x14\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3540,8 +3532,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"deadlineIn\x129\n" +
 	"\x06holder\x18\n" +
 	" \x01(\v2!.forgeyard.concurrency.v1.SummaryR\x06holder\x12N\n" +
-	"\tbase_urls\x18\v \x03(\v21.forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntryR\bbaseUrls\x12\x16\n" +
-	"\x06socket\x18\f \x01(\tR\x06socket\x12\x1b\n" +
+	"\tbase_urls\x18\v \x03(\v21.forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntryR\bbaseUrls\x12\x1b\n" +
 	"\tin_flight\x18\r \x01(\x05R\binFlight\x12'\n" +
 	"\x0funknown_effects\x18\x0e \x01(\x05R\x0eunknownEffects\x12:\n" +
 	"\vretry_after\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -3603,7 +3594,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x10_fenced_requestsB\v\n" +
 	"\t_block_idB\x05\n" +
 	"\x03_byB\x10\n" +
-	"\x0e_store_failure\"\xb1\x03\n" +
+	"\x0e_store_failureJ\x04\b\f\x10\rR\x06socket\"\xb1\x03\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +

@@ -1,5 +1,4 @@
 // Package lookuptest replaces the name servers of a test process with one in memory, which can be slow or silent.
-// Programs of users need not import this package.
 //
 // It sets net.DefaultResolver, so a test that uses it cannot be parallel. The hosts file still applies.
 package lookuptest

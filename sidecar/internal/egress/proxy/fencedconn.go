@@ -155,6 +155,8 @@ func (f *fencedConn) stopWrites() {
 	f.unbindPermit()
 }
 
+var _ egress.Duplex = (*fencedConn)(nil)
+
 // CloseWrite ends our half of a tunnel.
 func (f *fencedConn) CloseWrite() error {
 	f.mu.Lock()
@@ -219,7 +221,7 @@ func (f *fencedConn) enableCleanClose() { egress.SetLinger(f.raw, -1) }
 
 // enableReset turns linger 0 on, and reports whether that has worked.
 func (f *fencedConn) enableReset() bool {
-	socket, ok := f.raw.(interface{ SetLinger(int) error })
+	socket, ok := f.raw.(egress.Lingerer)
 	return ok && socket.SetLinger(0) == nil
 }
 

@@ -199,6 +199,11 @@ func (s tlsTunnelConn) CloseWrite() error {
 // Close closes the socket without the last message of TLS, which would make a cut look like a clean close.
 func (s tlsTunnelConn) Close() error { return s.socket.Close() }
 
+var (
+	_ egress.Lingerer = tlsTunnelConn{}
+	_ halfCloser      = tlsTunnelConn{}
+)
+
 // SetLinger passes egress.SetLinger on to the socket.
 func (s tlsTunnelConn) SetLinger(seconds int) error {
 	egress.SetLinger(s.socket, seconds)

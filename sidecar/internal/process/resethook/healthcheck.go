@@ -17,12 +17,6 @@ import (
 // maxChecks bounds the health checks that one hook runs at once on this node.
 const maxChecks = 4
 
-// Inventory is an Authority that lists devices for health checks.
-type Inventory interface {
-	// ListIdleDevices returns the idle devices that match the pattern, and how many may be checked at once.
-	ListIdleDevices(ctx context.Context, pattern string) (idle []lease.Record, mayCheck int, err error)
-}
-
 // healthChecker runs one hook on the devices that nobody was granted for a whole interval. A check is a
 // grant too, so the other nodes leave a device to the one that has checked it last.
 type healthChecker struct {
@@ -30,7 +24,7 @@ type healthChecker struct {
 	hooks     []Hook
 	hook      int             // its index in hooks
 	schedule  context.Context // ends when the hooks are replaced; no check starts after that
-	inventory Inventory
+	authority Authority
 	keeper    Keeper
 	taken     *scopeSet
 	epochs    map[scope.Scope]epoch.Epoch // as the last round has left them
@@ -78,7 +72,7 @@ func (h *healthChecker) runRound(ctx context.Context) {
 func (h *healthChecker) listIdleDevices(ctx context.Context) (idle []lease.Record, mayCheck int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	idle, mayCheck, err = h.inventory.ListIdleDevices(ctx, h.hooks[h.hook].Match.String())
+	idle, mayCheck, err = h.authority.ListIdleDevices(ctx, h.hooks[h.hook].Match.String())
 	if err != nil {
 		h.cfg.Log.Debug("ask for idle devices", zap.String("node", h.cfg.Node), zap.Error(err))
 		return nil, 0, err

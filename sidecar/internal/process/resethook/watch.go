@@ -23,9 +23,11 @@ const (
 	pollTimeout  = 5 * time.Second
 )
 
-// Authority says which scopes wait for a reset.
+// Authority says which scopes wait for a reset, and which devices are idle.
 type Authority interface {
 	ToClean(ctx context.Context, patterns []string) ([]lease.Record, error)
+	// ListIdleDevices returns the idle devices that match the pattern, and how many may be checked at once.
+	ListIdleDevices(ctx context.Context, pattern string) (idle []lease.Record, mayCheck int, err error)
 }
 
 // Keeper acquires and releases scopes. It calls Clean during the release.
@@ -44,7 +46,7 @@ func (c *Runner) Wake() {
 }
 
 // Watch resets the scopes that wait for a reset, each under a lease of its own with a new epoch.
-// If the authority is an Inventory, it also checks idle devices. It blocks until ctx ends.
+// It also checks idle devices. It blocks until ctx ends.
 func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -79,11 +81,10 @@ func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error
 
 // startChecks runs a copy of base for each hook that heals. stop lets the running checks finish.
 func startChecks(ctx context.Context, running *sync.WaitGroup, authority Authority, base healthChecker) (stop func()) {
-	inventory, listsDevices := authority.(Inventory)
-	base.inventory = inventory
+	base.authority = authority
 	base.schedule, stop = context.WithCancel(ctx)
 	for i, h := range base.hooks {
-		if h.Heals() && listsDevices {
+		if h.Heals() {
 			checker := base
 			checker.hook = i
 			running.Go(func() { checker.runRounds(ctx) })

@@ -24,11 +24,9 @@ import (
 )
 
 // AddCommands adds the operators' commands to the program, by task. They also stay below
-// `concurrency`, where a usage error keeps its released exit code.
+// `concurrency`.
 func AddCommands(a *cli.App, root *cobra.Command) {
-	for _, c := range addTaskGroups(a, root) {
-		cmdline.StrictUsage(c)
-	}
+	addTaskGroups(a, root)
 	prefix := cli.NewParentCommand("concurrency", "Optional prefix of the operator commands, such as leases and explain")
 	addTaskGroups(a, prefix)
 	root.AddCommand(prefix)
@@ -42,11 +40,10 @@ const (
 	nodesGroup   = "Manage nodes"
 )
 
-// addTaskGroups adds the commands that have both spellings, and returns them.
-func addTaskGroups(a *cli.App, parent *cobra.Command) (added []*cobra.Command) {
+// addTaskGroups adds the commands that have both spellings.
+func addTaskGroups(a *cli.App, parent *cobra.Command) {
 	add := func(title string, commands ...*cobra.Command) {
 		cmdline.AddCommandGroup(parent, title, commands...)
-		added = append(added, commands...)
 	}
 	add(inspectGroup, newDoctorCommand(a), newStatusCommand(a), newLeasesCommand(a), newWaitersCommand(a), newExplainCommand(a),
 		newEffectsCommand(a), newIdempotencyCommand(a), newAuditCommand(a), newPreviewCommand(a), newGroupCommand(a))
@@ -63,7 +60,6 @@ func addTaskGroups(a *cli.App, parent *cobra.Command) (added []*cobra.Command) {
 	for _, path := range []string{"leases", "waiters", "nodes", "effects", "idempotency", "reservations", "blocked"} {
 		cli.ListsAnySite(findSubcommand(parent, path))
 	}
-	return added
 }
 
 // findSubcommand returns the command with these words below parent. It panics if there is none.

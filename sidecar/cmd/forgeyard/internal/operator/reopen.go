@@ -3,7 +3,6 @@ package operator
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -66,7 +65,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if r.endsRecovery && len(args) > 0 {
-				return fmt.Errorf("--end-recovery concerns all scopes, but got %q: leave out one of the two", args[0])
+				return cmdline.Usagef("--end-recovery concerns all scopes, but got %q: leave out one of the two", args[0])
 			}
 			if r.endsRecovery {
 				return nil

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"slices"
+	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -12,7 +13,7 @@ import (
 func listVerdictLines(v *pb.Verdict) []string {
 	lines := slices.Clone(v.GetStatus())
 	if v.GetCommand() != "" {
-		lines = append(lines, formatCommandLine(v))
+		lines = append(lines, strings.ToLower(v.GetTask())+" "+v.GetCommand())
 	} else if v.GetTask() != "" {
 		lines = append(lines, v.GetTask())
 	}

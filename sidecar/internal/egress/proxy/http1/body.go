@@ -3,6 +3,7 @@ package http1
 import (
 	"context"
 	"errors"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"io"
 	"net/http"
 )
@@ -47,6 +48,8 @@ func (b *body) Close() error {
 
 // tunnel is the connection after it has switched to another protocol.
 type tunnel struct{ c *Conn }
+
+var _ egress.Duplex = tunnel{}
 
 func (t tunnel) Read(p []byte) (int, error) { return t.c.in.Read(p) }
 

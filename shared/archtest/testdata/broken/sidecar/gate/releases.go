@@ -10,7 +10,7 @@ package gate
 
 // Data 0.1: a journal of 0.1 has no deadline.
 
-// Caller 0.1: an older client
+// Data 0.1: an older client
 // sends no deadline.
 
 // The older lease of the two waits for a share of 0.25 s.

@@ -319,7 +319,7 @@ func formatBlocked(a scopeRequest, err *client.RefusedError) string {
 }
 
 // detailAsPhrase turns the detail of a refusal into a phrase: "frozen by person:ann". Every sidecar puts the cause
-// and a colon first. Caller 0.3: it reads the cause there.
+// and a colon first.
 func detailAsPhrase(detail string) string {
 	return strings.NewReplacer(
 		"frozen: by ", "frozen by ",

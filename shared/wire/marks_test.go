@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-func TestToLease_TellsOlderSidecarsWhatTheyRead(t *testing.T) {
+func TestToLease_SendsTheMarksThatEndedByStandsFor(t *testing.T) {
 	t.Parallel()
 	s, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
@@ -23,8 +23,8 @@ func TestToLease_TellsOlderSidecarsWhatTheyRead(t *testing.T) {
 	}{
 		"a delegation":           {lease.Lease{Holder: delegation, State: lease.Live}, "", nil},
 		"given back":             {lease.Lease{State: lease.Live, EndedBy: "node a"}, "", map[string]string{"given-back": "node a"}},
-		"recalled":               {lease.Lease{Holder: delegation, State: lease.Live, EndedBy: "authority"}, "authority", map[string]string{"recalled": "authority"}},
-		"a reclaimed delegation": {lease.Lease{Holder: delegation, State: lease.Live, EndedBy: "a failover"}, "a failover", map[string]string{"reclaimed": ""}},
+		"recalled":               {lease.Lease{Holder: delegation, State: lease.Live, EndedBy: "authority"}, "", map[string]string{"recalled": "authority"}},
+		"a reclaimed delegation": {lease.Lease{Holder: delegation, State: lease.Live, EndedBy: "a failover"}, "", map[string]string{"reclaimed": ""}},
 		"reclaimable": {
 			lease.Lease{State: lease.Draining, EndReason: lease.HistoryWasCut, EndedBy: "failover"},
 			"failover", map[string]string{"reclaimable": ""},
@@ -39,12 +39,9 @@ func TestToLease_TellsOlderSidecarsWhatTheyRead(t *testing.T) {
 		require.Equal(t, c.endedBy, m.GetEndedBy(), name)
 		require.Equal(t, c.marks, m.GetMarks(), name)
 
-		for _, marks := range []map[string]string{m.GetMarks(), nil} { // an older authority sends none
-			m.Marks = marks
-			got, err := wire.FromLease(m)
-			require.NoError(t, err)
-			require.Equal(t, c.stored.IsRecalled(), got.IsRecalled(), name)
-			require.Equal(t, c.stored.IsReclaimable(), got.IsReclaimable(), name)
-		}
+		got, err := wire.FromLease(m)
+		require.NoError(t, err)
+		require.Equal(t, c.stored.IsRecalled(), got.IsRecalled(), name)
+		require.Equal(t, c.stored.IsReclaimable(), got.IsReclaimable(), name)
 	}
 }
