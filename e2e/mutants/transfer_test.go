@@ -15,8 +15,6 @@ func departureRules() []mutant {
 		{"S16: an owner that has missed another one yields first", "shared/domain/learn.go", "isNewer && !tookOver", "isNewer && !tookOver && false", story("sites-way-back-ends-a-keep")},
 		{"S7: a handover waits after a data loss", sitesFolder + "maintenance.go", "s.dataLossObstacles, ", "", inMemoryTest("TestS7_AHandoverWaitsForWhatNodesReport")},
 		{"S16: a handover waits for running keys", sitesFolder + "obstacles.go", "} else if running {", "} else if false {", inMemoryTest("TestS16_KeysMoveWithTheirTenant")},
-		{"S16: an older release gets no domain with keys", sitesFolder + "handoverstate.go", "if needsCopy(d) {", "if false {", inMemoryTest("TestS16_AnOlderReplica")},
-		{"S16: an older replica hands over no domain with keys", sitesFolder + "transfer.go", "a.Copy == nil && needsCopy(t.gains[p]):", "false:", inMemoryTest("TestS16_AnOlderReplica")},
 		{"S16: a join drops nothing", sitesFolder + "transfer.go", ", s.anyReservationObstacles, s.ordinalObstacles, s.keptKeyObstacles)", ")", inMemoryTest("TestS16_AJoinIsRefused")},
 		{"a handover compares the limits of nodes", sitesFolder + "survey.go", "if theirs.Grants != nil {", "if false {", inMemoryTest("TestOtherLimitsOfNodes")},
 	}

@@ -37,7 +37,7 @@ func formatUse(pkg, kindAndName string) string {
 	owner, member, isMember := strings.Cut(name, ".")
 	switch {
 	case isMember:
-		return fmt.Sprintf("func _(v %s.%s) { _ = v.%s }\n", pkg, owner, member)
+		return fmt.Sprintf("func _() { var v %s.%s; _ = v.%s }\n", pkg, owner, member)
 	case kind == "type":
 		return fmt.Sprintf("type _ %s.%s\n", pkg, name)
 	}

@@ -101,7 +101,7 @@ func compile(t *testing.T, page, program string) {
 	}
 	for _, args := range [][]string{
 		{"mod", "edit", "-module=example.com/reader", "-require=" + module + "@v0.0.0", "-replace=" + module + "=" + root},
-		{"vet", "-tests=false", "."}, // an example has lost its package
+		{"vet", "."},
 	} {
 		cmd := exec.Command("go", args...)
 		cmd.Dir = dir

@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
-
-	"github.com/forgeyard/concurrency/proto"
 )
 
 // maxNamedParameters is how many unknown parameters a message names.
@@ -20,12 +18,12 @@ const maxNamedParameters = 5
 type Parameters []protoreflect.FieldDescriptor
 
 // ListParameters takes the variables of the route's path, which are no parameters.
-func ListParameters(route proto.Route, variables map[string]string) Parameters {
-	if route.Method != http.MethodGet {
+func ListParameters(method string, request protoreflect.MessageDescriptor, variables map[string]string) Parameters {
+	if method != http.MethodGet {
 		return nil
 	}
 	var out Parameters
-	fields := route.Call.Input().Fields()
+	fields := request.Fields()
 	for i := range fields.Len() {
 		if _, inPath := variables[fields.Get(i).TextName()]; !inPath {
 			out = append(out, fields.Get(i))

@@ -34,15 +34,3 @@ func TestASupersedingHolderTravels(t *testing.T) {
 		require.Equal(t, "run:web 7", lease.HolderOf(got.SupersededBy).String(), name)
 	}
 }
-
-func TestALeaseOfAnOlderAuthorityCountsAsSupersedable(t *testing.T) {
-	s, err := scope.Parse("acme/environment:prod")
-	require.NoError(t, err)
-	sent := wire.ToLease(lease.Lease{Scope: s}, time.Time{})
-	for _, want := range []bool{false, true} {
-		got, err := wire.FromLease(sent)
-		require.NoError(t, err)
-		require.Equal(t, want, got.Supersedable)
-		sent.Supersedable = nil
-	}
-}

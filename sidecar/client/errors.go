@@ -92,10 +92,8 @@ type RefusedError struct {
 }
 
 func (e *RefusedError) Error() string {
-	text := e.Detail
-	if !e.detailNamesReason() {
-		text = e.Reason + ": " + text
-	}
+	prefix := e.Reason + ": "
+	text := prefix + strings.TrimPrefix(e.Detail, prefix)
 	if e.Reason == string(ownership.Blocked) && e.Cause == string(lease.ScopeBlocked) {
 		text += ". " + lease.AdviseAtBlock("") // of several scopes, Scope need not be the blocked one
 	}
@@ -251,9 +249,4 @@ func Waited(d time.Duration) Option {
 			o.request.Waited = durationpb.New(d)
 		}
 	}
-}
-
-// detailNamesReason reports whether the detail begins with the reason.
-func (e *RefusedError) detailNamesReason() bool {
-	return strings.HasPrefix(e.Detail, e.Reason+": ")
 }

@@ -28,11 +28,11 @@ func TestServeWithoutAConfigurationSaysHowToGetOne(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), []string{"serve"}, []string{"FORGEYARD_AUTHORITY_LOG_LEVEL=error"}, io.Discard), "store.path", "variables are a configuration too")
 }
 
-func TestAnUnknownCommandGetsAHintAndItsReleasedExitCode(t *testing.T) {
+func TestAnUnknownCommandGetsAHint(t *testing.T) {
 	t.Parallel()
 	err := run(t.Context(), []string{"sevre"}, nil, io.Discard)
 	require.ErrorContains(t, err, "did you mean serve?")
-	require.Equal(t, 1, cmdline.ExitCode(err))
+	require.Equal(t, 2, cmdline.ExitCode(err))
 }
 
 func TestDevLogsNothingOfItsStartOnATerminal(t *testing.T) {

@@ -29,7 +29,7 @@ func TestEveryOperatorCommandWorksWithoutItsPrefix(t *testing.T) {
 	require.Equal(t, outputOf(t, "concurrency", "group", "acme", "project=shop"), outputOf(t, "group", "acme", "project=shop"))
 }
 
-func TestAUsageErrorExitsWith2UnlessTheSpellingIsReleased(t *testing.T) {
+func TestAUsageErrorExitsWith2(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"force-release acme/environment:prod":       "--epoch is required: epoch of the lease to end, as forgeyard explain shows it",
@@ -42,10 +42,10 @@ func TestAUsageErrorExitsWith2UnlessTheSpellingIsReleased(t *testing.T) {
 		"drain acme/device:a --cause other":         "[reason note]",
 		"reserve acme/device:a --for 1h --until 2h": "[for until]",
 	} {
-		for prefix, code := range map[string]int{"": cli.ExitUsage, "concurrency ": 1} {
+		for _, prefix := range []string{"", "concurrency "} {
 			err := runCLI(t.Context(), strings.Fields(prefix+line), cli.Process{})
 			require.ErrorContains(t, err, want, prefix+line)
-			require.Equal(t, code, cli.CodeOf(err), prefix+line)
+			require.Equal(t, cli.ExitUsage, cli.CodeOf(err), prefix+line)
 		}
 	}
 }

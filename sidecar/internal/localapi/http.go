@@ -115,7 +115,7 @@ func withQueryCheck(next http.Handler) (http.Handler, error) {
 	}
 	byPath := map[string]door.Parameters{"/openapi.json": nil}
 	for _, route := range routes {
-		byPath[route.Path] = door.ListParameters(route, nil)
+		byPath[route.Path] = door.ListParameters(route.Method, route.Call.Input(), nil)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		allowed, isKnown := byPath[r.URL.Path]

@@ -230,7 +230,7 @@ func TestAProgramFitsTheReleaseOfItsAuthorityAndTheOneBefore(t *testing.T) {
 	for _, c := range []struct{ command, authority, want string }{
 		{"v1.4.0", "v1.4.2", ""}, {"v1.3.9", "v1.4.0", ""}, {"v1.9.0", "v2.0.1", ""}, {"unknown", "v1.4.0", ""},
 		{"v1.2.0", "v1.4.0", "more than one release older"}, {"v1.9.0", "v2.1.0", "more than one release older"},
-		{"v1.5.0 (5c1e07a431b2)", "v1.4.0", "newer than"}, {"0.1", "unknown", "the first release"},
+		{"v1.5.0 (5c1e07a431b2)", "v1.4.0", "newer than"}, {"v0.0.0-20261228000000-aaaaaaaaaaaa", "v1.4.0", ""},
 		{"v0.0.0-20260302000000-5c1e07a431b2", "v0.0.0-20260301000000-aaaaaaaaaaaa+dirty", "newer than"},
 	} {
 		r := Report{Checks: []Result{{ID: versionsCheck}}, Replicas: []Replica{{Software: "forgeyard-authority/" + c.authority, This: true}}}

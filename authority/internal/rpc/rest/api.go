@@ -87,7 +87,8 @@ func (a *API) withRequestChecks(next runtime.HandlerFunc) runtime.HandlerFunc {
 			ProblemOf(status.New(codes.Unauthenticated, err.Error())).Write(w)
 			return
 		}
-		fields := door.ListParameters(a.matchedRoute(r), variables)
+		route := a.matchedRoute(r)
+		fields := door.ListParameters(route.Method, route.Call.Input(), variables)
 		if checkQuery(w, r, fields) && checkValues(w, r, fields) && checkBodyMatchesPath(w, r, variables) {
 			next(w, r, variables)
 		}
