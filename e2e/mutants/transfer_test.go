@@ -28,7 +28,7 @@ func arrivalRules() []mutant {
 		{"S16: an owner lists what it lifts after a lost import", sitesFolder + "transfer.go", "if c.isImported() || c.From != t.from {", "if true {", story("sites-failover-loses-the-import")},
 		{"S16: a restored owner waits for that mark", sitesFolder + "transfer.go", "append(waiting, confirmed...)", "waiting", inMemoryTest("TestS16_ARestoredOwnerWaits")},
 		{"S8: no takeover from a site that may not have joined", sitesFolder + "takeover.go", "if sendsHistories {", "if sendsHistories && false {", story("sites-take-over-before-the-join")},
-		{"S16: a domain comes only with its whole copy", sitesFolder + "transfer.go", "a.Copy != nil && c.Final != t.gains[p].Nonce:", "false:", inMemoryTest("TestS16_ManyKeys")},
+		{"S16: a domain comes only with its whole copy", sitesFolder + "transfer.go", " || c.Final != t.gains[p].Nonce", "", inMemoryTest("TestS16_ManyKeys")},
 		{"S16: a takeover imports the copy", sitesFolder + "transfer.go", "if !dryRun {", "if false {", inMemoryTest("TestS16_ATakeoverHasWhat")},
 		{"S16: a copy is imported once", sitesFolder + "transfer.go", "if !c.isImported() {", "if true {", inMemoryTest("TestS16_ASiteThatTakesBack")},
 		{"S16: a freeze that the other site never knew stays", sitesFolder + "transfer.go", "return !lifted[part] })", "return false && !lifted[part] })", inMemoryTest("TestS16_TheWayBackMerges")},
