@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
@@ -383,14 +384,14 @@ func (s *Sidecar) listenForLeader(network, address string) (net.Listener, error)
 func (c Config) Explain(request string) (string, error) {
 	words := strings.Fields(request)
 	if len(words) != 3 {
-		return "", fmt.Errorf("explain %q: must read \"METHOD provider /path\", such as \"PUT kubernetes /api/v1/namespaces/x/configmaps/y\"", request)
+		return "", cmdline.Usagef("explain %q: must read \"METHOD provider /path\", such as \"PUT kubernetes /api/v1/namespaces/x/configmaps/y\"", request)
 	}
 	method := strings.ToUpper(words[0])
 	name := words[1]
 	target := words[2]
 	i := slices.IndexFunc(c.Providers, func(p ProviderConfig) bool { return p.Name == name })
 	if i < 0 {
-		return "", fmt.Errorf("explain %q: provider %q: must be one of %s", request, name, strings.Join(c.providerNames(), ", "))
+		return "", cmdline.Usagef("explain %q: provider %q: must be one of %s", request, name, strings.Join(c.providerNames(), ", "))
 	}
 	conf := c.Providers[i]
 	if conf.isRaw() {

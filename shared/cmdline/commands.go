@@ -14,13 +14,38 @@ func NewParentCommand(name, short string) *cobra.Command {
 		Annotations:                map[string]string{ParentAnnotation: "yes"},
 		Args:                       cobra.ArbitraryArgs,
 		SuggestionsMinimumDistance: maxTypos,
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return c.Help()
-			}
-			return newUnknownCommandError(c, args[0])
-		},
+		RunE:                       showHelpOfParent,
 	}
+}
+
+func showHelpOfParent(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return c.Help()
+	}
+	return newUnknownCommandError(c, args[0])
+}
+
+// checkBuiltInCommands makes help and completion reject an unknown word, for which cobra exits with 0.
+func checkBuiltInCommands(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, c := range root.Commands() {
+		switch c.Name() {
+		case "help":
+			c.Args = checkHelpTopic
+		case "completion":
+			c.Args = cobra.ArbitraryArgs
+			c.RunE = showHelpOfParent
+		}
+	}
+}
+
+func checkHelpTopic(help *cobra.Command, words []string) error {
+	found, rest, err := help.Root().Find(words)
+	if err == nil && len(rest) > 0 && found.HasSubCommands() {
+		return newUnknownCommandError(found, rest[0])
+	}
+	return err
 }
 
 // NoArgs rejects every argument. Use it instead of cobra.NoArgs, which calls the argument an unknown

@@ -29,6 +29,7 @@ func ExitCode(err error) int {
 
 // Execute runs a program. What cobra rejects becomes a usage error.
 func Execute(ctx context.Context, root *cobra.Command) error {
+	checkBuiltInCommands(root)
 	wrapFlagErrors(root)
 	addUsageChecks(root)
 	return root.ExecuteContext(ctx)

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -45,6 +47,26 @@ func ReadFlags(c *cobra.Command, choose func(*pflag.Flag) Reader) {
 	for _, sub := range c.Commands() {
 		ReadFlags(sub, choose)
 	}
+}
+
+// AddLogFlags adds the flags of a daemon for its log.
+func AddLogFlags(cmd *cobra.Command) {
+	addChoiceFlag(cmd.Flags(), "log.level", "log level", "info", "debug", "info", "warn", "error")
+	addChoiceFlag(cmd.Flags(), "log.format", "log format", "json", "json", "console")
+}
+
+func addChoiceFlag(set *pflag.FlagSet, name, meaning, byDefault string, choices ...string) {
+	last := len(choices) - 1
+	listed := strings.Join(choices[:last], ", ") + " or " + choices[last]
+	set.String(name, byDefault, meaning+": "+listed)
+	f := set.Lookup(name)
+	f.Value = normalizingValue{f.Value, func(text string) (string, error) {
+		choice := strings.ToLower(typed.Word(text))
+		if !slices.Contains(choices, choice) {
+			return "", errors.New("must be " + listed)
+		}
+		return choice, nil
+	}}
 }
 
 // ByType returns the Reader of a flag for a duration or a whole number, and nil for other flags.

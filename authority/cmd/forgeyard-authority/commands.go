@@ -58,8 +58,7 @@ type configLoader struct {
 
 func (l *configLoader) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&l.path, "config", "c", "", "configuration file in YAML")
-	cmd.Flags().String("log.level", "info", "log level: debug, info, warn or error")
-	cmd.Flags().String("log.format", "json", "log format: json or console")
+	cmdline.AddLogFlags(cmd)
 }
 
 func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {

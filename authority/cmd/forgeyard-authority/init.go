@@ -83,7 +83,7 @@ func newInitCommand() *cobra.Command {
 func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 	want, err := o.toSetupOptions()
 	if err != nil {
-		return err
+		return cmdline.Usagef("%w", err)
 	}
 	err = setup.Make(want)
 	var exists *setup.ExistsError

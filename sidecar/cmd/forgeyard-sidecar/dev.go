@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/sidecar"
@@ -37,6 +38,9 @@ func newDevCommand(environ []string) *cobra.Command {
 		Args:    cmdline.NoArgs,
 		Example: "  forgeyard-sidecar dev " + places.CatchAllFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.Node != "" && !identity.ValidName(identity.ShortenName(o.Node)) {
+				return cmdline.Usagef("--node %q: %s", o.Node, identity.NameRule)
+			}
 			loaded, err := loadConfigOver(devDefaults(), configSources(cmd, environ))
 			if err != nil {
 				return err

@@ -79,7 +79,11 @@ func (s *stack) awaitReady(d *daemon) error {
 		return nil
 	case <-d.exited:
 		d.showLastLines(s.app.Err)
-		return fmt.Errorf("%s before it was ready, so nothing is left running. Its message is above", d.describeExit())
+		err := fmt.Errorf("%s before it was ready, so nothing is left running. Its message is above", d.describeExit())
+		if d.cmd.ProcessState.ExitCode() == cli.ExitUsage { // it has got the flags of this command
+			return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+		}
+		return err
 	case <-s.authority.exited:
 		return s.reportExit(s.authority)
 	case <-s.interrupts:
