@@ -25,7 +25,7 @@ func cancelGuards() []mutant {
 	)
 	return []mutant{
 		{"a cancel gets the time", "shared/lease/release.go", "if f.blocksAsInterrupted(p, rec, l) {", "if false {", storyBreaks("cancel-between-calls-gets-the-time", "I6")},
-		{"an account of an interrupted job gets the time", "shared/lease/evidence.go", " || f.keepsBlockAfterAccount(p, c.Scope, l)", "", storyBreaks("reboot-between-calls-gets-the-time", "expect")},
+		{"an account of an interrupted job gets the time", "shared/lease/evidence.go", " || f.keepsBlockAfterAccount(p, c.Scope, l)", "", storyBreaks("reboot-between-calls-gets-the-time", "I6")},
 		{"the cancel of a library gets the time only with the second key", rule, "return p.ReopenCovers == CoversInterruptions && ", "return ", unit + "LeavesTheScopeFree"},
 		{"the cancel of a library blocks nothing without a time", rule, " && p.AllowsTimedBlocks()\n", "\n", unit + "LeavesTheScopeFree"},
 		{"a job that ends by itself gets no time", rule, ":= q.Interrupted && ", ":= ", unit + "LeavesTheScopeFree"},
@@ -113,7 +113,7 @@ func timeAfterDataLossGuards() []mutant {
 		later = "data-loss-and-a-later-cancel-get-the-time"
 	)
 	return []mutant{
-		{"a job that a data loss has ended gets the time", rule, "return r.Forgotten || !", "return !r.Forgotten && !", storyBreaks(ended, "I6")},
+		{"a job that a data loss has ended gets the time", rule, "return r.Forgotten || !", "return !r.Forgotten && !", storyBreaks("data-loss-ends-a-hold-that-gets-the-time", "I6")},
 		{"a job that has outlasted a data loss gets the time", rule, "return r.Forgotten || !", "return r.Forgotten || !f.isAffectedByDataLoss(r, l) && !", storyBreaks(later, "I6")},
 		{"a site that has lost data keeps an interruption", rule, "return r.Forgotten || !", "return !", unit + "Outlasts"},
 		{"an account after a receipt keeps an interruption", rule, " || r.Forgotten\n", "\n", unit + "Outlasts"},
@@ -126,7 +126,6 @@ func timeAfterDataLossGuards() []mutant {
 		{"an unknown outcome needs a check after a data loss", rule, " && l.Unknown == 0", "", unit + "LeavesTheRest"},
 		{"a lease without an account needs a check after a data loss", rule, ":= l.Accounted && ", ":= ", unit + "LeavesTheRest"},
 		{"the time after a data loss needs the second key", loss, " && f.blocksAsInterrupted(p, r, l)", "", unit + "LeavesTheRest"},
-		{"no time after a data loss begins at another site", loss, "\tr.Forgotten = false\n", "", unit + "Outlasts"},
 		{"a data loss does not undo the stop of a time", loss, "if wasTimeStopped || ", "if wasTimeStopped && false || ", unit + "BeginsAgain"},
 		{"a second data loss begins the time again", loss, " && !l.isBlockUnclaimed(r)", "", storyBreaks("data-loss-twice-begins-the-time-again", "expect")},
 		{"no time is announced for an unknown outcome after a data loss", timedBlockRule, "if q.Unknown > 0 && f.isAffected", "if false && f.isAffected", unit + "IsNotAnnounced"},

@@ -11,7 +11,7 @@ func lateWriterGuards() []mutant {
 	)
 	return []mutant{
 		{"I6: a success settles no connection that an outage has cut", forwardFolder + "outcome.go", " || c.guard.WasCut()", "",
-			egress + "/forward -run=TestJobSuccess_SettlesNothingThatAnOutageHasCut"},
+			egress + "/forward -run=TestJobSuccess_SettlesNoIdleConnection"},
 		{"a connection of an earlier leadership is checked", writers, isOlder, "c.openedUnder == nil",
 			inheritedTest + "OfAnEarlierLeadership"},
 		{"a connection of a standby is checked", writers, isOlder, "c.openedUnder != nil && " + isOlder,

@@ -33,7 +33,7 @@ func arrivalRules() []mutant {
 		{"S16: a copy is imported once", sitesFolder + "transfer.go", "if !c.isImported() {", "if true {", inMemoryTest("TestS16_ASiteThatTakesBack")},
 		{"S16: a freeze that the other site never knew stays", sitesFolder + "transfer.go", "return !lifted[part] })", "return false && !lifted[part] })", inMemoryTest("TestS16_TheWayBackMerges")},
 		{"S16: a copied ordinal only rises", "shared/lease/domain.go", "return own.Merge(*p.OrdinalState)", "return *p.OrdinalState", inMemoryTest("TestS16_TheWayBackMerges")},
-		{"S16: an ordinal that an older release has copied only rises", "shared/lease/domain.go", " && !p.RaiseOnly:", ":", inMemoryTest("TestS16_AnOlderReleaseLiftsNoFreeze")},
+		{"S16: an ordinal that an older release has copied only rises", "shared/lease/domain.go", " && !p.RaiseOnly:", ":", rules + " -run=TestUnpack_Lowers"},
 		{"S16: only the present owner's lowering counts", sitesFolder + "copysend.go", " && ch.LoweredAt >= own.OwnedAt", "", inMemoryTest("TestS16_AnOldLowering")},
 		{"S16: a slow replica replaces no newer copy", sitesFolder + "copyreceive.go", "c.Version == u.Version { //", "true { //", inMemoryTest("TestS16_OfTwoReplicas")},
 		{"S16: a domain that is split off keeps its copy", sitesFolder + "copies.go", "all.Domains[inner]; !ok {", "all.Domains[inner]; !ok && false {", inMemoryTest("TestS16_ADomainThatIsSplitOff")},

@@ -149,8 +149,6 @@ const allHaveReported = "every node has reported or was removed, and no effect i
 // nodes have reported. A data loss does not undo a claim or a check that has stopped an earlier time.
 func (f Facts) leavesOnlyInterruption(p Policy, r Record, l Lease) bool {
 	wasTimeStopped := l.IsReopenScheduled() && !l.isBlockUnclaimed(r)
-	// The rest is judged as after the reports, when the site that owns the scope is known.
-	r.Forgotten = false
 	if wasTimeStopped || f.mayBeUsedAtOtherSite(p, r, []Lease{l}) {
 		return false
 	}

@@ -53,3 +53,14 @@ func TestUnpack_ExpiresAFreezeOnlyByATrustedClock(t *testing.T) {
 		require.Equal(t, want, ch.Promises[0].State)
 	}
 }
+
+func TestUnpack_LowersAnOrdinalOnlyIfItMay(t *testing.T) {
+	t.Parallel()
+	row := domain.Row{Claim: domain.Claim{Pattern: "acme/*", Site: "east"}, Nonce: "asked"}
+	f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
+	for _, raiseOnly := range []bool{false, true} {
+		parcel := lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7)), RaiseOnly: raiseOnly}
+		ch, _ := lease.Unpack(f, lease.Case{Scope: lease.Record{Epoch: 5, Ordinal: 9}}, parcel)
+		require.Equal(t, raiseOnly, ch.Scope == nil)
+	}
+}

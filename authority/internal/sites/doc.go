@@ -16,7 +16,7 @@
 //     another site may have taken its domains over (S4). Such a replica is "out", and any other is "in".
 //   - A handover and the pause after a takeover continue without the operator and on any replica.
 //   - Freezes, drains, ordinals and idempotency keys are stored before the domain that they come with
-//     (TestLuggageIsStoredBeforeTheDomainAndOnlyForTheOpenQuestion). What was lifted at the other
+//     (TestHandover_StoresTheStateBeforeTheDomain). What was lifted at the other
 //     site stays so, and what it never knew stays in force (TestS16_TheWayBackMergesWhatEachSiteKnows).
 //   - A takeover has that state up to the time that it reports
 //     (TestS16_ATakeoverHasWhatTheStandbyHasCopiedAndSaysUpToWhen).

@@ -22,3 +22,15 @@ func TestJobSuccess_SettlesNothingThatAnOutageHasCut(t *testing.T) {
 	o.journal.SettleByJob(o.hold.Term.Lease, o.hold.Term.Key.Secret())
 	require.Equal(t, effect.Unknown, o.only().State)
 }
+
+func TestJobSuccess_SettlesNoIdleConnectionThatAnOutageHasCut(t *testing.T) {
+	t.Parallel()
+	o := setupOutage(t, lease.CleanAfter)
+	o.openSession()
+	o.suspend()
+	require.Equal(t, effect.Unknown, o.only().State)
+
+	o.resume()
+	o.journal.SettleByJob(o.hold.Term.Lease, o.hold.Term.Key.Secret())
+	require.Equal(t, effect.Unknown, o.only().State)
+}
