@@ -50,7 +50,7 @@ func drawnGuards() []drawnGuard {
 		{"FC-38: a request with an ordinal is no use", defaultSeeds()},
 		{"FC-38: a lost grant keeps its ordinal", defaultSeeds()},
 		{"I6: an unseen scope waits for the nodes", defaultSeeds()},
-		{"I6: a restore needs an operator", seedsFrom(201)},
+		{"I6: a restore needs an operator", defaultSeeds()},
 		{"FC-38: a lowered ordinal does not come back", defaultSeeds()},
 		{"FC-38: a lowering moves with its domain", siteSeedsFrom(31)},
 		{"a request has a cover before it is sent", defaultSeeds()},

@@ -64,3 +64,13 @@ func TestUnpack_LowersAnOrdinalOnlyIfItMay(t *testing.T) {
 		require.Equal(t, raiseOnly, ch.Scope == nil)
 	}
 }
+
+func TestUnpack_TakesALoweredOrdinalForNoSuccessOfTheHolder(t *testing.T) {
+	t.Parallel()
+	row := domain.Row{Claim: domain.Claim{Pattern: "acme/*", Site: "east"}, Nonce: "asked"}
+	f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
+	holder := lease.Lease{Epoch: 5, Ordinal: 8, State: lease.Live}
+	c := lease.Case{Scope: lease.Record{Epoch: holder.Epoch, Ordinal: 9}, Leases: []lease.Lease{holder}}
+	ch, _ := lease.Unpack(f, c, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
+	require.Less(t, ch.Scope.OrdinalState().Epoch, holder.Epoch)
+}

@@ -185,6 +185,9 @@ func (a *generator) loseNode() {
 	a.addLine(at+time.Second, story.Node{Name: young, Authority: t.authority.Name})
 	a.addLine(at+2*time.Second, story.Run{Job: "forgotten", On: young, Scopes: []string{name}, Calls: 1, Each: 30 * time.Second})
 	a.addLine(at+4*time.Second, story.PowerCut{Node: young, For: time.Minute + a.drawDuration()})
+	if t.authority.Replicas > 1 { // a replica that knows the node would wait for its report
+		a.addLine(at+4*time.Second, story.CrashReplica{Authority: t.authority.Name, For: 100 * time.Second})
+	}
 	a.addLine(at+5*time.Second, story.Restore{Authority: t.authority.Name})
 	a.addLine(at+6*time.Second, story.Run{Job: "successor", On: t.job.On, Scopes: []string{name}, Wait: 2 * time.Minute, Patient: true})
 }
