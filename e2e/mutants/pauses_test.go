@@ -52,7 +52,7 @@ func falseAlarmGuards() []mutant {
 		{"alarm: a write waits without a grace", "sidecar/gate/refusal.go", " || t.MayBePaused", "", proxy + "TestFalseAlarm_FailsNoWrite"},
 		{"alarm: the head of a gRPC call waits", egress + "proxy/fencedconn.go", "cannotBeRepeated := f.waitsInPlace || ", "cannotBeRepeated := ", proxy + "TestFalseAlarm_FailsNoGRPC"},
 		{"alarm: a waiting head is not sent", egress + "proxy/fencedconn.go", "return errHeadWaits", "return nil", proxy + "TestAlarm_KeepsTheHead"},
-		{"alarm: a release waits for the last data", egress + "hangup.go", "if h.AwaitData(ctx) {\n\t\t\twaited = 0", "if false {\n\t\t\twaited = 0", forwarder + "TestAlarm_HoldsTheLastData"},
+		{"alarm: a release waits for the last data", egress + "hangup.go", "if h.AwaitData(ctx) {\n\t\t\twaited = 0", "if false {\n\t\t\twaited = 0", "./sidecar/internal/egress -run=TestHangUp_RunsNoTimeout"},
 		{"alarm: a connection waits for the heartbeat", egress + "permit.go", "if lease.Term().MayBePaused && ", "if false && ", forwarder + "TestAlarm_DelaysAConnection"},
 		{"alarm: a release waits for a new connection", egress + "permit.go", "if c.IsOpenConnection {", "if false {", forwarder + "TestAlarm_DelaysAConnection"},
 		{"alarm: it stalls no ssh session", egress + "forward/outcome.go", "return outage.Affects(", "return t.MayBePaused || outage.Affects(", forwarder + "TestAlarm_Stalls"},

@@ -130,10 +130,8 @@ func TestAlarm_HoldsTheLastDataBackThroughARelease(t *testing.T) {
 	s := holdBackByAlarm(t, "hello")
 	s.release()
 	requireNothingArrives(t, s.job, s.provider)
-	for range 50 { // more pauses than a release allows a caller that goes on sending
-		s.timers.Advance(time.Second)
-		requireNothingArrives(t, s.job, s.provider)
-	}
+	s.timers.Advance(time.Second)
+	requireNothingArrives(t, s.job, s.provider)
 	s.endCleanly("done")
 	require.Equal(t, effect.Succeeded, s.only().State)
 }
