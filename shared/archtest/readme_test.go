@@ -79,6 +79,9 @@ func TestTheExamplesCompileOutsideTheCheckout(t *testing.T) {
 	}
 	require.NotEmpty(t, examples)
 	for file := range examples {
+		if strings.Contains(file, "restclient") { // it needs generated code; e2e/suites/scenario builds it in a module of its own
+			continue
+		}
 		program, err := os.ReadFile(file)
 		require.NoError(t, err)
 		compile(t, file, string(program))
