@@ -1,10 +1,14 @@
 package client_test
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -12,6 +16,33 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
+
+// firstRelease is a sidecar of the first release. It announces no abilities.
+type firstRelease struct {
+	pb.UnimplementedLocalServiceServer
+}
+
+// Status implements pb.LocalServiceServer.
+func (firstRelease) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return &pb.StatusResponse{Software: "forgeyard-sidecar/0.1"}, nil
+}
+
+// Hold implements pb.LocalServiceServer. It grants whatever is asked for.
+func (firstRelease) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
+	err := stream.Send(&pb.HoldEvent{
+		HoldKey:    "00000000000000000000000000000001",
+		Lease:      "L",
+		Epoch:      7,
+		State:      string(ownership.Owned),
+		DeadlineIn: durationpb.New(time.Hour),
+		KillIn:     durationpb.New(time.Hour),
+	})
+	if err != nil {
+		return err
+	}
+	<-stream.Context().Done()
+	return nil
+}
 
 func requireUpgradeNeeded(t *testing.T, err error) {
 	t.Helper()
@@ -21,9 +52,15 @@ func requireUpgradeNeeded(t *testing.T, err error) {
 	require.Contains(t, refused.Detail, "upgrade the sidecar")
 }
 
+func TestAcquire_RefusesASidecarThatIgnoresUnknownFields(t *testing.T) {
+	t.Parallel()
+	_, err := clientOf(t, firstRelease{}).Acquire(within(t), prod(t))
+	requireUpgradeNeeded(t, err)
+}
+
 func TestGiveBack_AsksForAnUpgradeIfTheSidecarLacksTheCall(t *testing.T) {
 	t.Parallel()
-	_, err := clientOf(t, pb.UnimplementedLocalServiceServer{}).GiveBack(within(t), prod(t), "pipeline-77")
+	_, err := clientOf(t, firstRelease{}).GiveBack(within(t), prod(t), "pipeline-77")
 	requireUpgradeNeeded(t, err)
 }
 

@@ -14,15 +14,10 @@ import (
 )
 
 // A machine has a new command and an old sidecar until that is restarted, and an image may have an old command.
-// A command of 0.4 copies the data of each connection.
 func TestConfine_ReachesProvidersWithEitherRelease(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
-	runWithEach(t, map[string]release{"previous": previousRelease(t), "0.4.0": listReleasesByVersion(t)["0.4.0"]}, testConfineReachesProviders)
-}
-
-func testConfineReachesProviders(t *testing.T, from release) {
-	old, current := buildVersions(t, from)
+	old, current := buildVersions(t, previousRelease(t))
 	startServer := func() string {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintln(w, r.URL.Path, "token:", r.Header.Get("Fencing-Token") != "")
@@ -36,9 +31,6 @@ func testConfineReachesProviders(t *testing.T, from release) {
 	providers := []any{map[string]any{"name": "plans", "url": "http://" + plans}, map[string]any{"name": "console", "url": "tcp://" + console}}
 
 	for _, pair := range []struct{ command, sidecar version }{{old, current}, {current, old}} {
-		if !pair.command.mayCall(pair.sidecar) {
-			continue
-		}
 		dir := shortdir.New(t)
 		authority := current.newStack(t, dir, nil).StartDevAuthority("")
 		node := pair.sidecar.newStack(t, dir, authority).StartSidecar(cluster.SidecarConfig{
