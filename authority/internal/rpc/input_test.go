@@ -85,7 +85,6 @@ func TestBadInputNamesFieldAndValue(t *testing.T) {
 			Lease: &pb.LeaseRef{Scope: prod},
 			Why:   "boredom",
 		}}},
-		//lint:ignore SA1019 the field was released, so it is still served
 	} {
 		require.Contains(t, a.command(c).GetFault().GetMessage(), want)
 	}
