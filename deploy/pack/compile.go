@@ -17,7 +17,7 @@ type target struct {
 // targets: daemons run on Linux only, users have other machines too.
 func targets() []target {
 	const command = "./sidecar/cmd/forgeyard"
-	all := []string{command, command + "-supervisor", "./sidecar/cmd/forgeyard-sidecar", "./authority/cmd/forgeyard-authority"}
+	all := []string{command, command + "-supervisor", command + "-enter", "./sidecar/cmd/forgeyard-sidecar", "./authority/cmd/forgeyard-authority"}
 	return []target{
 		{"linux", "amd64", all},
 		{"linux", "arm64", all},

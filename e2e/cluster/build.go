@@ -27,7 +27,8 @@ func Build(dir string, flags ...string) error {
 	const module = "github.com/forgeyard/concurrency"
 	args := append([]string{"build", "-o", dir + "/"}, flags...)
 	cmd := exec.Command("go", append(args, module+"/authority/cmd/forgeyard-authority",
-		module+"/sidecar/cmd/forgeyard-sidecar", module+"/sidecar/cmd/forgeyard", module+"/sidecar/cmd/forgeyard-supervisor", module+"/e2e/demo")...)
+		module+"/sidecar/cmd/forgeyard-sidecar", module+"/sidecar/cmd/forgeyard", module+"/sidecar/cmd/forgeyard-supervisor",
+		module+"/sidecar/cmd/forgeyard-enter", module+"/e2e/demo")...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build programs: %w: %s", err, out)
 	}

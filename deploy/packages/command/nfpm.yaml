@@ -22,6 +22,10 @@ contents:
     dst: /usr/bin/forgeyard-supervisor
     expand: true
     file_info: {mode: 0755}
+  - src: ${BIN}/forgeyard-enter
+    dst: /usr/bin/forgeyard-enter
+    expand: true
+    file_info: {mode: 0755}
   - src: deploy/apparmor/forgeyard
     dst: /usr/share/forgeyard/apparmor/forgeyard
     file_info: {mode: 0644}
@@ -38,8 +42,13 @@ contents:
     packager: deb
     file_info: {mode: 0644}
 
+scripts:
+  postinstall: deploy/packages/command/postinstall.sh
+
 overrides:
+  rpm:
+    recommends: [libcap] # for setcap
   deb:
+    recommends: [libcap2-bin]
     scripts:
-      postinstall: deploy/packages/command/postinstall-deb.sh
       preremove: deploy/packages/command/preremove-deb.sh

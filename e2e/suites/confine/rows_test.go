@@ -27,6 +27,16 @@ func TestRows_AsAnOrdinaryUser(t *testing.T) {
 	}
 }
 
+// An archive gives forgeyard-enter no capabilities.
+func TestRows_AfterAnArchiveWasUnpacked(t *testing.T) {
+	if m := enterMachineForRows(t); m != nil {
+		m.run("setcap", "-r", "/usr/bin/forgeyard-enter")
+		in := asUser()
+		in.name = "unpacked"
+		m.compare(in, append(listIdentityRows(), row{name: "ssh", script: "ssh web1 id -un", want: "deploy"}))
+	}
+}
+
 func TestRows_InAContainer(t *testing.T) {
 	if m := enterMachineForRows(t, dockerPrograms()...); m != nil {
 		in, network := m.startDocker().startJobContainer()
@@ -162,11 +172,12 @@ func listLocalRows() []row {
 func listIdentityRows() []row {
 	return []row{
 		{name: "own user", script: `id -un; touch a; stat -c '%U:%G' a`, want: `(root|ci)\n(root:root|ci:ci)`},
-		{name: "supplementary groups", script: `touch a; chgrp web a; tar c a | tar tv | cut -d' ' -f2`, want: "/web", groups: true, differsIn: "user"},
-		{name: "sudo", script: `sudo id -un 2>/dev/null || true`, want: "root", differsIn: "user"},
-		{name: "setgid programs", script: `/usr/local/bin/setgid-id -gn`, want: "^web", differsIn: "user"},
-		{name: "other processes' files in `/proc`", script: `readlink /proc/$(cat /srv/service.pid)/cwd || echo hidden`, want: "^/\n|hidden", differsIn: "user"},
-		{name: "owners of other users' files", script: `stat -c %U /usr/bin/curl`, want: "root", differsIn: "user"},
+		{name: "supplementary groups", script: `touch a; chgrp web a; tar c a | tar tv | cut -d' ' -f2`, want: "/web", groups: true,
+			differsIn: "unpacked", says: "cannot give files to the further groups .* forgeyard-enter is missing, or gets no capabilities"},
+		{name: "sudo", script: `sudo id -un 2>/dev/null || true`, want: "root", differsIn: "user unpacked"},
+		{name: "setgid programs", script: `/usr/local/bin/setgid-id -gn`, want: "^web", differsIn: "user unpacked"},
+		{name: "other processes' files in `/proc`", script: `readlink /proc/$(cat /srv/service.pid)/cwd || echo hidden`, want: "^/\n|hidden", differsIn: "unpacked"},
+		{name: "owners of other users' files", script: `stat -c %U /usr/bin/curl`, want: "root", differsIn: "unpacked"},
 	}
 }
 

@@ -11,6 +11,9 @@
 //
 // DESIGN 6.10 has the steps for these connections, and docs/guides/scripts.md the limits that users meet.
 //
+// An ordinary user needs a user namespace for all this. With forgeyard-enter, only that first process is in it: the
+// Keeper. It builds the network before the acquire, and the job joins that, so it keeps its groups.
+//
 // Unix sockets with a path stay reachable. A listener is mounted over that of each unix:// provider. For each
 // connection the sidecar chooses the provider and records the effect. The Network then connects to the real socket
 // with the ids of the caller, and passes both sockets to the sidecar. So SO_PEERCRED shows the daemon the job's user

@@ -14,6 +14,8 @@ for program in forgeyard forgeyard-supervisor forgeyard-authority forgeyard-side
     touch "/usr/bin/$program"
     mount --bind "$1/$program" "/usr/bin/$program"
 done
+install "$1/forgeyard-enter" /usr/bin/ # a copy, so that only this machine has its capabilities
+sh ../../../deploy/packages/command/postinstall.sh
 
 rm -rf /etc/resolv.conf /etc/hosts /etc/nsswitch.conf /etc/forgeyard /var/lib/forgeyard* /root/.ssh /srv/*
 printf 'nameserver 192.0.2.53\nsearch shop.test\n' >/etc/resolv.conf

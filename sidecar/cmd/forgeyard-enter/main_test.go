@@ -1,0 +1,174 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/entrance"
+)
+
+const (
+	user         = 61001
+	otherUser    = 61002
+	furtherGroup = 61003
+)
+
+// TestMain lets this binary stand in for the program, and for the run that starts it.
+func TestMain(m *testing.M) {
+	switch {
+	case os.Args[0] == entrance.Name:
+		main()
+	case len(os.Args) == 2 && os.Args[1] == "works":
+		fmt.Print(entrance.Program(os.Args[0]).Works())
+	default:
+		os.Exit(m.Run())
+	}
+}
+
+func copyProgram(t *testing.T) string {
+	t.Helper()
+	exectest.NeedRoot(t, "file capabilities")
+	exectest.NeedNamespaces(t)
+	self, err := os.Executable()
+	require.NoError(t, err)
+	return exectest.CopyForAll(t, self, 0o755)
+}
+
+func install(t *testing.T) string {
+	t.Helper()
+	program := copyProgram(t)
+	out, err := exec.Command("setcap", "cap_sys_admin,cap_sys_chroot=p", program).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return program
+}
+
+func commandOf(uid uint32, args ...string) *exec.Cmd {
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir = "/usr"
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid, Groups: []uint32{furtherGroup}}}
+	return cmd
+}
+
+// startUnshare returns the folder in /proc of a process with new namespaces.
+func startUnshare(t *testing.T, uid uint32, flags ...string) string {
+	t.Helper()
+	args := append([]string{"unshare", "--net", "--mount"}, flags...)
+	cmd := commandOf(uid, append(args, "sh", "-c", "echo ready; read -r line")...)
+	in, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	out, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() {
+		in.Close()
+		_ = cmd.Wait() // read fails at the end of its input
+	})
+	_, err = bufio.NewReader(out).ReadString('\n')
+	require.NoError(t, err)
+	return "/proc/" + strconv.Itoa(cmd.Process.Pid)
+}
+
+// runScript joins the network of one process and the mounts of another, as user.
+func runScript(t *testing.T, program, networkOf, mountsOf, script string, flags ...string) (string, error) {
+	t.Helper()
+	cmd := commandOf(user, program, "-network=3", "-mounts=4", "-folder=5")
+	cmd.Args[0] = entrance.Name
+	cmd.Args = append(cmd.Args, flags...)
+	cmd.Args = append(cmd.Args, "--", "/bin/sh", "sh", "-c", script)
+	cmd.Env = []string{"PATH=/usr/bin:/bin", "TMPDIR=/var/tmp"}
+	for _, path := range []string{networkOf + "/ns/net", mountsOf + "/ns/mnt", mountsOf + "/cwd"} {
+		file, err := os.Open(path)
+		require.NoError(t, err)
+		defer file.Close()
+		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
+	}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestEnter_RefusesTheNamespacesOfOthers(t *testing.T) {
+	program := install(t)
+	own := startUnshare(t, user, "--map-root-user")
+	for name, other := range map[string]string{
+		"the machine":         "/proc/self",
+		"a container of root": startUnshare(t, 0),
+		"another user":        startUnshare(t, otherUser, "--map-root-user"),
+	} {
+		out, err := runScript(t, program, other, own, "echo started")
+		require.Error(t, err, name)
+		require.Equal(t, "forgeyard-enter: join the network namespace: this user has not made it; the command was not started\n", out, name)
+
+		out, err = runScript(t, program, own, other, "echo started")
+		require.Error(t, err, name)
+		require.Equal(t, "forgeyard-enter: join the mount namespace: this user has not made it; the command was not started\n", out, name)
+	}
+}
+
+func TestEnter_LeavesNoRightAndNoDescriptor(t *testing.T) {
+	program := install(t)
+	own := startUnshare(t, user, "--map-root-user")
+	setuidID := exectest.CopyForAll(t, "/usr/bin/id", 0o755|os.ModeSetuid)
+	runInBothWays := func(script string) (outside, inside string) {
+		plain, err := commandOf(user, "sh", "-c", script).Output()
+		require.NoError(t, err)
+		inside, err = runScript(t, program, own, own, script)
+		require.NoError(t, err, inside)
+		return string(plain), inside
+	}
+
+	outside, inside := runInBothWays("grep ^Cap /proc/$$/status; ls /proc/$$/fd; true")
+	require.Contains(t, inside, "CapPrm:\t0000000000000000\n")
+	require.Equal(t, outside, inside)
+
+	outside, inside = runInBothWays(setuidID + " -u")
+	require.Equal(t, "0\n", outside)
+	require.Equal(t, fmt.Sprintln(user), inside)
+}
+
+func TestEnter_KeepsTheProcessAsItIs(t *testing.T) {
+	program := install(t)
+	own := startUnshare(t, user, "--map-root-user")
+	readLink := func(path string) string {
+		target, err := os.Readlink(path)
+		require.NoError(t, err)
+		return target + "\n"
+	}
+	for _, c := range []struct {
+		script string
+		flags  []string
+		want   string
+	}{
+		{script: "readlink /proc/self/ns/net /proc/self/ns/mnt", want: readLink(own+"/ns/net") + readLink(own+"/ns/mnt")},
+		{script: "readlink /proc/self/ns/user", want: readLink("/proc/self/ns/user")},
+		{script: "id -G; pwd -P", want: fmt.Sprintf("%d %d\n/usr\n", user, furtherGroup)},
+		{script: "ulimit -s", flags: []string{"-stack-limit=1048576"}, want: "1024\n"},
+		{script: "echo $TMPDIR ${GOTRACEBACK-unset}", want: "/var/tmp unset\n"},
+		{script: "echo $GOTRACEBACK", flags: []string{"-traceback=GOTRACEBACK=all"}, want: "all\n"},
+	} {
+		out, err := runScript(t, program, own, own, c.script, c.flags...)
+		require.NoError(t, err, out)
+		require.Equal(t, c.want, out, c.script)
+	}
+}
+
+func TestWorks_NeedsTheCapabilities(t *testing.T) {
+	works := func(args ...string) string {
+		out, err := commandOf(user, append(args, "works")...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return string(out)
+	}
+	program := install(t)
+	require.Equal(t, "true", works(program))
+	require.Equal(t, "false", works("setpriv", "--no-new-privs", program))
+	require.Equal(t, "false", works(copyProgram(t)))
+}

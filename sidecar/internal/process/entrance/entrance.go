@@ -1,0 +1,70 @@
+//go:build linux
+
+package entrance
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Name is that of the program's file.
+const Name = "forgeyard-enter"
+
+// Program is the path of that file.
+type Program string
+
+// Works reports whether the program gets its capabilities when this process starts it. It does not under
+// no_new_privs, under a debugger, in a default container, or on a file system with nosuid.
+func (p Program) Works() bool {
+	pid, err := syscall.ForkExec(string(p), []string{Name, "-check"}, &syscall.ProcAttr{})
+	if err != nil {
+		return false
+	}
+	var status unix.WaitStatus
+	_, err = unix.Wait4(pid, &status, 0, nil)
+	return err == nil && status.ExitStatus() == 0
+}
+
+// Namespaces are those that the program joins. Mounts and Folder are nil for a job with the mounts of the machine.
+type Namespaces struct {
+	Network *os.File
+	Mounts  *os.File
+	Folder  *os.File // the working folder in Mounts
+}
+
+// Close is for the time after the start.
+func (n Namespaces) Close() {
+	n.Network.Close()
+	n.Mounts.Close()
+	n.Folder.Close()
+}
+
+// PrepareStart keeps the descriptors open over execve. It returns the command line with which the program starts the
+// one at path, with args and env.
+func (n Namespaces) PrepareStart(path string, args, env []string) ([]string, error) {
+	line := []string{Name}
+	for flag, file := range map[string]*os.File{"network": n.Network, "mounts": n.Mounts, "folder": n.Folder} {
+		if file == nil {
+			continue
+		}
+		if _, err := unix.FcntlInt(file.Fd(), unix.F_SETFD, 0); err != nil {
+			return nil, fmt.Errorf("keep descriptor %d open: %w", file.Fd(), err)
+		}
+		line = append(line, fmt.Sprintf("-%s=%d", flag, file.Fd()))
+	}
+	var stack unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_STACK, &stack); err != nil {
+		return nil, fmt.Errorf("read the limit of the stack: %w", err)
+	}
+	line = append(line, fmt.Sprintf("-stack-limit=%d", stack.Cur))
+	isTraceback := func(variable string) bool { return strings.HasPrefix(variable, "GOTRACEBACK=") }
+	if i := slices.IndexFunc(env, isTraceback); i >= 0 {
+		line = append(line, "-traceback="+env[i])
+	}
+	return slices.Concat(line, []string{"--", path}, args), nil
+}
