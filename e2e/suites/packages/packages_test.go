@@ -47,6 +47,7 @@ func TestDebianPackagesServe(t *testing.T) {
 	s := site{T: t, root: files, authority: accountOf(t, files, "forgeyard-authority"), sidecar: accountOf(t, files, "forgeyard")}
 	s.hasPrivateFiles()
 	s.hasCompletions()
+	require.Contains(t, runProgram(t, "getcap", s.path("usr/bin/forgeyard-enter")), " cap_sys_chroot,cap_sys_admin=p")
 
 	url, got := startProvider(t)
 	s.configureDaemons("forgeyard-authority", url)

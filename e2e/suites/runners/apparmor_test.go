@@ -30,7 +30,7 @@ func playUbuntu(t *testing.T) {
 	})
 }
 
-func TestTheActionLoadsTheAppArmorProfileOnAHostedRunner(t *testing.T) {
+func TestTheActionPreparesAHostedRunner(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
 	s := newSite(t)
@@ -42,7 +42,7 @@ func TestTheActionLoadsTheAppArmorProfileOnAHostedRunner(t *testing.T) {
 		require.True(t, j.startWorker([]inputs{{"scope": "acme/environment:prod"}}).awaitExit())
 		return j
 	}
-	const record = `{ echo "$*"; cat; } >"$HOME/loaded"`
+	const record = `{ echo "$*"; cat; } >>"$HOME/loaded"`
 
 	loaded, err := os.ReadFile(run("github-hosted", record).path("loaded"))
 	require.NoError(t, err)
@@ -51,8 +51,11 @@ func TestTheActionLoadsTheAppArmorProfileOnAHostedRunner(t *testing.T) {
 	program, err := filepath.EvalSymlinks(s.Forgeyard())
 	require.NoError(t, err)
 	profile := strings.Replace(string(shipped[strings.Index(string(shipped), "abi <"):]), "/usr/{,local/}bin/forgeyard", program, 1)
-	require.Equal(t, "-n apparmor_parser --replace\n"+profile, string(loaded))
+	setcap := "-n setcap cap_sys_admin,cap_sys_chroot=p " + program + "-enter\n"
+	require.Equal(t, "-n apparmor_parser --replace\n"+profile+setcap, string(loaded))
 
 	require.NoFileExists(t, run("self-hosted", record).path("loaded"))
-	require.Contains(t, run("github-hosted", "echo a password is required >&2; exit 1").readLog(), "so --confine needs root: a password is required")
+	log := run("github-hosted", "echo a password is required >&2; exit 1").readLog()
+	require.Contains(t, log, "so --confine needs root: a password is required")
+	require.Contains(t, log, "loses its further groups: a password is required")
 }
