@@ -37,6 +37,17 @@ func TestRows_AfterAnArchiveWasUnpacked(t *testing.T) {
 	}
 }
 
+// A runner that cancels a job may signal each of its processes, and the job's trap then needs the network.
+func TestKeeper_OutlivesASignal(t *testing.T) {
+	if m := enterMachine(t, []string{"ps"}); m != nil {
+		const script = `run=$(ps -o ppid= $PPID)
+			keeper=$(ps -ww -o pid=,args= --ppid $run | awk '/"HasKeeper":true/ {print $1}')
+			kill -TERM $keeper && kill -HUP $keeper && curl -sS api:8080`
+		job, log := m.runScript(t, slices.Concat(asUser().wrapper, m.confineCommand()), script)
+		require.Contains(t, job.output, "192.0.2.10:8080", log)
+	}
+}
+
 func TestRows_InAContainer(t *testing.T) {
 	if m := enterMachineForRows(t, dockerPrograms()...); m != nil {
 		in, network := m.startDocker().startJobContainer()

@@ -71,5 +71,13 @@ func (k *Keeper) Start(n *confine.Network, s Supervisor, args, env []string, kee
 	}
 	spec.WatcherPath = spec.Path
 	spec.Path = string(k.entrance)
-	return supervise.Start(spec)
+	group, err := supervise.Start(spec)
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		<-group.Exited()
+		k.Stop()
+	}()
+	return group, nil
 }
