@@ -8,7 +8,8 @@
 //   - Each row of rows_test.go behaves the same against servers that are up, down, slow, silent and local,
 //     or the guide lists it (TestRows_AsRoot, TestRows_AsAnOrdinaryUser, TestRows_InAContainer). In CI the log of the
 //     job begins with a link to that list. Otherwise it is empty, unless the row names a line.
-//   - That also holds for published ports and service containers (TestContainersBesideTheJob), and where
+//   - Without forgeyard-enter, the log says that a job loses its groups (TestRows_AfterAnArchiveWasUnpacked).
+//   - The rows also hold for published ports and service containers (TestContainersBesideTheJob), and where
 //     nscd or systemd-resolved runs (TestResolverDaemons_Nscd, TestResolverDaemons_SystemdResolved).
 //   - If a step of the set-up fails, the job works and is fenced, or its command does not start and its scope is free
 //     (TestSetUp_AJobIsFencedOrDoesNotStart, TestSetUp_AJobWithoutAConnectProviderNeedsNoGateway).
