@@ -119,7 +119,9 @@ func TestEnter_LeavesNoRightAndNoDescriptor(t *testing.T) {
 	own := startUnshare(t, user, "--map-root-user")
 	setuidID := exectest.CopyForAll(t, "/usr/bin/id", 0o755|os.ModeSetuid)
 	runInBothWays := func(script string) (outside, inside string) {
-		plain, err := commandOf(user, "sh", "-c", script).Output()
+		cmd := commandOf(user, "sh", "-c", script)
+		cmd.ExtraFiles = make([]*os.File, 3) // so that both lack what this test has inherited at 3 to 5
+		plain, err := cmd.Output()
 		require.NoError(t, err)
 		inside, err = runScript(t, program, own, own, script)
 		require.NoError(t, err, inside)

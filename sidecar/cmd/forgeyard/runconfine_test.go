@@ -54,6 +54,17 @@ func (r runner) startScript(s *sidecartest.Sidecar, script, job string) *program
 	return startProgram(r.t, slices.Concat(r.by, []string{"env", "-C", "/", "FORGEYARD_SOCKET=" + s.Socket, "self=" + r.self, "run=" + r.self + " run --scope", "bash", "-c", script, "bash", job}))
 }
 
+// readConfinedLog returns the log without the line that a user with a further group gets, because forgeyard-enter is
+// missing.
+func (r runner) readConfinedLog(p *program) string {
+	if !slices.Contains(r.by, "--groups=4712") {
+		return p.stderr()
+	}
+	first, rest, _ := strings.Cut(p.stderr(), "\n")
+	require.Contains(r.t, first, "cannot give files to the further groups of its user")
+	return rest
+}
+
 // startConfined runs a script of bash under `forgeyard run --confine`.
 func (r runner) startConfined(s *sidecartest.Sidecar, job string) *program {
 	return r.startScript(s, `exec $run `+prod+` --confine bash -ec "$1"`, job)
@@ -108,7 +119,7 @@ func TestConfineRelaysEachKindOfAddress(t *testing.T) {
 		}
 		p := r.startScript(sidecartest.Start(t, opts), `$run `+prod+` --scope acme/migration:shop --confine bash -ec "$1"`, job)
 		require.Equal(t, want, p.output())
-		require.Empty(t, p.stderr())
+		require.Empty(t, r.readConfinedLog(p))
 	})
 }
 

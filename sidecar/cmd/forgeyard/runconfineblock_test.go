@@ -51,7 +51,7 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 			perl -MIO::Socket -e '$l = IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1:8080"); IO::Socket::INET->new("127.0.0.1:8080") or die; print "own\n"'`)
 		require.Equal(t, "7\n7\n7\n7\n7\n6\nown", p.output())
 		var said []string
-		for line := range strings.Lines(p.stderr()) {
+		for line := range strings.Lines(r.readConfinedLog(p)) {
 			what, _, _ := strings.Cut(strings.TrimPrefix(line, "forgeyard: "), ": with --confine only the sidecar is reachable")
 			said = append(said, strings.TrimSuffix(what, ". If that is a service of this machine"))
 		}
