@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -40,14 +39,12 @@ func StartKeeper(env []string) (*Keeper, error) {
 
 // findEntrance looks beside this program.
 func findEntrance() (entrance.Program, error) {
-	self, _ := os.Executable() // then no file is found
-	path := filepath.Join(filepath.Dir(self), entrance.Name)
-	file, fileErr := os.Lstat(path)
-	own, ownErr := os.Stat(SelfExe)
-	if fileErr != nil || ownErr != nil || !isTrusted(file, own) || !entrance.Program(path).Works() {
+	found, isFound := findTrustedHelper(entrance.Name)
+	program := entrance.Program(found.path)
+	if !isFound || !program.Works() {
 		return "", fmt.Errorf("%s is missing, or gets no capabilities here. Install the package, or start as root", entrance.Name)
 	}
-	return entrance.Program(path), nil
+	return program, nil
 }
 
 // Start is Supervisor.Start for a command in n, which has this keeper. The error may be a confine.RefusedError.
