@@ -3,9 +3,10 @@ package http1
 import (
 	"context"
 	"errors"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"io"
 	"net/http"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
 // body is the body of a response. Its end is the end of the call.
