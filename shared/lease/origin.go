@@ -131,3 +131,7 @@ func Wholes(lineage string) []string {
 	}
 	return out
 }
+
+// MaxKnown bounds the leases and requests that a node names when it fetches its set. A request that waits counts
+// together with the ids of its leases.
+const MaxKnown = 20_000

@@ -39,13 +39,13 @@ func TestTheWorkOfAnEventDoesNotGrow(t *testing.T) {
 		return b.workItems - before - polls, allocations
 	}
 	workItems, allocations := cost(10)
-	moreWorkItems, moreAllocations := cost(10_000)
+	moreWorkItems, moreAllocations := cost(6000)
 	require.Equal(t, workItems, moreWorkItems)
 	require.InDelta(t, allocations, moreAllocations, 3)
 }
 
 func BenchmarkPair(t *testing.B) {
-	for _, others := range []int{10, 1000, 10_000} {
+	for _, others := range []int{10, 1000, 6000} {
 		t.Run(fmt.Sprint("beside-", others), func(t *testing.B) {
 			b := setupWithHolds(t, others)
 			for t.Loop() {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -89,10 +90,19 @@ func (n *sets) sendFetch() {
 			f.Requests = append(f.Requests, h.request.id)
 		}
 	}
+	slices.Sort(f.Leases)
+	f.Leases = slices.Compact(f.Leases) // holds can share a lease
 	n.wanted = notWanted
 	n.versions.latestKnown = lease.SetVersion{}
 	n.timers.set(nil, fetchTimeout, n.attemptDeadline())
 	n.message = n.session.sendMessage(Message{Fetch: f, Until: n.attemptDeadline()})
+}
+
+// hasRoomFor reports whether a fetch could name r too. The authority rejects a longer one, and a node that cannot
+// read its set loses all its leases.
+func (n *sets) hasRoomFor(r *request) bool {
+	known := len(n.holds.byLease) + len(n.requests.byID) + len(n.delegations.byID)
+	return known+len(r.sent)+1 <= lease.MaxKnown
 }
 
 func (n *sets) clearFetch() {

@@ -55,3 +55,21 @@ func TestALimitedRequestKeepsItsTextUntilTheCauseChanges(t *testing.T) {
 	require.Equal(t, first, reject(lease.QuotaExceeded, "has 11 waiting requests"))
 	require.Equal(t, "rate-limited: too many", reject(lease.RateLimited, "too many"))
 }
+
+func TestAcquire_IsRefusedBeforeTheFetchOfTheSetWouldBe(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	first, _ := b.acquireHold()
+	for range lease.MaxKnown/2 - 1 {
+		b.queueRequest()
+	}
+
+	key := b.startRequest()
+	require.False(t, b.hasPending(isAcquire))
+	require.Equal(t, ownership.Refused, b.notices[key].Reason)
+	require.Equal(t, string(lease.QuotaExceeded), b.notices[key].Cause)
+
+	b.releaseHold(first)
+	b.startRequest()
+	require.True(t, b.hasPending(isAcquire))
+}

@@ -157,6 +157,9 @@ const (
 	responseTimeout = 5 * time.Second        // for any response of the authority
 )
 
+const nodeIsFull = "this node has as many leases and waiting requests as one sidecar can have. " +
+	"Try again later, or spread the jobs over more nodes"
+
 // requests asks the authority for scopes until they are granted, refused or given up.
 type requests struct {
 	*Node
@@ -313,6 +316,10 @@ func (n *requests) handleLocally(r *request) bool {
 		return true
 	}
 	if n.former.waitForFormerPeer(r) || n.sharing.waitForOwnLineage(r) {
+		return true
+	}
+	if !n.sets.hasRoomFor(r) {
+		n.failWithCause(r, lease.QuotaExceeded, ownership.Refused, nodeIsFull, nil)
 		return true
 	}
 	return n.uses.tryGrant(r)

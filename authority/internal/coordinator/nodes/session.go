@@ -105,9 +105,6 @@ func (c *Coordinator) endSessionAheadOfStore(ctx context.Context, b lease.Beat) 
 	return err
 }
 
-// MaxKnown bounds the leases and requests that a node names when it fetches its set.
-const MaxKnown = 20000
-
 // Set is a session's set of leases as its node may apply it.
 type Set struct {
 	store.Set
@@ -120,8 +117,8 @@ type Set struct {
 
 // FetchSet reads the set of the caller's session.
 func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonce string, known []string) (Set, error) {
-	if len(known) > MaxKnown {
-		return Set{}, &input.Error{Field: "known", Value: fmt.Sprint(len(known)), Problem: fmt.Sprintf("must be at most %d", MaxKnown)}
+	if len(known) > lease.MaxKnown {
+		return Set{}, &input.Error{Field: "known", Value: fmt.Sprint(len(known)), Problem: fmt.Sprintf("must be at most %d", lease.MaxKnown)}
 	}
 	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return Set{}, err
