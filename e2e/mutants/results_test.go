@@ -51,7 +51,7 @@ func leftoverGuards() []mutant {
 		{"a job server makes no helper", leftover + "leftover.go", " && !slices.Contains(p.readPipes, pipe)", "", inspects + "TestFindClients"},
 		{"a busy leftover is not starting for ever", leftover + "leftover.go", "if sinceExit >= maxStartTime {", "if false {", inspects + "TestIsStarting_"},
 		{"a socket of the run itself is no work", leftover + "reader.go", "case r.ownFiles[target]:", "case false:", inspects + "TestInspect_IgnoresASocket"},
-		{"only a confined job has all connections fenced", leftover + "fence.go", "return f.IsConfined && ", "return ", inspects + "TestCoversTCP"},
+		{"only a confined job has all connections fenced", leftover + "fence.go", "return f.HasOwnNetwork && ", "return ", inspects + "TestCoversTCP"},
 		{"a connection inside the job is not fenced", leftover + "fence.go", " && !staysInJob(c, listeners)", "", inspects + "TestCoversTCP"},
 	}
 }

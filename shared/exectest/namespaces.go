@@ -27,6 +27,14 @@ func NeedNamespaces(t testing.TB) {
 		"unshare", "--net", "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "unshare", "--map-root-user", "--net", "true")
 }
 
+// NeedPrograms skips a test unless these programs are installed. Where CI is set it fails instead.
+func NeedPrograms(t testing.TB, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		needCommand(t, name, "sh", "-c", `command -v "$0"`, name)
+	}
+}
+
 // HideCgroups returns the prefix of a command line whose program sees no cgroups. It skips or fails as
 // NeedNamespaces does. In a chroot that is no mount point, not even root can hide them.
 func HideCgroups(t testing.TB) []string {

@@ -69,15 +69,8 @@ func (h *toolHost) do(f func()) {
 
 // newToolMachine returns the only host whose loopback is up. A server listens there on port 9000.
 func newToolMachine(t *testing.T) *toolHost {
-	exectest.SkipIfShort(t)
 	exectest.NeedNamespaces(t)
-	for _, tool := range []string{"lsof", "fuser", "ss", "netstat", "ping", "sudo"} {
-		_, err := exec.LookPath(tool)
-		if err != nil && os.Getenv("CI") == "" {
-			t.Skip(tool + " is not installed")
-		}
-		require.NoError(t, err)
-	}
+	exectest.NeedPrograms(t, "lsof", "fuser", "ss", "netstat", "ping", "sudo")
 	program := filepath.Join(t.TempDir(), "forgeyard-supervisor")
 	out, err := exec.Command("go", "build", "-o", program, "../../cmd/forgeyard-supervisor").CombinedOutput()
 	require.NoError(t, err, string(out))

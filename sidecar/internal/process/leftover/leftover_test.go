@@ -68,7 +68,7 @@ func TestCoversTCP(t *testing.T) {
 			fence := Fence{Addresses: []string{"http://127.0.0.1:7000/key/git"}}
 			connection := socket{local: at(c.local), remote: at(c.remote)}
 			require.Equal(t, c.plain, fence.coversTCP(connection, listeners))
-			fence.IsConfined = true
+			fence.HasOwnNetwork = true
 			require.Equal(t, c.confined, fence.coversTCP(connection, listeners))
 		})
 	}

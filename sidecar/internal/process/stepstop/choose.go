@@ -36,9 +36,9 @@ func (r root) isScript() bool {
 	return r.isShell || r.carriesJob
 }
 
-// choose returns the processes to stop, parents first. In that order, no shell sees its command end and starts the
+// chooseProcesses returns the processes to stop, parents first. In that order, no shell sees its command end and starts the
 // next one.
-func choose(r root) (chosen []observe.Process) {
+func chooseProcesses(r root) (chosen []observe.Process) {
 	if r.isScript() {
 		return chooseStep(r.process)
 	}

@@ -72,7 +72,7 @@ func TestChoose(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var got []int
-			for _, p := range choose(c.root) {
+			for _, p := range chooseProcesses(c.root) {
 				got = append(got, p.PID)
 			}
 			require.Equal(t, c.want, got)

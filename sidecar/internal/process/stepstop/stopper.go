@@ -37,7 +37,7 @@ func (s *Stopper) Search(search node.StepSearch) (left []node.Survivor) {
 	if search.Begins {
 		processes = append(processes, terminateStep(search, processes)...)
 	}
-	s.remember(key, processes)
+	s.rememberProcesses(key, processes)
 	for _, p := range processes {
 		left = append(left, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: plaintext.Visible(p.Name()), IsOfStep: true})
 		if search.MayKill {
@@ -47,7 +47,7 @@ func (s *Stopper) Search(search node.StepSearch) (left []node.Survivor) {
 	return left
 }
 
-func (s *Stopper) remember(key jobKey, processes []observe.Process) {
+func (s *Stopper) rememberProcesses(key jobKey, processes []observe.Process) {
 	if len(processes) == 0 {
 		delete(s.stopping, key)
 		return
@@ -81,7 +81,7 @@ func terminateStep(search node.StepSearch, stopping []observe.Process) []observe
 	if !isAlive {
 		return nil
 	}
-	chosen := selectNew(choose(r), stopping, search.UID)
+	chosen := selectNew(chooseProcesses(r), stopping, search.UID)
 	for _, p := range chosen {
 		_ = p.Signal(syscall.SIGTERM) // it may have ended
 	}

@@ -92,11 +92,11 @@ func receiveSignals(signals chan<- os.Signal) {
 
 // serveCall passes the call on if the run is itself part of a job, and the rules of that job allow it.
 func serveCall(job Job, c call, signals <-chan os.Signal) (syscall.WaitStatus, error) {
-	if !job.allows(c) {
+	if !job.allowsCall(c) {
 		return 0, errNotAllowed
 	}
 	if outer, outerJob, err := connectToRun(); err == nil {
-		if outerJob.allows(c) {
+		if outerJob.allowsCall(c) {
 			return outer.callHelper(c, signals)
 		}
 		outer.close()
@@ -111,7 +111,7 @@ func serveCall(job Job, c call, signals <-chan os.Signal) (syscall.WaitStatus, e
 	return encodeExitCode(1), nil
 }
 
-func (j Job) allows(c call) bool {
+func (j Job) allowsCall(c call) bool {
 	if c.kind == runTool {
 		return len(c.args) > 0 && j.runsOutside(c.args)
 	}

@@ -91,11 +91,17 @@ func canUseSetuid() bool {
 	if os.Geteuid() == 0 {
 		return true
 	}
-	if isSet, _ := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); isSet == 1 {
+	if HasNoNewPrivileges() {
 		return false
 	}
 	uidMap, err := os.ReadFile("/proc/self/uid_map")
 	return err != nil || mapsRoot(string(uidMap)) // a kernel without user namespaces lacks the file
+}
+
+// HasNoNewPrivileges reports whether setuid programs and file capabilities have no effect for this process.
+func HasNoNewPrivileges() bool {
+	isSet, _ := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) // every supported kernel knows it
+	return isSet == 1
 }
 
 func mapsRoot(uidMap string) bool {

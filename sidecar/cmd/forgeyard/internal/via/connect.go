@@ -24,9 +24,9 @@ type connection struct {
 	retriedFor time.Duration
 }
 
-// connect returns a connection, or else the result of the run. Nothing is held before the greeting, so ssh may be
+// connectToServer returns a connection, or else the result of the run. Nothing is held before the greeting, so ssh may be
 // tried again.
-func (j Job) connect() (*connection, Result) {
+func (j Job) connectToServer() (*connection, Result) {
 	mayRetry := j.Wait > 0 && !j.MayPrompt
 	pauses := clock.NewBackoff(firstRetryPause, longestRetryPause, retryJitter)
 	startedAt := readClock()
@@ -48,10 +48,10 @@ func (j Job) connect() (*connection, Result) {
 		pause := pauses.NextBackOff()
 		retriedFor = readClock() - startedAt + pause
 		if !mayRetry || failure != noConnection || retriedFor >= j.Wait {
-			return nil, Result{Code: cli.ExitUnreachable, Text: failure.describe(j.Destination)}
+			return nil, Result{Code: cli.ExitUnreachable, Text: failure.formatMessage(j.Destination)}
 		}
 		j.say("ssh cannot connect to %s; trying again in %s", j.Destination, pause.Round(100*time.Millisecond))
-		if !j.pauseUnlessCancelled(pause) {
+		if _, isCancelled := j.awaitLink(nil, time.After(pause)); isCancelled {
 			return nil, interrupted
 		}
 	}
@@ -68,6 +68,11 @@ func (j Job) awaitGreeting(ssh *sshClient) (_ *link, isCancelled bool) {
 	if !j.MayPrompt {
 		timeout = time.After(silenceTimeout)
 	}
+	return j.awaitLink(connected, timeout)
+}
+
+// awaitLink returns no link at the timeout, or at a cancel. Either channel may be nil.
+func (j Job) awaitLink(connected <-chan *link, timeout <-chan time.Time) (_ *link, isCancelled bool) {
 	for {
 		select {
 		case l := <-connected:
@@ -77,21 +82,6 @@ func (j Job) awaitGreeting(ssh *sshClient) (_ *link, isCancelled bool) {
 		case s := <-j.Cancels:
 			if stoprule.IsCancel(s) {
 				return nil, true
-			}
-		}
-	}
-}
-
-// pauseUnlessCancelled reports whether the pause has passed.
-func (j Job) pauseUnlessCancelled(pause time.Duration) bool {
-	passed := time.After(pause)
-	for {
-		select {
-		case <-passed:
-			return true
-		case s := <-j.Cancels:
-			if stoprule.IsCancel(s) {
-				return false
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func (j Job) Run() Result {
 	others := make(chan os.Signal, 64)
 	notifyOtherSignals(others)
 	defer signal.Stop(others)
-	c, failure := j.connect()
+	c, failure := j.connectToServer()
 	if c == nil {
 		return failure
 	}

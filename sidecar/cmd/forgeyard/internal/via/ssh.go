@@ -101,8 +101,8 @@ func (c *sshClient) classifyFailure() sshFailure {
 	return noConnection
 }
 
-// describe leaves the details to ssh, which has printed its own error.
-func (f sshFailure) describe(destination string) string {
+// formatMessage leaves the details to ssh, which has printed its own error.
+func (f sshFailure) formatMessage(destination string) string {
 	const cannotConnect = "ssh cannot connect to %s; the command was not started. "
 	switch f {
 	case keyRefused:

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sudolist"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
 
 // PreparedNetwork is what a run makes before it acquires, so that its command can start in a network of its own.
@@ -71,7 +72,7 @@ func findWayIn() (entrance.Program, error) {
 	if os.Geteuid() == 0 {
 		return "", errors.New("root lacks capabilities here")
 	}
-	if confine.HasNoNewPrivileges() {
+	if toolwrap.HasNoNewPrivileges() {
 		return "", errNoNewPrivileges
 	}
 	found, isFound := findTrustedHelper(entrance.Name)

@@ -56,7 +56,7 @@ func (w *Watcher) reportLeftovers() {
 
 // FindInheritedFence returns the fence of the holds around this process.
 func FindInheritedFence(p cli.Process) leftover.Fence {
-	return leftover.Fence{Addresses: ListAddressesInEnv(p.Environ), IsConfined: control.FindMode() != control.Outside}
+	return leftover.Fence{Addresses: ListAddressesInEnv(p.Environ), HasOwnNetwork: control.FindMode() != control.Outside}
 }
 
 // ListAddressesInEnv returns the base URLs and addresses that a run or `forgeyard acquire` has set.

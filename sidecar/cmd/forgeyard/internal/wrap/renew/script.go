@@ -101,7 +101,8 @@ func (s script) isWorking(pid int) bool {
 	return isCleaningUp || slices.ContainsFunc(listOutputPipes(pid), isLog)
 }
 
-// isRelease reports whether a process is `forgeyard release`, which waits for the end of the renewals after a cancel.
+// isRelease reports whether a process is `forgeyard release`. In a cancelled job of GitLab, its release waits for the
+// end of the renewals, so it must not keep them going.
 func isRelease(pid int) bool {
 	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty if the process has ended
 	return strings.HasPrefix(string(line), "forgeyard\x00release\x00")

@@ -58,7 +58,7 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	}
 	closeFiles()
 	if err == nil && isKilledExitCode(end.Code) && !r.recordUnknownOutcome(ctx, at.Client, parts, wrap.DescribeExitCode(end.Code)) {
-		end.WasKilled = true // so that the scope is not released
+		end.skipsRelease = true
 	}
 	result := r.judgeCommand(end)
 	switch {

@@ -160,7 +160,7 @@ func (r *scopeRun) checkLosesNothing() error {
 	if confine.WouldLoseGroups() {
 		return fmt.Errorf("the job would lose the further groups of its user, because %w", r.prepared.WhyNoKeeper)
 	}
-	if _, err := exec.LookPath("sudo"); err == nil && !confine.HasNoNewPrivileges() {
+	if _, err := exec.LookPath("sudo"); err == nil && !toolwrap.HasNoNewPrivileges() {
 		return fmt.Errorf("the job would lose sudo, because %w. A job that needs no sudo can have --confine", r.prepared.WhyNoKeeper)
 	}
 	return nil

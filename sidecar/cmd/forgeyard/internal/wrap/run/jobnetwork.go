@@ -137,7 +137,7 @@ func (r *scopeRun) findFence(h *client.Hold) leftover.Fence {
 		fence.Addresses = appendAddresses(fence.Addresses, p.BaseURLs(), p.Addresses())
 	}
 	if r.network != nil {
-		fence.IsConfined = true
+		fence.HasOwnNetwork = true
 		fence.Addresses = append(fence.Addresses, r.network.ListProviderSocketNames()...)
 	}
 	return fence
