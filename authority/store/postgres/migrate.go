@@ -30,6 +30,7 @@ func migrationFiles() (fs.FS, error) { return fs.Sub(migrations, "migrations") }
 // run it as a step of its own. Replicas keep granting meanwhile: a migration waits at most 1 s for a table lock
 // that holds up grants, and is retried every 5 s until ctx ends. Before that, it waits until Postgres has cancelled
 // any autovacuum of its tables. A concurrent index build blocks no grant, and has no timeout.
+// The role's statement_timeout applies to no migration.
 func Migrate(ctx context.Context, url string) error {
 	return MigrateWithProgress(ctx, url, io.Discard)
 }

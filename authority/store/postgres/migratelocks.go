@@ -64,6 +64,9 @@ func (c migrationConn) BeginTx(ctx context.Context, options driver.TxOptions) (d
 	if err != nil {
 		return nil, err
 	}
+	if _, err := c.Conn.Conn().Exec(ctx, clearLocalTimeouts); err != nil {
+		return nil, errors.Join(err, tx.Rollback())
+	}
 	tables, _ := ctx.Value(lockedTablesKey{}).([]string)
 	if err := lockOutVacuums(ctx, c.Conn.Conn(), tables); err != nil {
 		return nil, errors.Join(err, tx.Rollback())
