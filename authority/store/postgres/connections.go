@@ -237,10 +237,10 @@ func sendReadCommitted(ctx context.Context, db batchSender, p *pgx.Batch) pgx.Ba
 	return results
 }
 
-func sendOneReadCommitted(ctx context.Context, db batchSender, sql string, args []any) pgx.BatchResults {
+func newBatchOfOne(sql string, args []any) *pgx.Batch {
 	p := &pgx.Batch{}
 	p.Queue(sql, args...)
-	return sendReadCommitted(ctx, db, p)
+	return p
 }
 
 // queryRowReadCommitted adds nothing to the statement if the session has the level already.
@@ -248,27 +248,47 @@ func queryRowReadCommitted(ctx context.Context, conn *pgx.Conn, sql string, args
 	if conn.PgConn().CustomData()[directConnKey] != nil {
 		return conn.QueryRow(ctx, sql, args...)
 	}
-	return pipelineRow{sendOneReadCommitted(ctx, conn, sql, args)}
+	return pipelineRow{sendReadCommitted(ctx, conn, newBatchOfOne(sql, args))}
 }
 
 // readCommittedPool is a pool whose statements and pipelines are READ COMMITTED.
-type readCommittedPool struct{ *pgxpool.Pool }
+type readCommittedPool struct {
+	*pgxpool.Pool
+	hasPooler *atomic.Bool // some connection has led through a pooler
+}
 
 // SendBatch runs a pipeline without BEGIN.
 func (p readCommittedPool) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
-	return sendReadCommitted(ctx, p.Pool, b)
+	return p.sendBatchOn(ctx, p.Pool, b)
+}
+
+// sendBatchOn is SendBatch on db, which is the pool or one of its connections.
+func (p readCommittedPool) sendBatchOn(ctx context.Context, db batchSender, b *pgx.Batch) pgx.BatchResults {
+	millis, isNeeded := p.statementTimeout(ctx)
+	if !isNeeded {
+		return sendReadCommitted(ctx, db, b)
+	}
+	bounded := newBatchOfOne(setLocalStatementTimeout, []any{millis})
+	bounded.QueuedQueries = append(bounded.QueuedQueries, b.QueuedQueries...)
+	results := sendReadCommitted(ctx, db, bounded)
+	_, _ = results.Exec() // each later call returns its error again
+	return results
 }
 
 // Exec runs one statement.
 func (p readCommittedPool) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
-	results := sendOneReadCommitted(ctx, p.Pool, sql, args)
+	results := p.SendBatch(ctx, newBatchOfOne(sql, args))
 	tag, err := results.Exec()
 	return tag, cmp.Or(err, results.Close())
 }
 
 // Query runs one query. The caller must read or close the rows, unless there is an error.
 func (p readCommittedPool) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	results := sendOneReadCommitted(ctx, p.Pool, sql, args)
+	return p.queryOn(ctx, p.Pool, sql, args)
+}
+
+func (p readCommittedPool) queryOn(ctx context.Context, db batchSender, sql string, args []any) (pgx.Rows, error) {
+	results := p.sendBatchOn(ctx, db, newBatchOfOne(sql, args))
 	found, err := results.Query()
 	rows := &pipelineRows{Rows: found, results: results}
 	if err != nil {
@@ -279,7 +299,7 @@ func (p readCommittedPool) Query(ctx context.Context, sql string, args ...any) (
 
 // QueryRow runs one query. The caller must call Scan.
 func (p readCommittedPool) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
-	return pipelineRow{sendOneReadCommitted(ctx, p.Pool, sql, args)}
+	return pipelineRow{p.SendBatch(ctx, newBatchOfOne(sql, args))}
 }
 
 // pipelineRow is the row of the last statement of a pipeline.

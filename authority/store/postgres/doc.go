@@ -16,6 +16,8 @@
 //     That includes a scope that was assumed to be new (TestI1_OnlyOneOfTwoReplicasCreatesAScope).
 //   - Behind a pooler it keeps no state in a database session, so it works with PgBouncer in
 //     transaction mode (FC-53).
+//   - Behind a pooler, the end of a context sends no cancel request unless the server is stuck
+//     (TestPooler_GetsNoCancelRequestForASlowStatement).
 //   - No column that a heartbeat renews is indexed, so that renewals are HOT updates (FC-54).
 //   - A COMMIT that gets a warning, no response, or an error that ends the connection is
 //     ErrOutcomeUnknown and never a success.

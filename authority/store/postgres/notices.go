@@ -73,6 +73,7 @@ func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text stri
 		return err
 	}
 	pc.ConnConfig.LookupFunc = n.store.pool.Config().ConnConfig.LookupFunc // it knows the last addresses
+	delayCancelRequest(pc.ConnConfig)
 	conn, err := pgx.ConnectConfig(ctx, pc.ConnConfig)
 	if err != nil {
 		return fmt.Errorf("listen: %w: %w", store.ErrUnavailable, err)

@@ -237,6 +237,9 @@ func (s *Store) prepareConnection(ctx context.Context, conn *pgx.Conn) error {
 	if err := detectPooler(ctx, conn); err != nil {
 		return err
 	}
+	if !isDirect(conn) {
+		s.pool.hasPooler.Store(true)
+	}
 	expected := s.self.registeredAuthority()
 	if expected == "" {
 		return nil

@@ -70,12 +70,12 @@ func BenchmarkAged(b *testing.B) {
 	for _, kind := range []string{"SQLite", "Postgres"} {
 		b.Run(kind, func(b *testing.B) {
 			usual := startAgedSite(b, kind, usualScopes)
-			usual.reportLists(kind, usualScopes)
+			usual.reportLists(b, kind, usualScopes)
 			if os.Getenv("LONG") == "" {
 				return
 			}
 			large := startAgedSite(b, kind, largeScopes)
-			large.reportLists(kind, largeScopes)
+			large.reportLists(b, kind, largeScopes)
 			reportFigure(b, kind+": time for the CSV of 200,000 scopes, 20,000 = 1", measureExportGrowth(usual, large), measure.AtMost(15))
 		})
 	}
@@ -98,8 +98,7 @@ func measureExportGrowth(small, large agedSite) float64 {
 }
 
 // reportLists reports the time of each list.
-func (s agedSite) reportLists(kind string, scopes int) {
-	b := s.b
+func (s agedSite) reportLists(b *testing.B, kind string, scopes int) {
 	lists := listAgedLists(scopes)
 	own := s.readLists(fixture.Programs(b), lists)
 	var other map[string]listResult
@@ -126,10 +125,11 @@ func (s agedSite) reportLists(kind string, scopes int) {
 // agedSite is an aged store with an authority that does not run. Its programs are behind a link.
 type agedSite struct {
 	*fixture.Stack
-	b *testing.B
+	b       testing.TB
+	cancels *pgtest.CancelCounter // only behind PgBouncer
 }
 
-func startAgedSite(b *testing.B, kind string, scopes int) agedSite {
+func startAgedSite(b testing.TB, kind string, scopes int) agedSite {
 	s := agedSite{Stack: fixture.NewIn(b, b.TempDir()), b: b}
 	s.Bin = filepath.Join(b.TempDir(), "bin")
 	require.NoError(b, os.Symlink(fixture.Programs(b), s.Bin))
@@ -139,14 +139,20 @@ func startAgedSite(b *testing.B, kind string, scopes int) agedSite {
 		Timing: map[string]any{"max_ttl": "1h"}, // no trends are summed during the expiry pause after the start
 		More:   map[string]any{"retention": map[string]any{"ended": keep, "audit": keep}},
 	}
-	if kind == "Postgres" {
+	directURL := ""
+	if kind != "SQLite" {
 		server, err := pgtest.New(b.Context(), pgtest.Options{Settings: map[string]string{"shared_buffers": "128MB"}})
 		require.NoError(b, err)
 		b.Cleanup(server.Stop)
-		serving.PostgresURL = server.URL("postgres")
+		directURL = server.URL("postgres")
+		serving.PostgresURL = directURL
+		if kind == behindPgBouncer {
+			s.cancels = pgtest.CountCancels(b, pgtest.Bouncer(b, uint16(server.Port)))
+			serving.PostgresURL = strings.Replace(directURL, fmt.Sprint(":", server.Port), fmt.Sprint(":", s.cancels.Port), 1)
+		}
 	}
 	require.NoError(b, s.StartAuthority(serving).Stop())
-	s.fillStore(serving.PostgresURL, scopes)
+	s.fillStore(directURL, scopes)
 	return s
 }
 

@@ -30,7 +30,7 @@ func busyScope() string { return knownScope(0) }
 // agedStore writes the history of a year with bulk SQL: ended leases with one audit line each, and for each
 // scope one request that was granted and one idempotency key. The authority would take hours for it.
 type agedStore struct {
-	b          *testing.B
+	b          testing.TB
 	tx         *sql.Tx
 	isPostgres bool
 	scopes     int

@@ -1,5 +1,5 @@
 // Package scale measures how the product behaves with much of something: sidecars, leases, scopes,
-// waiters, effects and history. It has benchmarks only, which `make bench-scale` runs. At their end they print
+// waiters, effects and history. `make bench-scale` runs its benchmarks. At their end they print
 // each figure beside its target, as Markdown for docs/internals/benchmarks.md.
 //
 // A benchmark fails when a result is wrong, for example when a lease is lost. It does not fail when a
@@ -9,4 +9,7 @@
 // another length for pruning, NODES the size of the fleet, and PROFILES a folder for profiles of the authority.
 // LONG=1 also adds an aged store of ten times the size. OTHER names a folder of programs with the same schema,
 // which then read the aged store too.
+//
+// Its test counts the cancel requests of a healthy replica behind PgBouncer. With LONG=1, it makes 30 starts,
+// and then browses an aged store for ten minutes.
 package scale
