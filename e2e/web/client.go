@@ -43,6 +43,7 @@ func (c *Client) Get(ctx context.Context, address string) (*Page, error) {
 	if err != nil {
 		return nil, err
 	}
+	req.Header.Set("Accept", "text/html,*/*;q=0.8")
 	return c.Do(req)
 }
 

@@ -122,9 +122,8 @@ func (d *Dashboard) authenticateRequest(r *request) (rejection view, ok bool) {
 	}
 	token := r.exportToken()
 	if token == "" {
-		return view{Redirect: pageURL("/sign-in", "next", r.returnPath())}, false
+		return r.rejectAnonymous(), false
 	}
-	r.Secret = ""
 	r.Person, ok = d.Users.ByHash(access.Hash(token))
 	if ok {
 		return view{}, true
@@ -133,6 +132,16 @@ func (d *Dashboard) authenticateRequest(r *request) (rejection view, ok bool) {
 	d.Log.Warn("export refused: unknown token", zap.String("from", r.RemoteAddr))
 	r.out.Header().Set("WWW-Authenticate", "Bearer")
 	return messageView(http.StatusUnauthorized, "This token is not known.", "send the token of an operator in the header Authorization"), false
+}
+
+// rejectAnonymous leads a browser to the sign-in. A script gets 401, because `curl -f` counts a redirect as a success.
+func (r *request) rejectAnonymous() view {
+	isBrowser := strings.Contains(r.Header.Get("Accept"), "text/html")
+	if isBrowser || r.exportFormat() == "" {
+		return view{Redirect: pageURL("/sign-in", "next", r.returnPath())}
+	}
+	r.out.Header().Set("WWW-Authenticate", "Bearer")
+	return messageView(http.StatusUnauthorized, "This export needs a token.", "send the token of an operator in the header Authorization")
 }
 
 // toJSONError turns an error page into JSON with the same status.

@@ -27,6 +27,29 @@ func (s *stack) requestWithToken(method, path, token string) (status int, body s
 	return resp.StatusCode, string(text)
 }
 
+func TestExport_RefusesAScriptWithoutAToken(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	for name, c := range map[string]struct {
+		header http.Header
+		status int
+	}{
+		"no token":       {http.Header{}, http.StatusUnauthorized},
+		"an empty token": {http.Header{"Authorization": {"Bearer"}, "Accept": {"*/*"}}, http.StatusUnauthorized},
+		"a browser":      {http.Header{"Accept": {"text/html,application/xhtml+xml,*/*;q=0.8"}}, http.StatusSeeOther},
+	} {
+		t.Run(name, func(t *testing.T) {
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+s.Authority.People+"/scopes?as=csv", nil)
+			require.NoError(t, err)
+			req.Header = c.header
+			resp, err := s.newVisitor().HTTP.Transport.RoundTrip(req)
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			require.Equal(t, c.status, resp.StatusCode)
+		})
+	}
+}
+
 func TestExport_AcceptsABearerTokenWithItsRoles(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
