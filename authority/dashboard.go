@@ -127,7 +127,7 @@ func (a *Authority) newDashboard(core *coordinator.Core, operatorCoordinator *op
 	}
 	cfg.URL, _ = parseHTTPSOrigin(c.URL)
 	key := core.Config().Sealer.Key
-	if cfg.Sessions, err = signin.New(a.users, key[:], a.clock); err != nil {
+	if cfg.Sessions, err = signin.New(a.users, core.Config().Store, key[:], a.clock); err != nil {
 		return nil, err
 	}
 	if c.OIDC.Issuer != "" {

@@ -178,7 +178,7 @@ const (
 // serveEventStream tells a page when it must be loaded again (HTML Living Standard, 9.2). An event carries
 // only a version, so one template makes both the page and its updates.
 func (d *Dashboard) serveEventStream(w http.ResponseWriter, r *http.Request) {
-	if _, ok := d.signedInReader(r); !ok {
+	if _, ok := toReader(d.Sessions.Of(r)); !ok {
 		http.Error(w, "sign in first", http.StatusForbidden)
 		return
 	}
@@ -192,7 +192,7 @@ func (d *Dashboard) serveEventStream(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would keep the events back
 	for sent, at := "", d.Clock.Boot(); r.Context().Err() == nil; {
-		p, ok := d.signedInReader(r)
+		p, ok := toReader(d.Sessions.OfStream(r))
 		if !ok {
 			d.writeEvent(w, "event: ended\ndata: signed out\n\n")
 			return
@@ -211,9 +211,9 @@ func (d *Dashboard) serveEventStream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (d *Dashboard) signedInReader(r *http.Request) (access.Person, bool) {
-	s, ok := d.Sessions.Of(r)
-	return s.Person, ok && s.Person.May(access.Read) == nil
+// toReader returns the user of a session, and whether that user is signed in and may read.
+func toReader(s signin.Session, isSignedIn bool) (access.Person, bool) {
+	return s.Person, isSignedIn && s.Person.May(access.Read) == nil
 }
 
 // awaitNextVersion waits for the next read of the store.

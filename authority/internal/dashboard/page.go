@@ -119,7 +119,7 @@ func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
 		if r.Method == http.MethodPost && !r.Sent(r.PostFormValue("secret")) {
 			return d.rejectForeignForm(r)
 		}
-		if name == "sign-in" { // signing out needs neither a role nor the store
+		if name == "sign-in" { // signing out needs neither a role nor the board
 			return h(r)
 		}
 		if err := r.Person.May(access.Read); err != nil {

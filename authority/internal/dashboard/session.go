@@ -64,7 +64,12 @@ func (d *Dashboard) finishSignInAttempt(r *request, method string, p access.Pers
 }
 
 func (d *Dashboard) signOut(r *request) (view, error) {
-	d.Sessions.End(r.out)
+	if err := d.Sessions.End(r.out, r.Request); err != nil {
+		d.Log.Warn("a sign-out was not stored", zap.String("actor", r.Person.Principal()), zap.Error(err))
+		r.Session = signin.Session{}
+		return messageView(http.StatusServiceUnavailable, "Only this browser is signed out.",
+			"the database did not respond, so a copy of its cookie may work until the session expires. If there can be a copy, replace your token"), nil
+	}
 	return view{Redirect: "/sign-in"}, nil
 }
 

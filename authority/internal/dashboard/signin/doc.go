@@ -7,6 +7,7 @@
 //   - Rights are looked up for each request. A session ends with the reload that removes its
 //     token or its user (TestASessionEndsWithItsToken).
 //   - A session ends after Lifetime, whatever the browser keeps (TestASessionExpires).
+//   - Every replica refuses a session that was signed out (TestEnd_RefusesACopyOnEveryReplica).
 //   - An identity provider is believed only for the sign-in that this browser has begun
 //     (TestAnIDTokenMustBelongToThisAttemptAndClient), and UserInfo only for the same subject
 //     (TestUserInfoSuppliesWhatTheIDTokenLacks).
@@ -15,5 +16,5 @@
 //     (TestCookieWithoutProviderGivesNoName).
 //   - No sign-in succeeds with a cookie that browsers drop (TestManyGroupsFitIntoTheCookie).
 //
-// Not guaranteed: that signing out ends a copy of the cookie. Remove the token for that.
+// Not guaranteed: that a replica which cannot read the store learns of a sign-out on another one.
 package signin

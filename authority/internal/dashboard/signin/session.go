@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -33,13 +34,15 @@ type Sessions struct {
 	users    Directory
 	clock    clock.Clock
 	cookies  cookieSealer
+	signOuts *signOuts
 	provider string // fingerprint of the OIDCConfig; empty without one
 }
 
 // New returns Sessions whose cookies are sealed with a key that is derived from secret.
-func New(users Directory, secret []byte, c clock.Clock) (*Sessions, error) {
+func New(users Directory, stored store.SignOuts, secret []byte, c clock.Clock) (*Sessions, error) {
 	j, err := newCookieSealer(secret)
-	return &Sessions{users: users, clock: c, cookies: j}, err
+	ended := &signOuts{store: stored, clock: c, known: map[string]knownSession{}}
+	return &Sessions{users: users, clock: c, cookies: j, signOuts: ended}, err
 }
 
 // Session is a user who has signed in.
@@ -54,14 +57,25 @@ func (s Session) Sent(secret string) bool {
 	return s.Secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(s.Secret)) == 1
 }
 
-// Of returns the session of a request, with the rights that its user has now.
-func (s *Sessions) Of(r *http.Request) (Session, bool) {
+// Of returns the session of a request, with the rights that its user has now. It reads the store.
+func (s *Sessions) Of(r *http.Request) (Session, bool) { return s.readSession(r, 0) }
+
+// StreamRecheck is how long an open stream can outlast a sign-out on another replica.
+const StreamRecheck = 3 * time.Second
+
+// OfStream is Of for a request that stays open, and asks again and again. It spares the store.
+func (s *Sessions) OfStream(r *http.Request) (Session, bool) { return s.readSession(r, StreamRecheck) }
+
+func (s *Sessions) readSession(r *http.Request, maxAge time.Duration) (Session, bool) {
 	var t ticket
 	if !s.cookies.readCookie(r, sessionCookie, &t) || !s.clock.Now().Before(t.Expires) {
 		return Session{}, false
 	}
 	p, ok := s.lookUpUser(t)
-	return Session{Person: p, Secret: t.Secret}, ok
+	if !ok || !s.signOuts.isOpen(r.Context(), t, maxAge) {
+		return Session{}, false
+	}
+	return Session{Person: p, Secret: t.Secret}, true
 }
 
 func (s *Sessions) lookUpUser(t ticket) (access.Person, bool) {
@@ -92,8 +106,17 @@ func (s *Sessions) startSession(w http.ResponseWriter, t ticket, keep bool) erro
 	if keep {
 		kept = Lifetime
 	}
+	s.signOuts.remember(t, false) // so that a sign-in works while the store fails
 	return s.cookies.setCookie(w, sessionCookie, t, kept)
 }
 
-// End makes the browser forget its session.
-func (s *Sessions) End(w http.ResponseWriter) { s.cookies.deleteCookie(w, sessionCookie) }
+// End signs the session of a request out. After an error, the browser has forgotten its cookie and this
+// process refuses a copy, but other replicas may accept one.
+func (s *Sessions) End(w http.ResponseWriter, r *http.Request) error {
+	s.cookies.deleteCookie(w, sessionCookie)
+	var t ticket
+	if !s.cookies.readCookie(r, sessionCookie, &t) {
+		return nil
+	}
+	return s.signOuts.add(r.Context(), t)
+}

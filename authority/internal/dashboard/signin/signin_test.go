@@ -22,6 +22,7 @@ type bench struct {
 	*signin.Sessions
 	users *access.Users
 	clock *clocktest.Manual
+	store *fakeSignOuts
 }
 
 func setup(t *testing.T) bench {
@@ -34,7 +35,8 @@ func setup(t *testing.T) bench {
 		Groups: []access.Member{{Name: "sre", Grants: []access.Grant{read}}},
 	}))
 	b := bench{users: users, clock: clocktest.New(time.Unix(2e9, 0))}
-	b.Sessions, err = signin.New(users, []byte("the receipt key"), b.clock)
+	b.store = &fakeSignOuts{sessions: map[string]bool{}}
+	b.Sessions, err = signin.New(users, b.store, []byte("the receipt key"), b.clock)
 	require.NoError(t, err)
 	return b
 }
@@ -68,7 +70,7 @@ func TestTheCookieHidesItsToken(t *testing.T) {
 	require.False(t, json.Valid(sealed))
 	require.NotContains(t, string(sealed), token)
 
-	other, err := signin.New(b.users, []byte("the key of another authority"), b.clock)
+	other, err := signin.New(b.users, b.store, []byte("the key of another authority"), b.clock)
 	require.NoError(t, err)
 	_, ok := other.Of(next(w, "/"))
 	require.False(t, ok)

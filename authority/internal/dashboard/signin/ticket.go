@@ -2,6 +2,7 @@ package signin
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"time"
 )
@@ -21,6 +22,12 @@ type ticket struct {
 	Provider    string    `json:"p,omitempty"` // fingerprint of the settings under which Name was accepted
 	Secret      string    `json:"s"`
 	Expires     time.Time `json:"e"`
+}
+
+// sessionID names the session in the store, without showing its secret.
+func (t *ticket) sessionID() string {
+	sum := sha256.Sum256([]byte(t.Secret))
+	return hex.EncodeToString(sum[:])
 }
 
 // compactGroups replaces many names by their hashes. Secret must be set.
