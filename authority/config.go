@@ -69,7 +69,7 @@ type Config struct {
 type StoreConfig struct {
 	Kind       string `config:"kind"`        // kind of database; one of: sqlite, postgres
 	Path       string `config:"path"`        // database file, required for SQLite
-	MemoryPath string `config:"memory_path"` // restore marker file, never restored with the database. SQLite requires it, in another directory than `store.path`
+	MemoryPath string `config:"memory_path"` // restore marker file, never restored with the database. Required, except on Postgres under the systemd unit or in the image. For SQLite, in another directory than `store.path`
 	URL        string `config:"url"`         // connection URL, required for Postgres. It is never printed
 	ListenURL  string `config:"listen_url"`  // Postgres URL that bypasses a pooler, for notifications between replicas; default: `store.url`
 	MaxConns   int    `config:"max_conns"`   // maximum number of connections to Postgres, at least 2

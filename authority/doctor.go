@@ -33,7 +33,7 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 // newDoctor also gives the doctor to the ops port.
 func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier, webhooks *webhook.Sender) *doctor.Doctor {
 	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Webhooks: webhooks.ReadHealth, Log: a.log.Named("doctor")}
-	cfg.Failover = doctor.FailoverSettings{Lossless: a.cfg.Store.Failover == losslessFailover, RestoreMarker: a.cfg.Store.MemoryPath != ""}
+	cfg.Failover = doctor.FailoverSettings{Lossless: a.cfg.Store.Failover == losslessFailover}
 	cfg.Certificates = a.listCertificates
 	d := doctor.New(cfg)
 	a.state.doctor.Store(d)

@@ -114,22 +114,14 @@ func (a *Authority) newSiteTransport() (_ *transport.Link, err error) {
 	return transport.New(cfg)
 }
 
-// domainRestoreMarker lies beside the restore marker of the store; nil where there is none.
+// domainRestoreMarker lies beside the restore marker of the store.
 func (s StoreConfig) domainRestoreMarker(authorityID string) domaincache.RestoreMarker {
-	path := s.restoreMarkerPath()
-	if path == "" {
-		return nil
-	}
-	return domaincache.File{Path: path + ".sites", Authority: authorityID}
+	return domaincache.File{Path: s.restoreMarkerPath() + ".sites", Authority: authorityID}
 }
 
-// restrictionMarker lies beside the restore marker of the store; nil where there is none.
+// restrictionMarker lies beside the restore marker of the store.
 func (s StoreConfig) restrictionMarker(authorityID string) engine.RestrictionMarker {
-	path := s.restoreMarkerPath()
-	if path == "" {
-		return nil
-	}
-	return &engine.RestrictionFile{Path: path + savedmarker.RestrictionsSuffix, Authority: authorityID}
+	return &engine.RestrictionFile{Path: s.restoreMarkerPath() + savedmarker.RestrictionsSuffix, Authority: authorityID}
 }
 
 // startSite refuses the database of another site. It attends once, so that the only replica is in

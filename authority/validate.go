@@ -78,6 +78,10 @@ func (s StoreConfig) validate(p *conffile.Problems) {
 		if s.URL == "" {
 			p.Addf("store.url", "\"\": must be a postgres:// address")
 		}
+		if s.configuredMarkerPath() == "" {
+			p.Addf("store.memory_path", "\"\": must name the restore marker file of this replica, or a restored database goes unnoticed. "+
+				"Choose a file that outlives the process. The systemd unit and the image use %s", packagedMarkerPath)
+		}
 		if s.MaxConns < 2 {
 			p.Addf("store.max_conns", "%d: must be at least 2: commands and heartbeats have a connection each", s.MaxConns)
 		}

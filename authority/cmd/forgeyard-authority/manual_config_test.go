@@ -38,6 +38,7 @@ const inEveryFile = `
 store:
   kind: postgres
   url: postgres://forgeyard@127.0.0.1:5432/forgeyard
+  memory_path: /etc/forgeyard/memory/postgres.json
 listen:
   nodes: 0.0.0.0:7400
   people: 0.0.0.0:7401

@@ -62,9 +62,6 @@ func Distrust(path string) error {
 
 // Trust undoes Distrust.
 func Trust(path string) error {
-	if path == "" {
-		return nil
-	}
 	err := os.Remove(path + untrustedSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -93,9 +90,6 @@ func CheckTrusted(path string) error {
 
 // CheckCurrent fails unless a replica has written the marker here, and recently.
 func CheckCurrent(path string, now time.Time) error {
-	if path == "" {
-		return errors.New("store.memory_path is not set")
-	}
 	marker, err := Read(path)
 	if err != nil {
 		return fmt.Errorf("read the restore marker file: %w", err)

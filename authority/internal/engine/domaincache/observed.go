@@ -1,7 +1,6 @@
 package domaincache
 
 import (
-	"errors"
 	"maps"
 	"time"
 
@@ -12,9 +11,6 @@ import (
 
 // TieKept is how long a replica reports a tie: two sites have claimed one domain with the same generation.
 const TieKept = time.Hour
-
-// ErrNoMarker says that the replica keeps the domains nowhere but in its database.
-var ErrNoMarker = errors.New("the domains have no restore marker file")
 
 // observed is what the cache keeps for metrics, health checks and pages. No grant depends on it.
 type observed struct {
@@ -33,11 +29,8 @@ func (c *Cache) Last() Records {
 	return r
 }
 
-// MarkerErr returns ErrNoMarker, or why the last write of the restore marker has failed, or nil.
+// MarkerErr returns why the last write of the restore marker has failed, or nil.
 func (c *Cache) MarkerErr() error {
-	if c.marker == nil {
-		return ErrNoMarker
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.observed.markerErr

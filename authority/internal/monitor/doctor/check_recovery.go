@@ -75,8 +75,7 @@ const installedGrace = 2 * time.Minute
 
 // FailoverSettings are the settings of a replica that decide what a failover of Postgres costs.
 type FailoverSettings struct {
-	Lossless      bool // store.failover: lossless
-	RestoreMarker bool // store.memory_path is set
+	Lossless bool // store.failover: lossless
 }
 
 // checkFailover judges only a Postgres with a sign that it can fail over.
@@ -97,10 +96,6 @@ func checkFailover(f *facts) verdict {
 	if longest := maxRecoverable(f); !f.failover.Lossless && longest < usualFailover {
 		v.addFinding(Warning, "With a timing.max_ttl of %s, a failover that takes more than %s counts as a data loss.", formatDuration(f.rules.MaxTTL), formatDuration(longest)).
 			setAdvice("Raise timing.max_ttl to 1m, then restart the replica.", restartCommand)
-	}
-	if !f.failover.RestoreMarker {
-		v.addFinding(Warning, "store.memory_path is not set, so a restart of all replicas stops grants for %s or more.", formatDuration(f.rules.MaxTTL+f.rules.LockDelay)).
-			setAdvice("Set it to a file that outlives the process, then restart the replica.", restartCommand)
 	}
 	impatient := 0
 	for _, s := range f.Sessions {

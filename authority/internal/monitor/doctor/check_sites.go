@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -111,11 +110,7 @@ func checkGenerations(f *facts) verdict {
 func checkDomainRestoreMarker(f *facts) verdict {
 	const effect = "After a restore or a failover of the database, this site grants nothing until every other site has responded."
 	v := verdict{summary: "This replica keeps the domains outside the database too.", public: true}
-	switch err := f.sites.restoreMarkerErr; {
-	case errors.Is(err, domaincache.ErrNoMarker):
-		v.addFinding(Warning, "Replica %s has no restore marker file for the domains. %s", f.peers[0].Name, effect).
-			setAdvice("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config")
-	case err != nil:
+	if err := f.sites.restoreMarkerErr; err != nil {
 		v.addFinding(Warning, "Replica %s could not write its restore marker file for the domains. %s", f.peers[0].Name, effect).withCause(err).
 			setAdvice("Make its directory writable, and restart the replica.", restartCommand)
 	}

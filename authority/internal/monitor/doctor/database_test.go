@@ -84,7 +84,6 @@ func TestUnsuitableSettingsOfPostgresAreFound(t *testing.T) {
 	b.runChecksUntil("standby", Warning)
 	report := b.runChecks()
 	require.Contains(t, resultOf(report, "standby").Findings[0].Evidence, "synchronous_standby_names is empty")
-	require.Equal(t, Warning, resultOf(report, "failover").Severity, "the replica has no restore marker")
 }
 
 // runAdvisedCommand runs the statements in the command of the first finding.

@@ -23,7 +23,6 @@ func TestTheDoctorNamesEachSettingThatWouldNotOutlastAFailover(t *testing.T) {
 		"the tested settings":   {func(*facts) {}, OK, ""},
 		"no grace":              {func(f *facts) { f.Sessions[0].Grace = 0 }, Warning, "session.grace"},
 		"no grace, no standby":  {func(f *facts) { f.Sessions[0].Grace, f.database.Standbys = 0, 0 }, OK, ""},
-		"no restore marker":     {func(f *facts) { f.failover.RestoreMarker = false }, Warning, "store.memory_path"},
 		"a short max_ttl":       {func(f *facts) { f.rules.MaxTTL = 30 * time.Second }, Warning, "timing.max_ttl"},
 		"the same, declared":    {func(f *facts) { f.rules.MaxTTL, f.failover.Lossless = 30*time.Second, true }, OK, ""},
 		"declared, no names":    {declareWith("synchronous_standby_names", ""), Critical, "store.failover"},
@@ -33,7 +32,6 @@ func TestTheDoctorNamesEachSettingThatWouldNotOutlastAFailover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			now := time.Unix(1e9, 0)
 			f := &facts{
-				failover: FailoverSettings{RestoreMarker: true},
 				rules:    lease.Facts{Now: now, MaxTTL: time.Minute, LockDelay: 2500 * time.Millisecond},
 				database: store.Database{Standbys: 1, Settings: map[string]string{"synchronous_standby_names": "*", "synchronous_commit": "on"}},
 			}

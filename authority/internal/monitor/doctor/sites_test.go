@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -121,16 +120,6 @@ func siteFaults() []fault {
 			b.sql(`UPDATE scope SET epoch = 0 WHERE name = '` + staging + `'`)
 		}},
 	}
-}
-
-func TestASiteWithoutAnOutsideMemoryIsToldWhatThatCosts(t *testing.T) {
-	t.Parallel()
-	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
-		b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{})
-		b.requireNoFindings()
-		b.site(asItIs)
-		b.requireFinding("site-memory", Warning, "until every other site has responded")
-	})
 }
 
 func TestOnlyASiteThatSharesADomainIsMissed(t *testing.T) {
