@@ -9,13 +9,14 @@ func pauseGuards() []mutant {
 		trust    = "sidecar/node/trust.go"
 		witness  = "sidecar/internal/witness/"
 		readings = "./sidecar/internal/witness -run="
+		stalls   = "./sidecar/gate -run=TestCheck_WaitsDuringAStall"
 		wakes    = "paused-machine-wakes-after-its-successor"
 	)
 	return []mutant{
 		{"pause: an alarm reaches the node", "sidecar/node/node.go", "n.alarms.onAlarm(missed)", "", storyBreaks("paused-machine-reads-an-old-renewal", "I4")},
 		{"pause: an alarm closes the gate", "sidecar/gate/gate.go", "if t.MayBePaused {", "if false {", storyBreaks(wakes, "I5")},
 		{"pause: an alarm holds back open connections", "sidecar/gate/verdict.go", "return t.MayBePaused || ", "return ", storyBreaks(wakes, "I5")},
-		{"pause: each check reads the clock", "sidecar/gate/witness.go", "g.witness.Compare()", "", storyBreaks(wakes, "I5")},
+		{"pause: each check reads the clock", "sidecar/gate/witness.go", "g.witness.Compare()", "false", storyBreaks(wakes, "I5")},
 		{"pause: the gate does not wait for the keeper", "sidecar/gate/witness.go", "trust.MayBePaused = true", "", storyBreaks(wakes, "I5")},
 		{"pause: an older renewal clears no alarm", alarms, "case p.message <= n.pending.raisedAt:", "case false:", storyBreaks("paused-machine-reads-an-old-renewal", "I4")},
 		{"pause: a weaker set clears no alarm", alarms, "n.trust.ttlStart(p).Before(n.trust.confirmed)", "false", node + " -run=TestAlarm_OutlastsASet"},
@@ -32,7 +33,11 @@ func pauseGuards() []mutant {
 		{"pause: a reading must begin after its check", witness + "witness.go", "if hasEnded && !isNew {", "if false {", readings + "TestCompare_TrustsNo"},
 		{"pause: a reading is reused only at the limit", witness + "budget.go", "debt <= burst || isTooOld", "isTooOld", readings + "TestCompare_Reuses"},
 		{"pause: a reading is reused for 10 ms", witness + "budget.go", "reuseFactor, longestReuse)", "reuseFactor, 2*longestReuse)", readings + "TestCompare_Reuses"},
-		{"pause: one stalled reading hides none", witness + "budget.go", "if began.Before(b.suspectUntil) {", "if true {", readings + "TestCompare_GoesOn"},
+		{"pause: a stalled reading is no slow clock", witness + "budget.go", "b.untilSlow = stallMemory", "b.untilSlow = longestWait", readings + "TestCompare_MissesNo"},
+		{"pause: an idle time makes no clock slow", witness + "budget.go", "min(idle, highestCost)", "idle", readings + "TestCompare_MissesNo"},
+		{"pause: a stalled reading rules out none", witness + "witness.go", "if err == nil && r.isPrecise() {", "if err == nil {", readings + "TestAwaitReading_Finds"},
+		{"pause: a write waits for a stalled reading", "sidecar/gate/witness.go", "p.outlastStall()", "", stalls},
+		{"pause: an older heartbeat ends no stall", "sidecar/gate/witness.go", "since.Before(g.trust.Load().RenewedAt)", "g.trust.Load().RenewedAt != 0", stalls},
 		{"pause: 2.2 s are always noticed", witness + "offset.go", "seen.floor-floor > tolerance", "seen.floor-ceiling > tolerance", readings + "TestOffset_Finds"},
 		{"pause: a clock that was set back is followed", witness + "offset.go", "case seen.ceiling < floor:", "case false:", readings + "TestOffset_Finds"},
 	}
@@ -60,8 +65,9 @@ func falseAlarmGuards() []mutant {
 		{"alarm: only a supervisor sees it", alarms, " && h.request.Binding.Supervised", "", node + " -run=TestAlarm_MovesNoDeadline"},
 		{"alarm: an erratic clock is ignored", alarms, "if n.pending.overtaken < maxOvertaken {", "if true {", story("false-alarms-end-no-job")},
 		{"alarm: the gate ignores an erratic clock", "sidecar/node/trust.go", "next.IgnoresWitness = n.alarms.isIgnored", "", story("false-alarms-end-no-job")},
-		{"alarm: a slow reading is none", witness + "offset.go", "> slowestReading {", "> longestPause {", readings + "TestOffset_RaisesNo"},
+		{"alarm: a slow reading is none", witness + "offset.go", "<= slowestReading }", "<= longestPause }", readings + "TestOffset_RaisesNo"},
 		{"alarm: the waits of a write do not add up", witness + "budget.go", "longestWait-b.debt(now)", "longestWait", readings + "TestCompare_HardlyWaits"},
+		{"alarm: a heartbeat ends a stall", "sidecar/gate/witness.go", "since.Before(g.trust.Load().RenewedAt)", "false", "./sidecar/gate -run=TestCheck_WaitsDuringAStall"},
 		{"alarm: a transfer keeps its speed", witness + "witness.go", "w.budget.chargeReuse(now)", "", readings + "TestCompare_HardlySlows"},
 		{"alarm: a slow clock is read less often", witness + "budget.go", " && debt <= overdraft", "", readings + "TestCompare_TakesATenth"},
 	}

@@ -14,6 +14,7 @@
 //     later run at once (FC-65).
 //   - A request that waits in AwaitVerdict passes the same checks afterwards as any other.
 //   - With a Witness, each check reads it. An alarm closes the gate before the keeper knows of it (DESIGN 4.5).
+//     A check whose reading has stalled blocks until a further reading or a later heartbeat has succeeded.
 //   - Without one, admission takes no lock, does no I/O and allocates nothing.
 //   - ListJobHolds names every lease of a job, or refuses for one that the job has lost (DESIGN 4.10).
 //

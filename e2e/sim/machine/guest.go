@@ -82,12 +82,16 @@ type witness struct {
 // Missed implements gate.Witness.
 func (w *witness) Missed() time.Duration { return w.missed }
 
-// Compare implements gate.Witness.
-func (w *witness) Compare() {
+// Compare implements gate.Witness. A reading takes no time, so none stalls.
+func (w *witness) Compare() (hasStalled bool) {
 	if w.raiseAlarmIfDue() {
 		w.postEvent(node.Tick{})
 	}
+	return false
 }
+
+// AwaitReading implements gate.Witness.
+func (w *witness) AwaitReading(boottime.Instant) (isOver bool) { return true }
 
 func (w *witness) raiseAlarmIfDue() bool {
 	now := w.agenda.Now()

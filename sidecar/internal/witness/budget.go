@@ -10,16 +10,16 @@ const (
 	// readingShare lets readings take one part in so many of the time.
 	readingShare = 10
 	// Readings may be ahead of their share by burst, and still be made for each check. From there up to overdraft,
-	// they are reused. Beyond that the clock is too slow to be read even so often.
+	// they are reused. Only a slow clock gets beyond that, and is then read less often.
 	burst     = 10 * time.Millisecond
 	overdraft = 200 * time.Millisecond
 	// A reading is reused for reuseFactor times its cost, so that a transfer hardly notices it.
 	reuseFactor  = 40
 	longestReuse = 10 * time.Millisecond
-	// A reading that takes longer than stallCost has stalled. This process may just have been stopped, so it costs no
-	// more than that. A further one within stallMemory is the fault of the clock, and costs up to highestCost.
-	stallCost   = 100 * time.Millisecond
+	// A reading is quick if its reuse keeps it within the share. A clock is slow if no reading has been quick for
+	// stallMemory, or ever. Any other long reading has stalled: the machine was busy, and the clock is not at fault.
 	stallMemory = time.Minute
+	// highestCost limits what one reading of a slow clock costs.
 	highestCost = time.Second
 	// highestWakeCost limits what the wakeup of a check adds to that. Any more is the load of the machine.
 	highestWakeCost = 200 * time.Microsecond
@@ -35,9 +35,13 @@ type budget struct {
 	paidAt    boottime.Instant
 	lastBegan boottime.Instant
 	lastCost  time.Duration
-	// suspectUntil is stallMemory after the last stall.
-	suspectUntil boottime.Instant
+	lastTook  time.Duration
+	// untilSlow is what is left of stallMemory since the last quick reading.
+	untilSlow time.Duration
 }
+
+// isSlow takes how long the present reading has been running, or zero.
+func (b *budget) isSlow(running time.Duration) bool { return running >= b.untilSlow }
 
 // debt returns how much more time the readings have taken than their share.
 func (b *budget) debt(now boottime.Instant) time.Duration {
@@ -56,16 +60,31 @@ func (b *budget) waitLimit(now boottime.Instant) time.Duration {
 }
 
 func (b *budget) chargeReading(began, ended boottime.Instant) {
-	b.lastBegan = began
 	took := ended.Sub(began)
-	b.lastCost = min(took, stallCost)
-	if began.Before(b.suspectUntil) {
-		b.lastCost = min(took, highestCost)
+	quickCost := longestReuse / readingShare
+	if took <= quickCost {
+		b.untilSlow = stallMemory
+	} else {
+		idle := began.Sub(b.lastBegan) - b.lastTook
+		b.untilSlow -= took + min(idle, highestCost) // a long time without readings says nothing about the clock
 	}
-	if took > stallCost {
-		b.suspectUntil = ended.Add(stallMemory)
+
+	b.lastCost = min(took, quickCost)
+	if b.isSlow(0) {
+		b.lastCost = min(took, max(b.lastTook, longestWait), highestCost)
 	}
+	b.lastBegan = began
+	b.lastTook = took
 	b.paidAt = max(b.paidAt, began).Add(b.lastCost * readingShare)
+	if !b.isSlow(0) {
+		b.paidAt = min(b.paidAt, findReuseLimit(ended))
+	}
+}
+
+// findReuseLimit returns the value of paidAt at which the debt is just above burst.
+func findReuseLimit(now boottime.Instant) boottime.Instant {
+	const highestDebt = burst + time.Millisecond
+	return now.Add(highestDebt * readingShare)
 }
 
 // chargeWakeup adds the time from the end of a reading until its check went on.
@@ -78,8 +97,7 @@ func (b *budget) chargeWakeup(took time.Duration) {
 // chargeReuse counts a reading that was saved, as far as it keeps the debt above burst. So readings are reused for
 // as long as the traffic is heavy, and do not take their whole share from it.
 func (b *budget) chargeReuse(now boottime.Instant) {
-	const highestDebt = burst + time.Millisecond
-	limit := now.Add(highestDebt * readingShare)
+	limit := findReuseLimit(now)
 	if b.paidAt.Before(limit) {
 		b.paidAt = min(b.paidAt.Add(b.lastCost*readingShare), limit)
 	}

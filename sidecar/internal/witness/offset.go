@@ -26,6 +26,9 @@ type reading struct {
 	began, ended boottime.Instant
 }
 
+// isPrecise reports whether the reading can rule out a pause.
+func (r reading) isPrecise() bool { return r.ended.Sub(r.began) <= slowestReading }
+
 // offset is what is known of how far the hardware clock is ahead of boottime. The zero value knows nothing.
 type offset struct {
 	// The offset lay between floor and ceiling at the last reading, unless there were short pauses. These raise
@@ -36,7 +39,7 @@ type offset struct {
 
 // detectPause takes a reading. If it cannot rule out a pause, it returns how long that was at most, and else zero.
 func (o *offset) detectPause(r reading) (missed time.Duration) {
-	if r.ended.Sub(r.began) > slowestReading {
+	if !r.isPrecise() {
 		return 0
 	}
 	shown := time.Duration(r.seconds) * time.Second

@@ -50,12 +50,14 @@ type Witness struct {
 	condition Condition
 	logged    Condition        // the condition that the log shows
 	logAfter  boottime.Instant // no other one is logged before
+	// comparedAt is when the last good reading began. A pause before that has had its alarm.
+	comparedAt boottime.Instant
 }
 
 // attempt is a reading in progress. It has a goroutine of its own, because nothing interrupts the system call.
 type attempt struct {
 	began     boottime.Instant
-	overdueAt boottime.Instant // nobody waits for it after that
+	overdueAt boottime.Instant // Compare does not wait for it after that
 	done      chan struct{}
 	ended     boottime.Instant // valid when done is closed
 }
@@ -100,17 +102,18 @@ func (w *Witness) Condition() Condition {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.running != nil && w.clock.Boot().Sub(w.running.began) > overdraft {
+	if running := w.measureRunningLocked(); running > overdraft && w.budget.isSlow(running) {
 		return Slow
 	}
 	return w.condition
 }
 
-// Compare reads the hardware clock, and raises an alarm if it has gained. It returns without that if the budget
-// allows no reading, or the reading is slow.
-func (w *Witness) Compare() {
+// Compare reads the hardware clock, and raises an alarm if it has gained. It blocks only for a moment. It reports
+// whether the reading has stalled, so that a pause may be unnoticed yet: a write must then call AwaitReading.
+// A clock that is slow or failing never stalls, because no wait would help.
+func (w *Witness) Compare() (hasStalled bool) {
 	if w == nil {
-		return
+		return false
 	}
 	a, isNew := w.joinOrBegin()
 	hasEnded := w.awaitReading(a)
@@ -119,11 +122,56 @@ func (w *Witness) Compare() {
 		a, isNew = w.joinOrBegin()
 		hasEnded = w.awaitReading(a)
 	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if hasEnded && isNew {
-		w.mu.Lock()
-		defer w.mu.Unlock()
 		w.budget.chargeWakeup(w.clock.Boot().Sub(a.ended))
 	}
+	isReused := a == nil && w.failures == 0
+	isCompared := hasEnded && !w.comparedAt.Before(a.began)
+	return !isReused && !isCompared && w.isReliableLocked()
+}
+
+// AwaitReading waits a moment for a good reading that has begun at since or later, whatever the budget says. It
+// reports whether the stall is over, which it also is if the clock has turned out slow or failing.
+func (w *Witness) AwaitReading(since boottime.Instant) (isOver bool) {
+	if w.isStallOver(since) {
+		return true
+	}
+	w.mu.Lock()
+	if w.running == nil {
+		w.beginReadingLocked()
+	}
+	done := w.running.done
+	w.mu.Unlock()
+
+	timer := w.clock.NewTimer(longestWait)
+	defer timer.Stop()
+	select {
+	case <-done:
+	case <-timer.C():
+	}
+	return w.isStallOver(since)
+}
+
+func (w *Witness) isStallOver(since boottime.Instant) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.comparedAt.Before(since) || !w.isReliableLocked()
+}
+
+// isReliableLocked reports whether a further reading can be expected to be good.
+func (w *Witness) isReliableLocked() bool {
+	return w.failures < maxFailures && !w.budget.isSlow(w.measureRunningLocked())
+}
+
+// measureRunningLocked returns how long the present reading has been running, or zero.
+func (w *Witness) measureRunningLocked() time.Duration {
+	if w.running == nil {
+		return 0
+	}
+	return w.clock.Boot().Sub(w.running.began)
 }
 
 // joinOrBegin returns nil if the last reading has to be reused.
@@ -138,9 +186,14 @@ func (w *Witness) joinOrBegin() (a *attempt, isNew bool) {
 		w.budget.chargeReuse(now)
 		return nil, false
 	}
+	w.beginReadingLocked()
+	return w.running, true
+}
+
+func (w *Witness) beginReadingLocked() {
+	now := w.clock.Boot()
 	w.running = &attempt{began: now, overdueAt: now.Add(w.budget.waitLimit(now)), done: make(chan struct{})}
 	go w.takeReading(w.running)
-	return w.running, true
 }
 
 // awaitReading reports whether the reading has ended in time.
@@ -163,9 +216,13 @@ func (w *Witness) takeReading(a *attempt) {
 	a.ended = w.clock.Boot()
 
 	w.mu.Lock()
+	r := reading{seconds: seconds, began: a.began, ended: a.ended}
 	if err == nil {
-		w.raiseAlarm(w.offset.detectPause(reading{seconds: seconds, began: a.began, ended: a.ended}))
+		w.raiseAlarm(w.offset.detectPause(r))
 		w.lead.Store(int64(w.offset.floor)) // after the alarm, so that no step sees the new lead without it
+	}
+	if err == nil && r.isPrecise() {
+		w.comparedAt = r.began
 	}
 	w.budget.chargeReading(a.began, a.ended)
 	condition := w.updateConditionLocked(err, a.ended)

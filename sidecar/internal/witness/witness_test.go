@@ -2,6 +2,7 @@ package witness_test
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/witness"
 )
 
+const quickReading = 200 * time.Microsecond
+
 // machine has the virtual time of a bubble as its boottime.
 type machine struct {
 	clock.Clock
@@ -28,14 +31,19 @@ type machine struct {
 	takes  time.Duration // each reading
 	err    error
 	spent  time.Duration
+	stalls []time.Duration // what the next readings take
 }
 
-func inMachine(t *testing.T, test func(*testing.T, *machine)) {
+func inMachine(t *testing.T, test func(*testing.T, *machine)) { inMachineWith(t, quickReading, test) }
+
+// inMachineWith takes how long a reading takes, from the first one on.
+func inMachineWith(t *testing.T, takes time.Duration, test func(*testing.T, *machine)) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
-		m := &machine{Clock: clock.System(), booted: time.Now().Add(-time.Hour), logs: logs, takes: 200 * time.Microsecond}
+		m := &machine{Clock: clock.System(), booted: time.Now().Add(-time.Hour), logs: logs, takes: takes}
 		m.Witness = witness.New(m, m.readHardware, zap.New(core))
-		<-m.Alarms() // the first reading can rule nothing out
+		pass(takes)
+		m.hasAlarm() // the first good reading can rule nothing out
 		test(t, m)
 		pass(time.Hour) // for the last reading
 	})
@@ -50,6 +58,9 @@ func (m *machine) readHardware() (int64, error) {
 	m.mu.Lock()
 	seconds := time.Now().Add(m.paused).Unix()
 	takes, err := m.takes, m.err
+	if len(m.stalls) > 0 {
+		takes, m.stalls = m.stalls[0], m.stalls[1:]
+	}
 	m.spent += takes
 	m.mu.Unlock()
 	pass(takes)
@@ -73,11 +84,19 @@ func (m *machine) hasAlarm() bool {
 	}
 }
 
+// check does what the gate does for a write while no heartbeat comes.
+func (m *machine) check() {
+	if hasStalled := m.Compare(); hasStalled {
+		for since := m.Boot(); !m.AwaitReading(since); {
+		}
+	}
+}
+
 // transfer checks as often as a large upload does. It returns how long the checks have waited.
 func (m *machine) transfer(d time.Duration) (waited time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); pass(50 * time.Microsecond) {
 		began := time.Now()
-		m.Compare()
+		m.check()
 		waited += time.Since(began)
 	}
 	return waited
@@ -94,10 +113,8 @@ func TestCompare_ReusesAReadingOnlyAtTheLimit(t *testing.T) {
 			require.True(t, m.hasAlarm())
 		}
 
-		m.change(func() { m.takes = 100 * time.Millisecond }) // its debt lasts for the rest of the test
-		m.Compare()
-		pass(100 * time.Millisecond)
 		m.change(func() { m.takes = 500 * time.Microsecond })
+		m.transfer(time.Second) // uses up the burst
 		for range 20 {
 			m.transfer(13 * time.Millisecond)
 			m.pause()
@@ -132,8 +149,7 @@ func TestCompare_TakesATenthOfTheTime(t *testing.T) {
 	} {
 		t.Run(takes.String(), func(t *testing.T) {
 			t.Parallel()
-			inMachine(t, func(t *testing.T, m *machine) {
-				m.change(func() { m.takes = takes })
+			inMachineWith(t, takes, func(t *testing.T, m *machine) {
 				waited := m.transfer(length)
 				overdraft := 250*time.Millisecond + 2*takes // once, however long the transfer is
 				m.change(func() { require.Less(t, m.spent, length/10+overdraft) })
@@ -169,48 +185,102 @@ func TestCompare_HardlyWaitsForASlowClock(t *testing.T) {
 	for _, takes := range []time.Duration{8 * time.Millisecond, 29 * time.Millisecond, 70 * time.Millisecond, 3 * time.Second, time.Minute} {
 		t.Run(takes.String(), func(t *testing.T) {
 			t.Parallel()
-			inMachine(t, func(t *testing.T, m *machine) {
-				m.change(func() { m.takes = takes })
+			inMachineWith(t, takes, func(t *testing.T, m *machine) {
 				for range 100 {
 					var waited time.Duration
 					for range 8 { // the checks of one write, with its disk in between
 						began := time.Now()
-						m.Compare()
+						m.check()
 						waited += time.Since(began)
 						pass(5 * time.Millisecond)
 					}
 					require.Less(t, waited, 50*time.Millisecond)
 				}
 				require.Equal(t, witness.Slow, m.Condition())
+				require.False(t, m.hasAlarm())
 
 				m.change(func() { m.takes = time.Microsecond })
 				pass(80 * time.Second)
 				m.Compare()
 				require.Equal(t, witness.Working, m.Condition())
-				require.False(t, m.hasAlarm())
 			})
 		})
 	}
 }
 
-func TestCompare_GoesOnAtOnceAfterOneStalledReading(t *testing.T) {
+func TestCompare_MissesNoPauseAfterStalls(t *testing.T) {
 	t.Parallel()
-	inMachine(t, func(t *testing.T, m *machine) {
-		m.change(func() { m.takes = 500 * time.Millisecond })
-		m.Compare()
-		m.change(func() { m.takes = time.Microsecond })
-		pass(500 * time.Millisecond)
-		m.pause()
-		m.Compare()
-		require.True(t, m.hasAlarm())
-	})
+	const ms = time.Millisecond
+	for name, tt := range map[string]struct {
+		stalls []time.Duration
+		idle   time.Duration // after each
+	}{
+		"one":               {stalls: []time.Duration{500 * ms}},
+		"three short ones":  {stalls: []time.Duration{90 * ms, 90 * ms, 90 * ms}},
+		"two in a row":      {stalls: []time.Duration{400 * ms, 400 * ms}},
+		"fifty in a row":    {stalls: slices.Repeat([]time.Duration{time.Second}, 50)},
+		"two, 50 s apart":   {stalls: []time.Duration{150 * ms, time.Second}, idle: 50 * time.Second},
+		"two, a day apart":  {stalls: []time.Duration{400 * ms, 400 * ms}, idle: 24 * time.Hour},
+		"many brief stalls": {stalls: slices.Repeat([]time.Duration{20 * ms}, 200)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inMachine(t, func(t *testing.T, m *machine) {
+				for _, stall := range tt.stalls {
+					m.change(func() { m.stalls = []time.Duration{stall} })
+					m.Compare()
+					require.Equal(t, witness.Working, m.Condition())
+					pass(stall + tt.idle)
+				}
+				require.False(t, m.hasAlarm(), "a stall is no pause")
+				m.pause()
+				require.False(t, m.Compare())
+				require.True(t, m.hasAlarm())
+			})
+		})
+	}
+}
+
+func TestAwaitReading_FindsThePauseBehindStalledReadings(t *testing.T) {
+	t.Parallel()
+	for _, stall := range []time.Duration{40 * time.Millisecond, 60 * time.Millisecond, 3 * time.Second} {
+		t.Run(stall.String(), func(t *testing.T) {
+			t.Parallel()
+			inMachine(t, func(t *testing.T, m *machine) {
+				m.change(func() { m.stalls = slices.Repeat([]time.Duration{stall}, 10) })
+				m.Compare() // its reading has seen the clock before the pause, and still runs
+				m.pause()
+				m.check()
+				require.True(t, m.hasAlarm())
+			})
+		})
+	}
+}
+
+func TestAwaitReading_EndsWhenTheClockTurnsOutSlow(t *testing.T) {
+	t.Parallel()
+	for _, takes := range []time.Duration{70 * time.Millisecond, 3 * time.Second, 10 * time.Minute} {
+		t.Run(takes.String(), func(t *testing.T) {
+			t.Parallel()
+			inMachine(t, func(t *testing.T, m *machine) {
+				m.change(func() { m.takes = takes })
+				began := time.Now()
+				m.check()
+				require.InDelta(t, time.Minute, time.Since(began), float64(time.Second))
+
+				const length = 20 * time.Second
+				require.Less(t, m.transfer(length), length/10)
+				require.Equal(t, witness.Slow, m.Condition())
+			})
+		})
+	}
 }
 
 func TestCompare_OutlastsFailingReadings(t *testing.T) {
 	t.Parallel()
 	inMachine(t, func(t *testing.T, m *machine) {
 		m.change(func() { m.err = errors.New("input/output error") })
-		m.Compare()
+		require.True(t, m.Compare(), "one failure counts as a stall")
 		require.Equal(t, witness.Working, m.Condition(), "one failure")
 		m.transfer(time.Second)
 		require.Equal(t, witness.Failing, m.Condition())

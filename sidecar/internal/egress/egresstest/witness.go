@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -55,11 +56,15 @@ func (w *Witness) ConfirmEachWait(t testing.TB, waits <-chan struct{}) {
 }
 
 // Compare implements gate.Witness.
-func (w *Witness) Compare() {
+func (w *Witness) Compare() (hasStalled bool) {
 	if w.checksLeft.Add(-1) == 0 {
 		w.missed.Add(int64(3 * time.Second))
 	}
+	return false
 }
+
+// AwaitReading implements gate.Witness.
+func (w *Witness) AwaitReading(boottime.Instant) (isOver bool) { return true }
 
 // Missed implements gate.Witness.
 func (w *Witness) Missed() time.Duration { return time.Duration(w.missed.Load()) }
