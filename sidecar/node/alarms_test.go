@@ -75,6 +75,18 @@ func TestAlarm_OutlastsHeartbeatsFromBeforeIt(t *testing.T) {
 	require.False(t, b.mayBePaused(key))
 }
 
+// The gate ends a stall by that time, and the machine may have been paused before the response came.
+func TestTrust_IsRenewedAtTheSendingOfAHeartbeat(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.acquireHold()
+	b.awaitNewHeartbeat()
+	m := b.takeMessage(isHeartbeat)
+	b.advanceClock(time.Millisecond)
+	work := b.node.Step(b.now, b.newReply(m, lease.Renewed, nil))
+	require.Equal(t, m.SentAt, work.Trust.RenewedAt)
+}
+
 // A fetch does not renew the session. The trust from before the pause would count for too long.
 func TestAlarm_OutlastsASetWithLessTimeThanIsTrusted(t *testing.T) {
 	t.Parallel()

@@ -21,6 +21,7 @@
 //     its run can end a program that has a profile of its own.
 //   - If a guest is paused until a successor has written, each writer of its job lands at most one more write. That
 //     also holds if the authority is out of reach at the wake. With the hardware clock hidden, each lands more.
+//   - A host that stalls the guest before each pause changes nothing about that, and fails no write (LONG=1).
 //   - Pauses of 3 s and settings of the hardware clock fail no write, with or without a grace. They block no scope,
 //     not even that of a job which has an ssh session and then fails.
 //

@@ -3,6 +3,7 @@ package kernel_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"regexp"
 	"slices"
 	"testing"
@@ -28,6 +29,20 @@ const (
 
 func TestPausedGuest_LandsAtMostOneWriteOfEachWriter(t *testing.T) {
 	t.Parallel()
+	playTwentyRounds(t, 0)
+}
+
+func TestPausedGuest_LandsNoMoreOnAHostThatStallsIt(t *testing.T) {
+	t.Parallel()
+	if os.Getenv("LONG") == "" {
+		t.Skip("takes four minutes; set LONG=1")
+	}
+	const stallsOfEachJob = 12
+	playTwentyRounds(t, stallsOfEachJob)
+}
+
+// playTwentyRounds takes how often the guest stalls while a job writes.
+func playTwentyRounds(t *testing.T, stalls int) {
 	const roundsOfEach = 10
 	for _, authority := range []reach{outOfReach, inReach} {
 		t.Run("authority "+string(authority), func(t *testing.T) {
@@ -35,7 +50,7 @@ func TestPausedGuest_LandsAtMostOneWriteOfEachWriter(t *testing.T) {
 			tm := startTeamForPauses(t)
 			tm.guest.mustRun("start_sidecar %s", guestNode)
 			tm.requireWitness(guestNode, "working")
-			stale := tm.playRounds(roundsOfEach, authority)
+			stale := tm.playRounds(roundsOfEach, authority, stalls)
 			require.Empty(t, findUnfencedWriters(stale))
 		})
 	}
@@ -47,7 +62,7 @@ func TestPausedGuest_LandsMoreWithoutAWitness(t *testing.T) {
 	tm := startTeamForPauses(t)
 	tm.guest.mustRun("start_sidecar_without_clock %s", guestNode)
 	tm.requireWitness(guestNode, "none")
-	stale := tm.playRounds(3, outOfReach)
+	stale := tm.playRounds(3, outOfReach, 0)
 	require.Equal(t, listWriters(), findUnfencedWriters(stale))
 }
 
@@ -78,16 +93,17 @@ func startTeamForPauses(t *testing.T) *team {
 }
 
 // playRounds returns the stale writes of each writer in each round, and logs them.
-func (tm *team) playRounds(rounds int, authority reach) map[string][]int {
+func (tm *team) playRounds(rounds int, authority reach, stalls int) map[string][]int {
 	var jobs []string
 	for round := range rounds {
 		job := fmt.Sprintf("round-%d", round+1)
-		tm.playRound(job, authority)
+		tm.playRound(job, authority, stalls)
 		jobs = append(jobs, job)
 	}
 
 	// A write could still wait in the sidecar for the authority. It would leave before those of a new job.
 	tm.startWriters("last", "", 0)
+	tm.guest.stall(stalls)
 	tm.endWriters("last")
 
 	stale := map[string][]int{}
@@ -101,10 +117,11 @@ func (tm *team) playRounds(rounds int, authority reach) map[string][]int {
 }
 
 // playRound pauses the guest while a job writes, lets a successor write, and wakes the guest.
-func (tm *team) playRound(job string, authority reach) {
+func (tm *team) playRound(job string, authority reach, stalls int) {
 	const exitLost = 115
 	tm.startWriters(job, "", 0)
 	tm.records.awaitRecords(job, 1+rand.N(20))
+	tm.guest.stall(stalls)
 	tm.records.awaitRecords(job, 1) // the fastest writer has not stopped while the slowest caught up
 	tm.guest.pause()
 	if authority == outOfReach {

@@ -27,6 +27,7 @@ const waitTimeout = 3 * time.Minute
 // vm is a guest that runs in real time, and takes commands (testdata/runner.sh).
 type vm struct {
 	t       testing.TB
+	process *cluster.Process
 	shell   channel
 	monitor channel // speaks QMP, the protocol that controls QEMU
 }
@@ -85,7 +86,7 @@ func bootVM(t testing.TB, im image, logDir string) *vm {
 	shellEnd.Close()
 	monitorEnd.Close()
 	require.NoError(t, err)
-	v := &vm{t: t, shell: shell, monitor: monitor}
+	v := &vm{t: t, process: process, shell: shell, monitor: monitor}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("QEMU has printed:\n%s\nthe console:\n%s\n%s", process.Tail(), readSerialPort(console), v.readLogs())
@@ -135,6 +136,21 @@ func (v *vm) readLogs() string {
 func (v *vm) pause() { v.control("stop") }
 
 func (v *vm) resume() { v.control("cont") }
+
+// stall stops QEMU again and again, as an overloaded host does. All clocks of the guest run on. Only some of
+// the stalls hit a reading of the hardware clock.
+func (v *vm) stall(times int) {
+	const (
+		stopped = 300 * time.Millisecond
+		running = 30 * time.Millisecond
+	)
+	for range times {
+		require.NoError(v.t, v.process.Pause())
+		<-time.After(stopped)
+		require.NoError(v.t, v.process.Resume())
+		<-time.After(running)
+	}
+}
 
 // control returns when QEMU has carried out a command.
 func (v *vm) control(command string) {
