@@ -121,7 +121,7 @@ func purePackages() []string {
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
 		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/monitor/audit/chain", "sidecar/internal/commandid",
 		"authority/internal/engine/recovery", "authority/internal/engine/restriction", "shared/device", "authority/internal/fleet/inventory",
-		"authority/internal/generic/patternindex", "authority/internal/generic/textlist", "shared/lease/auditaction", "sidecar/internal/runlineage",
+		"authority/internal/generic/patternindex", "authority/internal/generic/textlist", "shared/lease/auditaction",
 	}
 }
 

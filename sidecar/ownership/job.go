@@ -2,6 +2,7 @@ package ownership
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -18,6 +19,20 @@ func (j Job) Includes(other Job) bool { return lease.PartOf(string(other), strin
 func (j Job) Root() Job {
 	root, _, _ := strings.Cut(string(j), "/")
 	return Job(root)
+}
+
+// sessionPrefix begins the id of a job outside CI. The commands of every release use it.
+const sessionPrefix = "session-"
+
+// NewSessionJob returns the job of a process that has nothing but its session.
+func NewSessionJob(session int) Job { return Job(sessionPrefix + strconv.Itoa(session)) }
+
+// CIJob returns the root of j if a CI system or the user has named that, and else "".
+func (j Job) CIJob() Job {
+	if strings.HasPrefix(string(j), sessionPrefix) {
+		return ""
+	}
+	return j.Root()
 }
 
 // Releaser is a caller that ends the detached holds of a lineage without their keys.

@@ -3,6 +3,8 @@ package machine
 import (
 	"cmp"
 	"context"
+	"hash/crc32"
+	"math"
 	"slices"
 	"time"
 
@@ -40,7 +42,7 @@ func (j *Job) joinFamily() {
 	}
 	if j.isAcquire() && !j.followsAcquire() {
 		name := ownership.Job(j.plan.Job)
-		j.id = cmp.Or(j.id, name) + "/" + name
+		j.id = cmp.Or(j.id, ownership.Job(j.plan.Root), name) + "/" + name
 	}
 }
 
@@ -48,9 +50,22 @@ func (j *Job) followsAcquire() bool {
 	return j.parent != nil && (j.parent.isAcquire() || j.parent.followsAcquire())
 }
 
+// sharedPID returns the id of the process that the plan names, or zero. It is above the id of any job.
+func (j *Job) sharedPID() int {
+	if j.plan.Process == "" {
+		return 0
+	}
+	return math.MaxInt32 + int(crc32.ChecksumIEEE([]byte(j.plan.Process)))
+}
+
 // listCallers returns the process of the job and its ancestors.
 func (j *Job) listCallers() []node.Binding {
 	callers := []node.Binding{{PID: j.pid}}
+	if shared := j.sharedPID(); shared != 0 && j.isAcquire() {
+		callers = append(callers, node.Binding{PID: shared})
+	} else if shared != 0 {
+		callers[0].PID = shared
+	}
 	for _, outer := range j.ancestors {
 		callers = append(callers, node.Binding{PID: outer.pid})
 	}

@@ -93,6 +93,7 @@ func policyOf(scopes []story.Scope) policy.Config {
 			Match:            Tenant + "/" + s.Name,
 			Capacity:         s.Capacity,
 			MaxHold:          s.MaxHold,
+			WaitTimeout:      s.WaitTimeout,
 			SupersedeTimeout: s.SupersedeTimeout,
 			PassFor:          &s.PassFor,
 		}

@@ -25,6 +25,7 @@ type (
 		Name             string // kind:name
 		Capacity         int
 		MaxHold          time.Duration
+		WaitTimeout      time.Duration
 		SupersedeTimeout time.Duration
 		PassFor          time.Duration // needs MaxHold
 		Delegate         time.Duration
@@ -93,6 +94,8 @@ type (
 		Acquire     time.Duration // it holds as `forgeyard acquire` does, for at most this long; jobs inside it are its steps
 		EndsWithJob bool          // with Acquire: it says so, and its sidecar ends the hold some time after its death
 		JobPID      bool          // with Acquire: its step runs until its sidecar stops it, and takes TidiesFor after TERM
+		Process     string        // that it is a thread of, with other jobs. With Acquire: the one of its --pid
+		Root        string        // with Acquire: the id of its CI job, or session-N outside CI; empty: it is a CI job of its own
 		Keyless     bool          // it lacks the variables of an acquire, and has only the lineage and the id of its job
 		Inside      string        // a job on the same node whose leases it shares
 		Unrelated   bool          // only its process ties it to that job: it has neither its key nor its lineage, as in Python

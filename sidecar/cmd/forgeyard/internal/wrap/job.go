@@ -38,7 +38,7 @@ func InheritedJob(p cli.Process) (ownership.Job, error) {
 // CurrentJob returns the job of this process: the inherited one, or else its CI job, or else its session.
 func CurrentJob(p cli.Process) ownership.Job {
 	session, _ := unix.Getsid(0) // it cannot fail for the calling process
-	return ownership.Job(cmp.Or(p.Env(client.JobVariable, ""), cijob.ID(p), fmt.Sprint("session-", session)))
+	return ownership.Job(cmp.Or(p.Env(client.JobVariable, ""), cijob.ID(p), string(ownership.NewSessionJob(session))))
 }
 
 // NewJob returns a new part of the current job. One shell or CI job can start several that are unrelated.
