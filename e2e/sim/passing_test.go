@@ -34,12 +34,12 @@ func TestJobForTwoBoards_StartsBesideBusyWorkers(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(tt.name, "/", tt.length), func(t *testing.T) {
 			t.Parallel()
-			h := sim.Play(parseStory(t, writeBusyLab(tt.workers, tt.length)), agenda.Outline)
-			require.False(t, h.Verdict.Broken(), "the story breaks %s", h.Verdict)
-			wait := findEnd(t, h, "both") - findArrival(tt.length)
-			t.Logf("the job for two boards has waited for %s", wait)
 			noise := 2*time.Second + tt.wait/100 // of the rechecks of the authority, and of the pauses between calls
-			require.Less(t, wait, tt.wait+noise)
+			arrival := findArrival(tt.length)
+			text := writeBusyLab(tt.workers, tt.length) + fmt.Sprintf("\n%s expect both is=done", arrival+tt.wait+noise)
+			h := sim.Play(parseStory(t, text), agenda.Outline)
+			require.False(t, h.Verdict.Broken(), "the story breaks %s", h.Verdict)
+			t.Logf("the job for two boards has waited for %s", findEnd(t, h, "both")-arrival)
 		})
 	}
 }

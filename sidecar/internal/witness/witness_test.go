@@ -213,24 +213,25 @@ func TestCompare_MissesNoPauseAfterStalls(t *testing.T) {
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
 		stalls []time.Duration
-		idle   time.Duration // after each
+		idle   time.Duration // before each
 	}{
 		"one":               {stalls: []time.Duration{500 * ms}},
 		"three short ones":  {stalls: []time.Duration{90 * ms, 90 * ms, 90 * ms}},
 		"two in a row":      {stalls: []time.Duration{400 * ms, 400 * ms}},
 		"fifty in a row":    {stalls: slices.Repeat([]time.Duration{time.Second}, 50)},
 		"two, 50 s apart":   {stalls: []time.Duration{150 * ms, time.Second}, idle: 50 * time.Second},
-		"two, a day apart":  {stalls: []time.Duration{400 * ms, 400 * ms}, idle: 24 * time.Hour},
+		"two, 90 s apart":   {stalls: []time.Duration{400 * ms, 400 * ms}, idle: 90 * time.Second},
 		"many brief stalls": {stalls: slices.Repeat([]time.Duration{20 * ms}, 200)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inMachine(t, func(t *testing.T, m *machine) {
 				for _, stall := range tt.stalls {
+					pass(tt.idle)
 					m.change(func() { m.stalls = []time.Duration{stall} })
 					m.Compare()
 					require.Equal(t, witness.Working, m.Condition())
-					pass(stall + tt.idle)
+					pass(stall)
 				}
 				require.False(t, m.hasAlarm(), "a stall is no pause")
 				m.pause()
