@@ -35,7 +35,7 @@ func TestPausedGuest_LandsAtMostOneWriteOfEachWriter(t *testing.T) {
 func TestPausedGuest_LandsNoMoreOnAHostThatStallsIt(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("LONG") == "" {
-		t.Skip("takes four minutes; set LONG=1")
+		t.Skip("takes several minutes; set LONG=1")
 	}
 	const stallsOfEachJob = 12
 	playTwentyRounds(t, stallsOfEachJob)
