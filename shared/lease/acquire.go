@@ -192,7 +192,9 @@ func (a Answer) Closed() bool {
 // exists keeps the next holder out.
 func (f Facts) checkMustWait(p Policy, c Case, r AcquireRequest) *Answer {
 	if _, hasRoom := c.pickFreeSlots(p, r); !hasRoom {
-		return new(f.busyAnswer(p, c))
+		busy := f.busyAnswer(p, c)
+		busy.Detail = joinDetail(c.describeSharedLimit(r), busy.Detail)
+		return &busy
 	}
 	if f.Switchover {
 		return &Answer{

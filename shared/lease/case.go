@@ -85,7 +85,8 @@ func filter[T any](rows []T, want func(T) bool) []T {
 	return out
 }
 
-// merge combines ch with a later change, whose rows win: one row per key.
+// merge combines ch with a later change, whose rows win: one row per key. It copies both, as Apply copies the
+// leases. So a loop over leases uses changeEach or mergeAll.
 func (ch Change) merge(later Change) Change {
 	out := Change{
 		Scope:    ch.Scope,
@@ -108,17 +109,24 @@ func mergeAndFilterRows[T any](before, later []T, key func(*T) string, stays fun
 		return before
 	}
 	var out []T
+	add := func(row *T) {
+		if out == nil {
+			out = make([]T, 0, len(later)+len(before))
+		}
+		out = append(out, *row)
+	}
 	for i := range later {
 		if stays(&later[i]) {
-			out = append(out, later[i])
+			add(&later[i])
 		}
 	}
+	isReplaced := indexKeys(later, key)
 	for i := range before {
-		if stays(&before[i]) && !containsKey(later, key(&before[i]), key) {
-			out = append(out, before[i])
+		if stays(&before[i]) && !isReplaced(key(&before[i])) {
+			add(&before[i])
 		}
 	}
-	return out
+	return slices.Clip(out)
 }
 
 // mergeRows is mergeAndFilterRows without a filter.
@@ -129,7 +137,21 @@ func mergeRows[T any](before, later []T, key func(*T) string) []T {
 	return mergeAndFilterRows(before, later, key, func(*T) bool { return true })
 }
 
-// containsKey searches linearly: there are few rows, so a map would take longer.
+// maxScannedRows is the number of rows up to which a linear search is faster than a map.
+const maxScannedRows = 8
+
+// indexKeys returns a function that reports whether one of the rows has a key.
+func indexKeys[T any](rows []T, key func(*T) string) func(id string) bool {
+	if len(rows) <= maxScannedRows {
+		return func(id string) bool { return containsKey(rows, id, key) }
+	}
+	keys := make(map[string]bool, len(rows))
+	for i := range rows {
+		keys[key(&rows[i])] = true
+	}
+	return func(id string) bool { return keys[id] }
+}
+
 func containsKey[T any](rows []T, id string, key func(*T) string) bool {
 	for i := range rows {
 		if key(&rows[i]) == id {

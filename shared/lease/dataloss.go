@@ -238,10 +238,7 @@ const mayStillRun = ", so work that the database has forgotten may still be runn
 // store may leave each idle scope to it (DataLoss.Generation).
 // Facts.Generation must have been raised already.
 func (f Facts) Forget(p Policy, c Case, why string) Change {
-	var ch Change
-	for _, l := range c.Leases {
-		ch = ch.merge(f.forgetLease(p, c.Apply(ch), l, why))
-	}
+	ch := c.changeEach(c.Leases, func(c Case, l Lease, _ Session) Change { return f.forgetLease(p, c, l, why) })
 	isUnseen := !c.Scope.wasGranted() && !c.Scope.Forgotten
 	if p.OnUncleanEnd == FreeAfter || isUnseen {
 		return ch
@@ -350,7 +347,7 @@ func (c Case) Contradiction() string {
 	if err := checkOneOwnerPerSlot(c.Leases); err != nil {
 		return err.Error()
 	}
-	seen := map[epoch.Epoch]string{}
+	seen := make(map[epoch.Epoch]string, len(c.Leases))
 	for _, l := range c.Leases {
 		if l.Epoch > c.Scope.Epoch {
 			return fmt.Sprintf("lease %s has epoch %d, which is above epoch %d of its scope", l.ID, l.Epoch, c.Scope.Epoch)
@@ -372,8 +369,7 @@ func (f Facts) Quarantine(p Policy, c Case, why string) Change {
 		rec.Epoch = max(rec.Epoch, l.Epoch)
 	}
 	ch := Change{Scope: &rec}
-	for _, l := range c.Leases {
-		ch = ch.merge(f.endOrDrainLease(p, c.Apply(ch), l, DoublyOwned, why))
-	}
+	end := func(c Case, l Lease, _ Session) Change { return f.endOrDrainLease(p, c, l, DoublyOwned, why) }
+	ch = ch.merge(c.Apply(ch).changeEach(c.Leases, end))
 	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, auditaction.ScopeQuarantined, why))
 }

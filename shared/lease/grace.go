@@ -1,7 +1,9 @@
 package lease
 
 import (
+	"iter"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -50,18 +52,32 @@ func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
 	if !slices.ContainsFunc(c.Leases, inGrace) {
 		return Change{}
 	}
-	var ch Change
-	left := filter(c.Leases, inGrace)
-	for {
-		current := c.Apply(ch)
-		if f.checkGrantable(p, current, r) == nil {
-			return ch
+	expire := func(c Case, l Lease, s Session) Change { return f.expireLease(p, c, l, s) }
+	isEnough := func(ch Change) bool { return f.checkGrantable(p, c.Apply(ch), r) == nil }
+	return takeFewestSteps(c.stepThrough(filter(c.Leases, inGrace), expire), isEnough)
+}
+
+// takeFewestSteps merges the first steps, as few as are enough. The change is empty if no number of them is.
+//
+// A call of isEnough reads every lease, so it is not made for each step. While the record of the scope stays the same,
+// a further end only makes more room. So it is enough to check at doubling counts and before each change of the
+// record, and then to bisect.
+func takeFewestSteps(steps iter.Seq[Change], isEnough func(Change) bool) Change {
+	var taken []Change
+	atLeast := 0 // fewer steps are not enough
+	for step := range steps {
+		isCheckDue := step.Scope != nil || len(taken) >= 2*atLeast
+		if isCheckDue {
+			if isEnough(mergeAll(taken)) {
+				break
+			}
+			atLeast = len(taken) + 1
 		}
-		if len(left) == 0 {
-			return Change{}
-		}
-		l := left[0]
-		left = left[1:]
-		ch = ch.merge(f.expireLease(p, current, l, current.Sessions[l.Session]))
+		taken = append(taken, step)
 	}
+	if !isEnough(mergeAll(taken)) {
+		return Change{}
+	}
+	more := sort.Search(len(taken)-atLeast, func(n int) bool { return isEnough(mergeAll(taken[:atLeast+n])) })
+	return mergeAll(taken[:atLeast+more])
 }

@@ -182,19 +182,21 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	a := Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is not kept for " + r.Lineage}
+	steps := []Change{ch}
 	for _, l := range c.Leases {
 		if !PartOf(l.Lineage, r.Lineage) {
 			continue
 		}
 		switch {
 		case l.IsKeep():
-			ch = ch.merge(f.endKeep(p, c, l, GivenBack, "node "+s.Node, "the pipeline does not go on"))
+			steps = append(steps, f.endKeep(p, c, l, GivenBack, "node "+s.Node, "the pipeline does not go on"))
 			a.Code, a.Detail = Done, ""
 		case l.State != Draining:
 			l.setMark(markGivenBack, "node "+s.Node)
-			ch = ch.merge(Change{Leases: []Lease{l}})
+			steps = append(steps, Change{Leases: []Lease{l}})
 		}
 	}
+	ch = mergeAll(steps)
 	if other := f.CheckOwnedHere(c.Scope.Scope); other != nil { // that site may have the keep
 		return ch, *other
 	}

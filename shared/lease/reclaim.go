@@ -103,19 +103,19 @@ func exemptFromLowering(rec Record, held Lease) Change {
 
 // settlePredecessors settles the earlier leases of the slots of held, as the lost history had done before
 // its grant.
-func (f Facts) settlePredecessors(p Policy, c Case, held Lease) (ch Change) {
+func (f Facts) settlePredecessors(p Policy, c Case, held Lease) Change {
 	detail := fmt.Sprintf("the database has lost its end, which preceded the grant of epoch %d", held.Epoch)
-	for _, l := range filter(c.Leases, held.conflictsWith) {
-		current := c.Apply(ch)
-		how := endDetails{by: Authority, detail: detail, clean: true}
-		ch = ch.merge(f.endLease(p, current, l, current.Sessions[l.Session], l.EndReason, how))
-	}
+	how := endDetails{by: Authority, detail: detail, clean: true}
+	end := func(c Case, l Lease, s Session) Change { return f.endLease(p, c, l, s, l.EndReason, how) }
+	steps := slices.Collect(c.stepThrough(filter(c.Leases, held.conflictsWith), end))
 	for _, l := range filter(c.Unsettled, held.conflictsWith) {
 		if l.Epoch < held.Epoch {
 			l.Unsettled = false
-			ch = ch.merge(Change{Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(Authority, auditaction.LeaseSettled, l, detail)}})
+			line := f.newAuditLine(Authority, auditaction.LeaseSettled, l, detail)
+			steps = append(steps, Change{Leases: []Lease{l}, Audit: []Audit{line}})
 		}
 	}
+	ch := mergeAll(steps)
 	for _, l := range ch.Leases {
 		ch.Evidence = append(ch.Evidence, f.closeEvidenceOfLease(c, l, "settled before a later grant")...)
 	}

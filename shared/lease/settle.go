@@ -13,11 +13,7 @@ import (
 // it is decided. So an expired lease blocks nobody even when no sweeper runs (FC-08). A lease
 // within its grace stays: only a grant ends it.
 func (f Facts) Settle(p Policy, c Case) Change {
-	var ch Change
-	for _, l := range c.Leases {
-		current := c.Apply(ch)
-		ch = ch.merge(f.settleLease(p, current, l, current.Sessions[l.Session]))
-	}
+	ch := c.changeEach(c.Leases, func(c Case, l Lease, s Session) Change { return f.settleLease(p, c, l, s) })
 	return ch.merge(Change{Promises: f.settleReservations(p, c.Apply(ch))})
 }
 

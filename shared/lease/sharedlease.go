@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -13,6 +14,9 @@ import (
 // know such leases counts it as a holder.
 // Data 0.7: that release therefore grants no ordinary lease beside a stored shared one.
 const firstSharedSlot = 1 << 20
+
+// maxSharedHolders limits the shared leases of a scope, because each decision on the scope reads all of them.
+const maxSharedHolders = 1000
 
 // IsShared reports whether l holds its scope beside other shared leases.
 func (l Lease) IsShared() bool { return len(l.Slots) == 1 && l.Slots[0] >= firstSharedSlot }
@@ -45,11 +49,34 @@ func (c Case) pickSharedSlot() (taken []int, ok bool) {
 	if slices.ContainsFunc(c.Leases, Lease.hasOrdinarySlot) {
 		return nil, false
 	}
+	if c.isAtSharedLimit() {
+		return nil, false
+	}
 	slot := firstSharedSlot
-	for _, l := range filter(c.Leases, Lease.IsShared) {
-		slot = max(slot, l.Slots[0]+1)
+	for i := range c.Leases {
+		if l := &c.Leases[i]; l.IsShared() {
+			slot = max(slot, l.Slots[0]+1)
+		}
 	}
 	return []int{slot}, true
+}
+
+func (c Case) isAtSharedLimit() bool {
+	holders := 0
+	for i := range c.Leases {
+		if c.Leases[i].IsShared() {
+			holders++
+		}
+	}
+	return holders >= maxSharedHolders
+}
+
+// describeSharedLimit says that r has to wait for the limit of shared holders, or returns "".
+func (c Case) describeSharedLimit(r AcquireRequest) string {
+	if !r.isShared() || !c.isAtSharedLimit() {
+		return ""
+	}
+	return fmt.Sprintf("the scope is at its limit of %d shared holders, so one of them has to end first", maxSharedHolders)
 }
 
 // checkShared refuses a shared request that no wait can help.

@@ -30,13 +30,7 @@ func validateChange(c Case, ch Change, after Case) error {
 		return fmt.Errorf("lease: scope %s: open with %d unsettled leases, forgotten %t (I6)",
 			after.Scope.Scope, len(after.Unsettled), after.Scope.Forgotten)
 	}
-	before := make(map[string]Lease, len(c.Leases)+len(c.Unsettled))
-	for _, l := range c.Leases {
-		before[l.ID] = l
-	}
-	for _, l := range c.Unsettled {
-		before[l.ID] = l
-	}
+	before := c.findRowsBefore(ch)
 	for _, l := range ch.Leases {
 		old, known := before[l.ID]
 		if !known && c.isConvertedUse(l) { // validateHolders has shown that its delegation ends
@@ -58,6 +52,20 @@ func validateChange(c Case, ch Change, after Case) error {
 	return nil
 }
 
+// findRowsBefore returns, by id, the leases of c that ch replaces.
+func (c Case) findRowsBefore(ch Change) map[string]Lease {
+	isReplaced := indexKeys(ch.Leases, leaseID)
+	before := make(map[string]Lease, len(ch.Leases))
+	for _, known := range [][]Lease{c.Leases, c.Unsettled} {
+		for i := range known {
+			if isReplaced(known[i].ID) {
+				before[known[i].ID] = known[i]
+			}
+		}
+	}
+	return before
+}
+
 func validateHolders(after Case) error {
 	for _, l := range after.Leases {
 		if l.Epoch > after.Scope.Epoch {
@@ -73,7 +81,7 @@ func validateHolders(after Case) error {
 // checkOneOwnerPerSlot checks that no slot is held twice, that no units are held beside an exclusive
 // lease, and that only shared leases are held beside a shared one.
 func checkOneOwnerPerSlot(leases []Lease) error {
-	holder := map[int]string{}
+	holder := make(map[int]string, len(leases))
 	exclusive := ""
 	for _, l := range leases {
 		for _, slot := range l.Slots {

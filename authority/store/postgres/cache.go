@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -255,9 +256,9 @@ func applyScopeChanges(s snapshot, c store.Changes) map[scope.ID]*scopeState {
 			after[r.Scope.ID()] = &scopeState{before.revision + 1, r, slices.Clone(before.leases), slices.Clone(before.next), before.complete}
 		}
 	}
-	for i := range c.Leases {
-		if state := after[c.Leases[i].Scope.ID()]; state != nil {
-			state.putLease(&c.Leases[i])
+	for id, changed := range groupByScope(c.Leases, func(l lease.Lease) scope.Scope { return l.Scope }) {
+		if state := after[id]; state != nil {
+			state.putLeases(changed)
 		}
 	}
 	for i := range c.Waiters {
@@ -278,16 +279,19 @@ func applyScopeChanges(s snapshot, c store.Changes) map[scope.ID]*scopeState {
 	return after
 }
 
-// putLease keeps the leases in the order of their epochs.
-func (s *scopeState) putLease(l *lease.Lease) {
-	s.leases = slices.DeleteFunc(s.leases, func(old lease.Lease) bool { return old.ID == l.ID })
-	if l.State != lease.Ended {
-		at := len(s.leases)
-		for at > 0 && s.leases[at-1].Epoch > l.Epoch {
-			at--
-		}
-		s.leases = slices.Insert(s.leases, at, *l)
+// putLeases keeps the leases in the order of their epochs.
+func (s *scopeState) putLeases(changed []lease.Lease) {
+	isChanged := make(map[string]bool, len(changed))
+	for _, l := range changed {
+		isChanged[l.ID] = true
 	}
+	s.leases = slices.DeleteFunc(s.leases, func(old lease.Lease) bool { return isChanged[old.ID] })
+	for _, l := range changed {
+		if l.State != lease.Ended {
+			s.leases = append(s.leases, l)
+		}
+	}
+	slices.SortFunc(s.leases, func(a, b lease.Lease) int { return cmp.Compare(a.Epoch, b.Epoch) })
 }
 
 // putWaiter adds a request only where no unknown one can be before it.

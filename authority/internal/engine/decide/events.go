@@ -105,9 +105,13 @@ func newlyEnded(loaded store.Loaded, written []lease.Lease) []lease.Lease {
 	if len(loaded.Unsettled) == 0 {
 		return written
 	}
-	return slices.DeleteFunc(slices.Clone(written), func(l lease.Lease) bool {
-		return slices.ContainsFunc(loaded.Unsettled[l.Scope.ID()], func(before lease.Lease) bool { return before.ID == l.ID })
-	})
+	hadEnded := map[string]bool{}
+	for _, leases := range loaded.Unsettled {
+		for _, l := range leases {
+			hadEnded[l.ID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(written), func(l lease.Lease) bool { return hadEnded[l.ID] })
 }
 
 func closedAndReopenedScopes(loaded store.Loaded, written []lease.Record) (closed, reopened []lease.Record) {
