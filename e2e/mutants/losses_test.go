@@ -43,7 +43,7 @@ func loweringRules() []mutant {
 		{"FC-38: a lowered ordinal does not come back", "shared/lease/result.go", " && !rec.Lowering.TakesBack(r.Epoch)", "", storyBreaks("restore-keeps-a-lowered-ordinal", "acknowledged")},
 		{"FC-38: a lowering moves with its domain", "shared/lease/domain.go", "rec := c.Scope.WithOrdinalState(after)", "rec := c.Scope.WithOrdinalState(OrdinalState{Ordinal: after.Ordinal, Lowering: Lowering{Count: 1}})", storyBreaks("sites-lowered-ordinal-returns", "acknowledged")},
 		{"FC-38: a lowered ordinal is no success of a holder", state, "for at > 0 && !lowering.TakesBack(at) {", "for false {", rules + " -run=TestUnpack_TakesALowered"},
-		{"FC-38: the ordinal in a check-in is no success of a holder", "authority/internal/engine/restriction/merge.go", "known = m.correctEpoch(known)", "", storyBreaks("lowered-ordinal-and-a-check-in", "acknowledged")},
+		{"FC-38: the ordinal in a check-in is no success of a holder", "authority/internal/engine/recovery/legacytrailer.go", "r.OrdinalEpoch = later.OrdinalEpochs[position]", "", storyBreaks("lowered-ordinal-and-a-check-in", "acknowledged")},
 		{"FC-38: the success of a holder outlives a lowering", state, "lowering = lowering.withHolder(l)", "_ = l", rules + " -run=TestLowerOrdinal"},
 		{"FC-38: a lowering takes back no later success", state, "lacksLowering && s.Lowering.TakesBack(other.Epoch)", "lacksLowering", rules + " -run=TestOrdinalState"},
 		{"FC-38: the lowering of an older release counts", "authority/internal/coordinator/nodes/legacy.go", "if len(held) == 0 {", "if len(held) < 0 {", inMemoryTest("TestFC38_ALoweringThatOnly")},

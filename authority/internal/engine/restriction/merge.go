@@ -79,7 +79,6 @@ func (m Merger) mergeClosure(r reservation.Reservation, stored *reservation.Rese
 }
 
 func (m Merger) mergeOrdinal(known lease.OrdinalState) lease.Change {
-	known = m.correctEpoch(known)
 	before := m.Case.Scope.OrdinalState()
 	after := before.Merge(known)
 	if after == before {
@@ -91,18 +90,6 @@ func (m Merger) mergeOrdinal(known lease.OrdinalState) lease.Change {
 		ch.Audit = m.newAuditLines(chooseAction(after.Ordinal > before.Ordinal), m.Case.Scope.Epoch, reason)
 	}
 	return ch
-}
-
-// correctEpoch moves the epoch of a success below the holders that have another ordinal. A check-in lacks that epoch,
-// so its fact has the latest epoch of the scope. A lowering spares the success of a holder, and would keep the ordinal.
-func (m Merger) correctEpoch(known lease.OrdinalState) lease.OrdinalState {
-	isOtherBuild := func(l lease.Lease) bool {
-		return l.Epoch == known.Epoch && l.Ordinal != 0 && l.Ordinal != known.Ordinal
-	}
-	for slices.ContainsFunc(m.Case.Leases, isOtherBuild) {
-		known.Epoch--
-	}
-	return known
 }
 
 // mergeQuarantine orders by epoch. The epochs of a later generation show no repair, because they may have been
