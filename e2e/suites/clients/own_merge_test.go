@@ -19,25 +19,29 @@ func TestOwnMergesAreCheckedOneAtATime(t *testing.T) {
 		done
 		cp "` + p.jobs + `/pre-receive" ../shop.git/hooks/`)
 	files := func() string { return p.runShell("git -C ../shop.git ls-tree --name-only main") }
+	commitOf := func(branch string) string { return "COMMIT=" + strings.TrimSpace(p.runShell("git rev-parse "+branch)) }
+	orders := commitOf("0002-orders")
+	users := commitOf("0002-users")
+	docs := commitOf("docs")
 
 	// The second branch is checked with the first one in main.
-	first := p.startScript(0, "merge 0002-orders "+oneMigration).waitForText("paused")
-	second := p.startScript(1, "merge 0002-users "+oneMigration).waitUntilQueued()
+	first := p.startScript(0, "merge 0002-orders "+oneMigration, orders).waitForText("paused")
+	second := p.startScript(1, "merge 0002-users "+oneMigration, users).waitUntilQueued()
 	require.Contains(t, first.requireExit(0), "0002-orders is merged")
 	require.Contains(t, second.requireExit(1), "0002-users is not merged")
-	require.Contains(t, p.startScript(1, "merge 0002-orders false").requireExit(0), "0002-orders is already in main")
-	require.Contains(t, p.startScript(1, "merge nothing true").requireExit(1), "shop.git has no branch nothing")
+	require.Contains(t, p.startScript(1, "merge 0002-orders false", orders).requireExit(0), "0002-orders is already in main")
+	require.Contains(t, p.startScript(1, "merge nothing true", orders).requireExit(1), "shop.git has no branch nothing")
 	require.Equal(t, "0002-orders\n", files())
 
 	// The guard refuses a push that goes around the queue.
 	require.Contains(t, p.runShell(`git merge -q --no-edit 0002-orders; ! git push "$ORIGIN" HEAD:main`), "token")
 
 	// A merge that loses its lease during the check is refused, and its retry lands.
-	former := p.startScript(0, "merge docs "+oneMigration).waitForText("paused")
+	former := p.startScript(0, "merge docs "+oneMigration, docs).waitForText("paused")
 	former.revokeLease("forgeyard/merge-target:main")
 	former.isRefused(reason)
 	require.Equal(t, "0002-orders\n", files())
-	p.startScript(1, "merge docs "+oneMigration).requireExit(0)
+	p.startScript(1, "merge docs "+oneMigration, docs).requireExit(0)
 	require.Equal(t, "0002-orders\ndocs\n", files())
 }
 
@@ -58,7 +62,9 @@ func TestOwnMerge_TakesOnlyTheReviewedCommit(t *testing.T) {
 	killed := p.startScript(0, "merge feature "+pause, "COMMIT="+first).waitForText("paused")
 
 	// These fail while the scope is held, so they do not wait for it.
-	for _, commit := range []string{"", "feature", first[:12]} {
+	require.Contains(t, p.startScript(1, "merge feature true").requireExit(1), "COMMIT is not set")
+	require.Contains(t, p.startScript(1, "merge feature true", "COMMIT=").requireExit(1), "COMMIT is not set")
+	for _, commit := range []string{"feature", first[:12]} {
 		require.Contains(t, p.startScript(1, "merge feature true", "COMMIT="+commit).requireExit(1), "is not a full hash")
 	}
 
