@@ -62,6 +62,30 @@ func TestRule_BlocksADeploymentUnlessNewerRunsCancelIt(t *testing.T) {
 	}
 }
 
+func TestRule_BlocksAnExclusiveLockOfASystemWithoutEnvironments(t *testing.T) {
+	t.Parallel()
+	const stages = "stages { stage('s') { steps { sh 'x' } } }"
+	for name, c := range map[string]struct {
+		system plan.System
+		text   string
+		blocks bool
+	}{
+		"a lock":              {plan.Jenkins, "lock('prod') { sh 'x' }", true},
+		"one build at a time": {plan.Jenkins, "pipeline { options { disableConcurrentBuilds() }; " + stages + " }", true},
+		"a newer build wins":  {plan.Jenkins, "pipeline { options { disableConcurrentBuilds(abortPrevious: true) }; " + stages + " }", false},
+		"a group of one":      {plan.Buildkite, "- {command: x, concurrency_group: g, concurrency: 1}", true},
+		"a group of two":      {plan.Buildkite, "- {command: x, concurrency_group: g, concurrency: 2}", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rules := convertExample(t, c.system, c.text).Policy.Rules
+			require.Greater(t, len(rules), 1, "the first rule is for the whole system")
+			for _, rule := range rules[1:] {
+				require.Equal(t, c.blocks, rule.OnUncleanEnd == lease.ReconcileAfter, rule.Match)
+			}
+		})
+	}
+}
+
 func TestOutput_NamesTheProviderAndThePolicy(t *testing.T) {
 	t.Parallel()
 	for _, flag := range []string{"--jobs=false", "--jobs"} {

@@ -29,13 +29,14 @@ func (l Lock) mayCancel() bool { return l.Mode == lease.ModeCancelPrevious || l.
 // run cancels an older one: the cancel would block the scope, and so the run that is meant to win.
 func (p *Plan) chooseBlockingPatterns(uses []*patternUsage) {
 	for _, u := range uses {
-		if u.deployment == nil {
+		mayDeploy := !p.System.hasEnvironments() && u.Capacity == 1
+		if u.deployment == nil && !mayDeploy {
 			continue
 		}
 		u.blocks = !slices.ContainsFunc(uses, func(other *patternUsage) bool {
 			return other.hasCancels && scope.Match(u.pattern, other.pattern)
 		})
-		if !u.blocks {
+		if !u.blocks && u.deployment != nil {
 			p.Notef(u.deployment.At, "%s deploys, but a newer run can cancel a job on its scope, so the scope is free after a crash; "+
 				"to block it then, and also after a cancel, add on_unclean_end: reconcile to the rule for %s",
 				u.deployment.Title, u.pattern)

@@ -32,6 +32,9 @@ func (s System) scopeKind() scope.Kind {
 	return scope.Custom
 }
 
+// hasEnvironments reports whether the files of the system say which jobs deploy.
+func (s System) hasEnvironments() bool { return s != Buildkite && s != Jenkins }
+
 // scopePrefix begins every scope of the system. `forgeyard-authority init --reopen-after` writes a rule for it.
 func (s System) scopePrefix(tenant string) string {
 	return fmt.Sprintf("%s/%s:%s:", tenant, s.scopeKind(), s)
