@@ -103,7 +103,7 @@ policy:
   #   - match: acme/release.*
   #     why: publishing twice is never what somebody wants
   #     on_duplicate: reject    # else a retry gets the first outcome
-  #     retention: 168h         # else 24h
+  #     retention: 168h         # else 9600h
 
 people:
   tokens:

@@ -24,7 +24,3 @@ policy:
       requirement: capacity
       capacity: 2
       wait_timeout: 6h
-  operations:
-    - match: forgeyard/release.publish
-      why: a version that has failed half way stays tied to its files
-      retention: 9600h

@@ -33,7 +33,7 @@ func (p Policy) forRetryOfFailure() Policy {
 const (
 	MinRetention     = time.Minute
 	MaxRetention     = 400 * 24 * time.Hour
-	DefaultRetention = 24 * time.Hour
+	DefaultRetention = MaxRetention // somebody can start an old pipeline again
 )
 
 // DefaultPolicy is that of an operation that nobody has configured.

@@ -7,7 +7,7 @@ and its exit code. Use it if a pipeline can be started again, or if two machines
 start the same release.
 
 Two requests are the same if operation, subject and key are. So the key of a release is its
-version, and not the number of a pipeline. The outcome is kept for 24 hours, or as the policy
+version, and not the number of a pipeline. The outcome is kept for 400 days, or as the policy
 says. This is not a lock: if the command must not overlap with other requests, put
 ` + "`forgeyard run`" + ` around it.`
 
