@@ -23,6 +23,10 @@ var (
 
 // newLabWithHook returns a lab whose node has declared a reset hook for all devices.
 func newLabWithHook(t *testing.T, cfg inmemory.Config) lab {
+	return newLabWithHookFor(t, cfg, anyDevices[0])
+}
+
+func newLabWithHookFor(t *testing.T, cfg inmemory.Config, pattern string) lab {
 	w := newWorld(t)
 	s := session{t: t, at: w.start(cfg), caller: inmemory.Caller{Node: "lab", Tenants: []string{"acme"}}}
 	a, _, err := s.at.Nodes.Register(t.Context(), s.caller, inmemory.Registration{
@@ -30,15 +34,20 @@ func newLabWithHook(t *testing.T, cfg inmemory.Config) lab {
 		Nonce:      "nonce",
 		BootID:     "boot",
 		TTL:        ttl,
-		ResetHooks: []store.ResetHook{{Match: anyDevices[0]}},
+		ResetHooks: []store.ResetHook{{Match: pattern}},
 	})
 	require.NoError(t, err)
 	s.id = a.Session.ID
 	return lab{world: w, session: s, t: t}
 }
 
+// allowAnyDevice returns a policy whose valid scopes have each device name.
+func allowAnyDevice(rules ...policy.Rule) policy.Config {
+	return policy.Config{Version: 1, Rules: rules, Scopes: anyDevices}
+}
+
 func newLabWithRack1(t *testing.T) lab {
-	return newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
+	return newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}, Policy: allowAnyDevice()})
 }
 
 func (s session) listToClean() (names []string) {
@@ -50,19 +59,68 @@ func (s session) listToClean() (names []string) {
 	return names
 }
 
+func TestMisspeltDevice_IsRefused(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		device  string
+		request inmemory.Acquisition
+		hint    string
+	}{
+		"a similar name":          {"Rack-1", toWork, "did you mean acme/device:rack-1?"},
+		"no similar name":         {"oscilloscope", toWork, "`forgeyard devices` lists the names"},
+		"a patient request":       {"rack1", inmemory.Acquisition{Wait: time.Hour, Patient: true}, "add it to `devices`"},
+		"an heir without holder":  {"rack1", inmemory.Acquisition{Heir: true, Wait: time.Hour}, "add it to `devices`"},
+		"a pipeline without keep": {"rack1", inmemory.Acquisition{Lineage: "p"}, "add it to `devices`"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
+			a := l.askFor(c.device, c.request)
+			require.Equal(t, lease.InvalidRequest, a.Reason)
+			require.Contains(t, a.Detail, c.hint)
+		})
+	}
+}
+
+func TestMisspeltDevice_IsRefusedInAPreview(t *testing.T) {
+	t.Parallel()
+	l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
+	_, err := l.at.People.Preview(t.Context(), admin(), operator.Preview{Scopes: []string{"acme/device:rack1"}})
+	require.ErrorContains(t, err, "did you mean acme/device:rack-1?")
+}
+
+func TestMisspeltDevice_WhatHasBegunGoesOn(t *testing.T) {
+	t.Parallel()
+	l := newLabWithHook(t, inmemory.Config{})
+	ofPipeline := inmemory.Acquisition{Lineage: "p"}
+	held := l.holdDevice("old", ofPipeline)
+	l.reload(rack1)
+	require.Equal(t, lease.InvalidRequest, l.askFor("old", toWork).Reason)
+
+	l.endLease(held, inmemory.Ending{Why: lease.Released, KeepFor: time.Minute})
+	l.endLease(l.holdDevice("old", ofPipeline), vanish)
+	l.reportReset(l.holdDevice("old", toClean), "")
+	require.Equal(t, lease.InvalidRequest, l.askFor("old", ofPipeline).Reason)
+}
+
+func TestUnlisted_HasNoWarningWithoutAHook(t *testing.T) {
+	t.Parallel()
+	l := newLabWithHookFor(t, inmemory.Config{Devices: []inmemory.Device{rack1}, Policy: allowAnyDevice()}, "acme/device:rack-*")
+	require.Empty(t, l.holdDevice("meter", toWork).Warning())
+}
+
 func TestUnlisted_EachUseHasAWarningAndNoReset(t *testing.T) {
 	t.Parallel()
 	l := newLabWithRack1(t)
 	for range 3 {
 		held := l.holdDevice("rack1", toWork)
-		require.Contains(t, held.Warning(), "did you mean acme/device:rack-1?")
+		require.Contains(t, held.Warning(), "is not reset")
 		require.True(t, held.SkipsReset())
 		require.Equal(t, held.Warning(), l.set().Leases[0].Warning())
 		require.Equal(t, lease.Busy, l.askFor("rack1", toWork).Code)
 		l.endLease(held, cleanEnd)
 		require.Empty(t, l.listToClean())
 	}
-	require.Contains(t, l.holdDevice("oscilloscope", toWork).Warning(), "see `forgeyard devices`")
+	l.holdDevice("oscilloscope", toWork)
 	l.reload(rack1, rack2)
 	require.Empty(t, l.holdDevice("rack-2", toWork).Warning(), "a new entry does not wait for an unlisted name")
 }
@@ -85,7 +143,7 @@ func TestUnlisted_ExplainShowsThatTheInventoryOverridesARule(t *testing.T) {
 	rule := policy.Rule{Match: anyDevices[0], MaxHold: time.Hour, OnUncleanEnd: lease.CleanAfter}
 	l := newLabWithHook(t, inmemory.Config{
 		Devices: []inmemory.Device{rack1},
-		Policy:  policy.Config{Version: 1, Rules: []policy.Rule{rule}},
+		Policy:  allowAnyDevice(rule),
 	})
 	l.holdDevice("rack1", toWork)
 	x, err := l.at.People.Explain(t.Context(), admin(), "acme/device:rack1")
@@ -124,7 +182,7 @@ func TestUnlisted_KeepsTheHookOfWhatMayBeADevice(t *testing.T) {
 		"granted without an inventory": nil, "removed from the inventory": {rack1, rack2}, "reset by an older sidecar": {rack1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLabWithHook(t, inmemory.Config{Devices: first})
+			l := newLabWithHook(t, inmemory.Config{Devices: first, Policy: allowAnyDevice()})
 			l.reportReset(l.holdDevice("rack-2", toWork), "")
 			l.reload(rack1)
 			held := l.holdDevice("rack-2", toWork)
@@ -146,7 +204,7 @@ func TestUnlisted_APoolHasNoWarning(t *testing.T) {
 
 func TestUnlisted_KeepsItsHookAfterADataLoss(t *testing.T) {
 	t.Parallel()
-	east := newCompany(t, "east").sites["east"]
+	east := newCompanyWithConfig(t, inmemory.Config{Policy: allowAnyDevice()}, "east").sites["east"]
 	east.cfg.Devices = []inmemory.Device{rack1}
 	require.NoError(t, east.ReloadDevices(t.Context(), east.cfg.Devices))
 	first := east.node("first")
@@ -160,19 +218,17 @@ func TestUnlisted_KeepsItsHookAfterADataLoss(t *testing.T) {
 	require.Contains(t, n.listToClean(), "rack1")
 	require.False(t, n.holdDevice("rack1", toClean).SkipsReset())
 	unseen := n.holdDevice("rack-9", toWork)
-	require.NotEmpty(t, unseen.Warning())
 	require.False(t, unseen.SkipsReset(), "the lost history may know it")
 }
 
 func TestUnlisted_KeepsItsHookWhereAnotherSiteMayKnowIt(t *testing.T) {
 	t.Parallel()
-	c := newCompany(t, "east", "west")
+	c := newCompanyWithConfig(t, inmemory.Config{Policy: allowAnyDevice()}, "east", "west")
 	east := c.sites["east"]
 	require.NoError(t, east.ReloadDevices(t.Context(), []inmemory.Device{rack1}))
 	n := east.node("lab")
 	c.pass(time.Second)
 	held := n.holdDevice("rack1", toWork)
-	require.NotEmpty(t, held.Warning())
 	require.False(t, held.SkipsReset())
 }
 

@@ -22,6 +22,13 @@ func (p Policy) needsResetAfter(why EndReason) bool {
 	return p.OnUncleanEnd == CleanAfter && !isExempt
 }
 
+// markLeader is on the lease of a caller that has declared itself a controller.
+const markLeader Mark = "leader"
+
+// exemptsLeader reports whether l ends as under free, although its scope has a hook. A standby must not wait
+// for a reset that no rule asks for: the node with the hook may be the one that has failed.
+func (p Policy) exemptsLeader(l Lease) bool { return p.IsCleanByHook && l.hasMark(markLeader) }
+
 // CleanedRequest is a release by a session that has run the reset hook of the
 // scope under its lease, with the gate closed.
 type CleanedRequest struct {
@@ -338,17 +345,17 @@ func (f Facts) mayCheckHealth(p Policy, c Case) bool {
 
 // The marks of a lease on a device name that the inventory of its tenant has never listed.
 const (
-	// markUnlisted: the name may be misspelt. The value is the warning for the user.
+	// markUnlisted: a hook matches the name, and is skipped. The value is the warning for the user.
 	markUnlisted Mark = "unlisted"
 	// markSkipsReset: the node runs no reset hook at the release.
 	markSkipsReset Mark = "skips-reset"
 )
 
-// MarkUnlisted returns l with a warning about the name of its device.
-func (l Lease) MarkUnlisted(warning string, skipsReset bool) Lease {
-	l.Marks = l.Marks.with(markUnlisted, warning)
-	if skipsReset {
-		l.Marks = l.Marks.with(markSkipsReset, "")
+// MarkUnlisted returns l as a lease that skips the reset. If a hook matches its scope, it also gets a warning.
+func (l Lease) MarkUnlisted(hasHook bool) Lease {
+	l.Marks = l.Marks.with(markSkipsReset, "")
+	if hasHook {
+		l.Marks = l.Marks.with(markUnlisted, l.Scope.String()+" is not reset, because it is not in the inventory; an operator can add it to `devices`")
 	}
 	return l
 }

@@ -3,6 +3,7 @@ package policy
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -77,6 +78,31 @@ func (f Found) Of(key string, k scope.Kind) string {
 	return defaultSourceLabel(k)
 }
 
+// isFreeByDefault reports whether the scope is free after an unclean end, although no rule says so.
+func (f Found) isFreeByDefault() bool {
+	_, isNamed := f.From["on_unclean_end"]
+	return f.Policy.OnUncleanEnd == lease.FreeAfter && !isNamed
+}
+
+// UsesResetHook reports whether a reset hook, if the scope has one, also runs after an unclean end.
+func (f Found) UsesResetHook() bool {
+	return f.Policy.OnUncleanEnd == lease.CleanAfter || f.isFreeByDefault()
+}
+
+// AddResetHook applies what the nodes have declared. A hook makes a scope clean that is only free by default:
+// a job that crashes leaves at least as much as one that ends.
+func (f *Found) AddResetHook(hook lease.ResetHook) {
+	if hook == lease.NoResetHook || !f.UsesResetHook() {
+		return
+	}
+	if f.isFreeByDefault() {
+		f.Policy.OnUncleanEnd = lease.CleanAfter
+		f.Policy.IsCleanByHook = true
+		f.From["on_unclean_end"] = "the reset hook of a node"
+	}
+	f.Policy.ResetHook = hook
+}
+
 func defaultSourceLabel(k scope.Kind) string { return "default of " + string(k) }
 
 // Find returns the policy of s with the origin of each value.
@@ -88,7 +114,11 @@ func (c Config) Find(s scope.Scope) Found {
 			matching = append(matching, i)
 		}
 	}
-	return c.ApplyRules(s.Kind(), matching)
+	f := c.ApplyRules(s.Kind(), matching)
+	if s.Kind() == scope.Device {
+		f.Policy.IsListedDevice = slices.ContainsFunc(c.Scopes, func(entry string) bool { return scope.Match(entry, text) })
+	}
+	return f
 }
 
 // ApplyRules is Find for a caller that knows which rules match its scope. It takes their positions in Rules,

@@ -27,8 +27,8 @@ func (p Part) Labels() device.Labels {
 	return labels
 }
 
-// Warning returns a text to show to the user, or "". A device name that its tenant's inventory has never
-// listed has one, because it may be misspelt. So has the first hold after reopen_after has reopened a scope.
+// Warning returns a text to show to the user, or "". A device has one if it is not reset, because it is
+// not in the inventory. So has the first hold after reopen_after has reopened a scope.
 func (p Part) Warning() string { return p.lastEvent().GetWarning() }
 
 // TakeOffline drains the device: nobody else gets it until an operator lifts the drain. The hold goes on.

@@ -99,6 +99,14 @@ func TestCheckConfigRejectsAnUnlistedScope(t *testing.T) {
 	require.ErrorContains(t, err, "did you mean acme/environment:prod?")
 }
 
+func TestCheckConfig_RejectsAMisspeltDevice(t *testing.T) {
+	t.Parallel()
+	_, with := configured(t)
+	path := with("policy:\n", "devices: [{scope: 'acme/device:rack-1', labels: {model: a}}]\npolicy:\n")
+	_, err := check(t, nil, "-c", path, "--scope", "acme/device:rack1")
+	require.ErrorContains(t, err, "did you mean acme/device:rack-1?")
+}
+
 func TestLoadRequired_FallsBackToTheInstalledFile(t *testing.T) {
 	t.Parallel()
 	dir, _ := initialised(t)

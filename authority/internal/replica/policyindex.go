@@ -36,7 +36,13 @@ func newPolicyIndex(c policy.Config) *policyIndex {
 }
 
 func (x *policyIndex) findPolicy(s scope.Scope) policy.Found {
-	return x.config.ApplyRules(s.Kind(), x.rules.Find(s.String()))
+	text := s.String()
+	f := x.config.ApplyRules(s.Kind(), x.rules.Find(text))
+	if s.Kind() == scope.Device {
+		own, hasEntries := x.listed[s.Tenant()]
+		f.Policy.IsListedDevice = hasEntries && own.Matches(text)
+	}
+	return f
 }
 
 func (x *policyIndex) findOperationPolicy(tenant, operation string) idempotency.Policy {

@@ -111,7 +111,8 @@ func startStackWithRule(t *testing.T, rule map[string]any, phones ...string) *st
 		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]any{"model": "pixel8", "serial": name}})
 	}
 	s.StartAuthority(cluster.Serving{
-		Policy: map[string]any{"version": 1, "rules": []any{rule}},
+		// The valid scopes allow the device names that the inventory lacks.
+		Policy: map[string]any{"version": 1, "rules": []any{rule}, "scopes": []string{"acme/*"}},
 		Timing: map[string]any{"lock_delay": "3s"},
 		More:   map[string]any{"devices": devices},
 	})

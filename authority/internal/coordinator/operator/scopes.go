@@ -205,6 +205,7 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
 	for _, a := range wanted.Asks {
 		err = cmp.Or(err, c.core.CheckScopeListed(a.Scope, mayRead))
+		err = cmp.Or(err, c.core.Inventory().CheckName(a.Scope, c.cfg.Policies.Find(a.Scope).Policy, p.Reads))
 	}
 	return found, translatePolicyError(err)
 }

@@ -20,6 +20,9 @@ func (s *txState) admitUnderTerms(f lease.Facts, c lease.Case, w waitqueue.Waite
 		return *refused, false
 	}
 	p := s.policyOf(a.Scope)
+	if refused := s.checkDeviceName(p, c, w); refused != nil {
+		return *refused, false
+	}
 	answer, ok := f.Admit(p, c, w.Request(a))
 	if !ok {
 		return answer, false
@@ -107,6 +110,30 @@ func (s *txState) checkStillListed(w waitqueue.Waiter, sc scope.Scope) *lease.An
 		Reason: lease.NeverFits,
 		Detail: fmt.Sprintf("%s has left the inventory; see `forgeyard devices` for the present names", sc),
 	}
+}
+
+// checkDeviceName refuses new work on a device name outside the inventory. It runs at each attempt to grant,
+// so it also ends a request that has waited.
+func (s *txState) checkDeviceName(p lease.Policy, c lease.Case, w waitqueue.Waiter) *lease.Answer {
+	sc := c.Scope.Scope
+	if sc.Kind() != scope.Device || w.Purpose != lease.Work || s.continuesUse(w, sc) {
+		return nil
+	}
+	mayAcquire := func(other scope.Scope) bool { return s.decider.Devices.MayAcquire(w.Node, other) == nil }
+	if err := s.currentInventory().CheckName(sc, p, mayAcquire); err != nil {
+		return &lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: err.Error()}
+	}
+	return nil
+}
+
+// continuesUse reports whether w can take a device over from its holder, or from a keep.
+func (s *txState) continuesUse(w waitqueue.Waiter, sc scope.Scope) bool {
+	id := s.scopeID(sc)
+	held := slices.Concat(s.loaded.Leases[id], s.leasesOf(id)) // this transaction may have ended the lease, or made the keep
+	return slices.ContainsFunc(held, func(l lease.Lease) bool {
+		isOfItsPipeline := w.Lineage != "" && lease.PartOf(w.Lineage, l.Lineage)
+		return w.Heir || l.KeptFor(w.Lineage) || w.IfKept && isOfItsPipeline
+	})
 }
 
 // findWithholdReason returns why a device cannot begin a new use although it is free, or "".

@@ -21,8 +21,6 @@ type Unlisted struct {
 	// OwesReset says that an earlier use has skipped its reset, and the latest grant does not. That grant may
 	// end unclaimed, and then no hook runs.
 	OwesReset bool `json:"owes_reset,omitempty"`
-	// Nearest is the device that was probably meant. It is stored so that only the first grant searches.
-	Nearest scope.Scope `json:"nearest,omitzero"`
 }
 
 type storedUnlisted struct {
@@ -88,25 +86,26 @@ func (inv *Inventory) AdjustPolicy(r lease.Record, p lease.Policy) lease.Policy 
 	return p
 }
 
-// FindNearest returns the device whose name is most like that of s, or the zero scope if none is similar.
-func (inv *Inventory) FindNearest(s scope.Scope) scope.Scope {
+// CheckName refuses new work on a name that is probably misspelt: the job would run beside the holder of the real
+// device. It fails with *policy.InvalidError, which suggests only a device for which mayShow is true.
+func (inv *Inventory) CheckName(s scope.Scope, p lease.Policy, mayShow func(scope.Scope) bool) error {
+	if p.IsListedDevice || !inv.Omits(s, p) {
+		return nil
+	}
+	hint := "`forgeyard devices` lists the names. If this one is right, "
+	if nearest := inv.findNearest(s); !nearest.IsZero() && mayShow(nearest) {
+		hint = "did you mean " + nearest.String() + "? If not, "
+	}
+	problem := "is not in the inventory; " + hint + "an operator can add it to `devices`"
+	return &policy.InvalidError{Field: "scope", Value: s.String(), Allowed: problem}
+}
+
+// findNearest returns the device whose name is most like that of s, or the zero scope if none is similar.
+func (inv *Inventory) findNearest(s scope.Scope) scope.Scope {
 	var names []string
 	for _, d := range inv.Pool(inv.queues[s.Tenant()]) {
 		names = append(names, d.Scope.String())
 	}
 	nearest, _ := scope.Parse(policy.FindSimilarEntry(s.String(), names)) // fails only for the empty text
 	return nearest
-}
-
-// FormatWarning returns the warning for a job of the node that holds s. It suggests only a device that the
-// grants of the node cover.
-func (r Rules) FormatWarning(inv *Inventory, s scope.Scope, u Unlisted, node string) string {
-	text := s.String() + " is not in the inventory, so it has no labels"
-	if u.SkipsReset {
-		text += " and is not reset"
-	}
-	if inv.Find(u.Nearest) != nil && r.MayAcquire(node, u.Nearest) == nil {
-		return text + "; did you mean " + u.Nearest.String() + "? If not, an operator can add it to `devices`"
-	}
-	return text + "; see `forgeyard devices` for the names"
 }
