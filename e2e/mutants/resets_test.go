@@ -38,6 +38,8 @@ func resetGuards() []mutant {
 		{"a keep remembers the lift", due, "		return marked\n", "		return Change{}\n", storyBreaks("device-undrained-while-kept", "FC-82")},
 		{"the reset after a lift ends no keep", due, "units < p.Slots()", "units <= p.Slots()", storyBreaks("device-undrained-while-kept", "expect")},
 		{"retries never stop", healing, "if !isRetried || ", "if CountFailedResets(c.Unsettled) >= 9 || !isRetried || ", storyBreaks("device-heals-after-a-power-cut", "expect")},
+		{"a hook makes a free kind clean", "shared/policy/config.go", " || f.isFreeByDefault()", "", storyBreaks("hook-of-a-free-kind-runs-after-a-crash", "FC-82")},
+		{"a misspelt device gets no work", "authority/internal/fleet/inventory/unlisted.go", "if p.IsListedDevice || ", "if true || ", storyBreaks("misspelt-device-is-refused", "expect")},
 		{"a name that was granted before keeps its hook", unlisted, "if before.Epoch == 0 {", "if !isUnlisted {", storyBreaks("unlisted-device-keeps-its-hook", "FC-82")},
 		{"a name that is listed later gets its first reset", "authority/internal/engine/decide/reset.go", "case inventory.HasSkippedReset(rec):", "case false:", storyBreaks("unlisted-name-is-listed-later", "FC-82")},
 		{"an unclaimed grant leaves a skipped reset due", unlisted, "s.rememberOwedReset(ch, *granted)", "", storyBreaks("unlisted-name-is-listed-during-a-keep", "FC-82")},

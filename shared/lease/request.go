@@ -93,6 +93,9 @@ type RequestOptions struct {
 	// Fenced says that the sidecar fences each TCP connection of the job, so a lost runner gets the timed block. A
 	// receiver that ignores it asks for a check instead. The job may use unix sockets, so it is not confined.
 	Fenced bool `json:"fenced,omitempty"`
+	// Leader says that the caller has declared itself a controller, so a reset hook alone does not delay its
+	// successor. A receiver that ignores it may run the hook first.
+	Leader bool `json:"leader,omitempty"`
 }
 
 // Decisive returns o without the options that a receiver may ignore. Only the rest counts for whether two
@@ -101,5 +104,6 @@ func (o RequestOptions) Decisive() RequestOptions {
 	o.Unknown = ""
 	o.EndsWithJob = false
 	o.Fenced = false
+	o.Leader = false
 	return o
 }

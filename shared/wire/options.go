@@ -15,7 +15,7 @@ func ToRequestOptions(o lease.RequestOptions) *pb.RequestOptions {
 	if o == (lease.RequestOptions{}) {
 		return nil
 	}
-	m := &pb.RequestOptions{Shared: o.Shared, EndsWithJob: o.EndsWithJob, Fenced: o.Fenced}
+	m := &pb.RequestOptions{Shared: o.Shared, EndsWithJob: o.EndsWithJob, Fenced: o.Fenced, Leader: o.Leader}
 	if unknown, err := hex.DecodeString(o.Unknown); err == nil {
 		m.ProtoReflect().SetUnknown(unknown)
 	}
@@ -28,7 +28,7 @@ func FromRequestOptions(m *pb.RequestOptions) lease.RequestOptions {
 	if m == nil {
 		return lease.RequestOptions{}
 	}
-	o := lease.RequestOptions{Shared: m.GetShared(), EndsWithJob: m.GetEndsWithJob(), Fenced: m.GetFenced()}
+	o := lease.RequestOptions{Shared: m.GetShared(), EndsWithJob: m.GetEndsWithJob(), Fenced: m.GetFenced(), Leader: m.GetLeader()}
 	if unknown := m.ProtoReflect().GetUnknown(); len(unknown) <= maxUnknownOptions {
 		o.Unknown = hex.EncodeToString(unknown)
 	}

@@ -16,8 +16,8 @@ type PoliciesWithHooks struct {
 // Find implements coordinator.Policies.
 func (p PoliciesWithHooks) Find(s scope.Scope) policy.Found {
 	f := p.Policies.Find(s)
-	if f.Policy.OnUncleanEnd == lease.CleanAfter {
-		f.Policy.ResetHook = p.Hooks.FindKind(s)
+	if f.UsesResetHook() { // checked first, because the lookup takes a lock
+		f.AddResetHook(p.Hooks.FindKind(s))
 	}
 	return f
 }

@@ -22,14 +22,17 @@ const (
 
 const hookPattern = site.Tenant + "/device:*"
 
-func (m *Machine) hasHook(s scope.Scope) bool { return s.Kind() == scope.Device && !m.settings.NoHook }
+func (m *Machine) hasHook(s scope.Scope) bool {
+	isMatched := s.Kind() == scope.Device || s.String() == site.HookedAccount
+	return isMatched && !m.settings.NoHook
+}
 
 // listDeclaredHooks returns what the node tells the authority. The first release tells nothing.
 func (m *Machine) listDeclaredHooks() []store.ResetHook {
 	if m.settings.NoHook || m.settings.HidesHook || m.settings.Claims {
 		return nil
 	}
-	return []store.ResetHook{{Match: hookPattern, Heals: m.settings.Heals}}
+	return []store.ResetHook{{Match: hookPattern, Heals: m.settings.Heals}, {Match: site.HookedAccount}}
 }
 
 // hookFault makes the hooks fail, or take long, that start before a time.
@@ -95,10 +98,10 @@ func (p *process) pollDirtyDevices() {
 		return
 	}
 	c.toReplica(func(ctx context.Context) func() {
-		dirty, _ := c.conn.ToClean(ctx, []string{hookPattern}) // the next look asks again
+		dirty, _ := c.conn.ToClean(ctx, []string{hookPattern, site.HookedAccount}) // the next look asks again
 		return func() {
 			for _, r := range dirty {
-				p.Run(story.Run{Job: "cleaner-" + p.name, Scopes: []string{"device:" + r.Scope.Name()}, Resets: true}, nil)
+				p.Run(story.Run{Job: "cleaner-" + p.name, Scopes: []string{site.NameOf(r.Scope)}, Resets: true}, nil)
 			}
 		}
 	})

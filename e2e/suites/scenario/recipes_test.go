@@ -173,29 +173,4 @@ func TestAccountRecipe_CleansTheAccountOfAKilledJob(t *testing.T) {
 	// A job that takes both accounts cannot start before the lease of the killed one has ended.
 	const findLeftovers = "forgeyard run --scope acme/test-account:qa --units 2 --wait 30m -- find . -name '*.dirty'"
 	require.NotContains(t, b.startCaller(1, findLeftovers).requireExit(0), "qa-0.dirty")
-	for _, runner := range b.runners {
-		require.NotContains(t, poll.ReadText(runner.Log), skippedHookWarning)
-	}
-}
-
-const skippedHookWarning = "skips its reset hook after a crash"
-
-// The warning needs the policy, which a node learns in another way for each of these.
-func TestResetHook_WarnsUnderAPolicyThatSkipsIt(t *testing.T) {
-	t.Parallel()
-	for name, policy := range map[string]string{"acme/test-account:qa": "free", "acme/environment:prod": "reconcile"} {
-		t.Run(policy, func(t *testing.T) {
-			t.Parallel()
-			b := startWith(t, "sqlite", map[string]any{"version": 1})
-			hook := cluster.Cleaning{Match: name, Command: []string{"true"}, Timeout: waitTimeout}
-			runner := b.StartSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Cleaning: []cluster.Cleaning{hook}})
-
-			// The second run starts after the hook of the first.
-			for range 2 {
-				code, output := b.RunAsJob(runner, "run", "--scope", name, "--wait", "10m", "--", "true")
-				require.Zero(t, code, output)
-			}
-			require.Regexp(t, skippedHookWarning+".*"+name+".*"+policy, poll.ReadText(runner.Log))
-		})
-	}
 }

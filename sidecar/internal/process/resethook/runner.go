@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -49,8 +47,6 @@ type Runner struct {
 	runs  *prometheus.CounterVec
 	wake  chan struct{}
 	hooks atomic.Pointer[[]Hook]
-	// warned has the pattern of each hook that warnIfSkippedAfterCrash has reported.
-	warned sync.Map
 }
 
 var _ keeper.Cleaner = (*Runner)(nil)
@@ -95,7 +91,6 @@ func (c *Runner) Clean(ctx context.Context, t ownership.Term) node.Reset {
 	if !ok {
 		return node.Reset{Result: node.ResetFailed, Note: "no reset hook is configured"}
 	}
-	c.warnIfSkippedAfterCrash(h, t)
 	if c.cfg.ArmWatchdog != nil {
 		defer c.cfg.ArmWatchdog(t.Key)()
 	}
@@ -115,25 +110,6 @@ func (c *Runner) Clean(ctx context.Context, t ownership.Term) node.Reset {
 		zap.String("state", string(done.Result)), zap.String("note", done.Note), zap.Duration("took", c.cfg.Clock.Boot().Sub(began)),
 		zap.String("output", out.String()))
 	return done
-}
-
-// warnIfSkippedAfterCrash logs once for each hook that its policy is not clean. The node runs a hook after
-// every release, but only under clean does the authority ask for it after any other end.
-func (c *Runner) warnIfSkippedAfterCrash(h Hook, t ownership.Term) {
-	isUnknown := t.OnUncleanEnd == ""
-	if isUnknown || t.OnUncleanEnd == lease.CleanAfter {
-		return
-	}
-	pattern := h.Match.String()
-	if _, wasWarned := c.warned.LoadOrStore(pattern, true); wasWarned {
-		return
-	}
-	c.cfg.Log.Warn("the policy of this scope skips its reset hook after a crash, so the next job can find leftovers: "+
-		"set `on_unclean_end: clean` in the authority's policy for the scopes of this hook",
-		zap.Stringer("scope", t.Scope),
-		zap.String("node", c.cfg.Node),
-		zap.String("on_unclean_end", string(t.OnUncleanEnd)),
-		zap.String("hook", pattern))
 }
 
 // toResetResult classifies the end of a hook. ctx is that of the lease, and timed adds the hook's
