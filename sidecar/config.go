@@ -44,7 +44,7 @@ type Config struct {
 	Local         LocalConfig      `config:"local"`           // local API for jobs
 	Proxy         ProxyConfig      `config:"proxy"`           // proxy that fences requests to providers
 	Providers     []ProviderConfig `config:"providers"`       // services that jobs reach through the sidecar
-	Cleaning      []CleaningConfig `config:"cleaning"`        // reset hooks, for scopes with `on_unclean_end: clean`
+	Cleaning      []CleaningConfig `config:"cleaning"`        // reset hooks, which clean a scope after each job
 	Ops           OpsConfig        `config:"ops"`             // listener for health checks and metrics
 	Log           LogConfig        `config:"log"`             // logging
 	Tracing       otlp.Config      `config:"tracing"`         // export of spans over OTLP/HTTP

@@ -106,13 +106,12 @@ providers:
     url: tcp://{name}.lab.internal:5555   # or unix:///path
     scopes: [acme/device:*]               # http providers may have this too
 
-# Reset hooks, for scopes with the policy on_unclean_end: clean (devices have
-# it). One runs before its scope is given back. After any other end it runs
-# under a lease of its own, on any node that has it. FORGEYARD_SCOPE, _LEASE and
-# _EPOCH are in its environment; it may be run again after a crash. When it fails
-# or takes too long, the scope is quarantined. With `every` it is retried first,
-# and also checks each device that has been idle for so long. Under any other
-# policy a hook runs only after a release, and not after a crash.
+# Reset hooks. One runs before its scope is given back. After any other end it
+# runs under a lease of its own, on any node that has it, unless the policy is
+# reconcile, or a rule says free. FORGEYARD_SCOPE, _LEASE and _EPOCH are in its
+# environment; it may be run again after a crash. When it fails or takes too
+# long, the scope is quarantined. With `every` it is retried first, and also
+# checks each device that has been idle for so long.
 cleaning:
   - match: acme/device:*
     command: [/bin/sh, /etc/forgeyard/reset-device.sh]

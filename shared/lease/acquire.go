@@ -303,6 +303,9 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 		Ordinal:      r.Ordinal,
 		Supersedable: r.Supersedable,
 	}
+	if r.Options.Leader && r.Purpose == Work {
+		l.setMark(markLeader, "")
+	}
 	if r.isShared() {
 		l.Ordinal = 0 // Its success says nothing about what the scope has deployed.
 	}

@@ -286,6 +286,7 @@ func (n *requests) sendAttempt(r *request) {
 	c.Waited += n.now.Boot.Sub(r.startedAt)
 	c.Heir = r.Heir || r.asHeir
 	c.MissedTurn = r.missedTurn
+	c.Options.Leader = r.IsController
 	if r.Labels != "" {
 		c.Enclosed = n.sharing.isInsideDeviceHold(r)
 		c.HeldDevices = n.sharing.listHeldDevices(r)

@@ -62,7 +62,10 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 		replicas: make([]*Replica, max(as.Replicas, 1)),
 	}
 	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
-	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
+	if !as.Strict {
+		s.policy.Scopes = []string{Tenant + "/*"}
+	}
+	s.Judge = judge.New(verdict, notes, s.findJudgedPolicy)
 	for _, sc := range scopes {
 		s.scopes = append(s.scopes, Scope(sc.Name))
 		if sc.Model != "" {

@@ -16,11 +16,12 @@ type (
 		Site     bool          // it has its name as site.name, and can Join
 		Old      int           // so many replicas are of an older release: they admit nobody, and recover from no failover
 		Lossless bool          // store.failover declares that no failover loses a commit
+		Strict   bool          // it has no valid scopes, which would allow each device name outside the inventory
 		// The quotas of the tenant; zero: none.
 		MaxLeases, MaxWaiting int
 	}
 	// Scope changes the policy that a scope has by its kind, at every authority. Devices have a reset
-	// hook on every node.
+	// hook on every node, and so has test-account:hooked.
 	Scope struct {
 		Name             string // kind:name
 		Capacity         int
