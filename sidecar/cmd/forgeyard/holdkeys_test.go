@@ -3,7 +3,6 @@
 package main
 
 import (
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,22 +10,17 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-func TestStatusHidesKeysOnATerminalAndOnRequest(t *testing.T) {
+func TestSidecarStatus_PrintsKeysOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	p := startRun(t, s.Socket, nil, "sh", "-c", "echo $FORGEYARD_HOLD_KEY; exec sleep 1000")
 	key := p.hear(p.lines)
 	require.Len(t, key, 32)
 	for _, format := range []string{"json", "yaml"} {
-		_, out, _ := forgeyard(t, "sidecar", "status", "--socket", s.Socket, "-o", format)
-		require.Contains(t, out, key, "a script reads it")
-		_, out, _ = forgeyard(t, "sidecar", "status", "--socket", s.Socket, "-o", format, "--hold-keys=false")
+		_, out, _ := forgeyard(t, "sidecar", "status", "--socket", s.Socket, "-o", format, "--hold-keys")
+		require.Contains(t, out, key)
+		_, out, _ = forgeyard(t, "sidecar", "status", "--socket", s.Socket, "-o", format)
 		require.Contains(t, out, "/h/hidden/tracker")
 		require.NotContains(t, out, key)
 	}
-	self, err := os.Executable()
-	require.NoError(t, err)
-	screen := startOnTerminal(t, self, "sidecar", "status", "--socket", s.Socket, "-o", "json")
-	require.Contains(t, screen.see("hold_key"), `"hidden"`)
-	require.Contains(t, screen.see("/tracker"), "/h/hidden/")
 }

@@ -6,13 +6,11 @@
 //	https://github.com/microsoft/azure-pipelines-tasks, BashV3/bash.ts: a task passes both streams on as its output
 //	https://buildkite.com/docs/agent/cli/reference/redactor: "redactor add" reads standard input
 //
-// Guarantees: on a terminal, in output that the runner itself reads, or with --hold-keys=false, no key
-// is printed, neither by itself nor in a base URL (TestStatusHidesKeysOnATerminalAndOnRequest of the
-// command, TestAStatusInAJobShowsNoKeyToTheLog). A command that masks a key is written only to a stream
+// Guarantees: without --hold-keys a status has no key, neither by itself nor in a base URL
+// (TestPrintStatus_ShowsKeysOnlyOnRequest). A command that masks a key is written only to a stream
 // that the runner reads, so never into JSON that a script parses (TestASecretGoesOnlyToTheRunner).
 //
-// Not guaranteed: that a pipe or a file gets no keys by default. Scripts find their holds by them. Nor
-// that a key is masked on GitLab CI or Jenkins, where a job cannot add a secret; in a job of GitHub or
-// Azure that runs in a container, whose runner cannot be seen; or in a line that standard output
-// brings to GitHub's runner first.
+// Not guaranteed: that a key is masked on GitLab CI or Jenkins, where a job cannot add a secret;
+// in a job of GitHub or Azure that runs in a container, whose runner cannot be seen; or in a line that
+// standard output brings to GitHub's runner first.
 package redact

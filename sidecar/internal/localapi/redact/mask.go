@@ -35,11 +35,6 @@ func (p Process) isGitHubJob() bool { return p.env("GITHUB_ACTIONS") == "true" }
 
 func (p Process) isAzureJob() bool { return strings.EqualFold(p.env("TF_BUILD"), "true") }
 
-// printsToJobLog reports whether the runner of a CI job reads standard output, and no script.
-func (p Process) printsToJobLog() bool {
-	return p.isGitHubJob() && p.isReadByGitHubRunner(p.Out) || p.isAzureJob() && p.isReadByAzureTask(p.Out)
-}
-
 // Mask makes the CI system hide a hold key in the rest of the job's log, where it can. The command for
 // that contains the key, so it goes to no file and no `tee`. On Azure it does not go to standard error
 // either: a step can be set to fail if that is not empty. A failure is reported on standard error.

@@ -114,18 +114,15 @@ func TestASecretGoesOnlyToTheRunner(t *testing.T) {
 	}
 }
 
-func TestAStatusInAJobShowsNoKeyToTheLog(t *testing.T) {
+func TestPrintStatus_ShowsKeysOnlyOnRequest(t *testing.T) {
 	set, hidden := pflag.NewFlagSet("", pflag.ContinueOnError), strings.ReplaceAll(statusJSON, key, "hidden")
 	AddFlag(set)
 	printStatus := func(p Process) { require.NoError(t, underRunner(p).PrintStatus(set, []byte(statusJSON))) }
-	require.Equal(t, [2]string{hidden, ""}, outputs(t, github, pipeToSelf, pipeToSelf, printStatus))
-	require.Equal(t, [2]string{hidden, ""}, outputs(t, azure, socketToSelf, socketToSelf, printStatus))
-	require.Equal(t, [2]string{statusJSON, githubMask}, outputs(t, github, pipeToScript, pipeToSelf, printStatus), "a script reads it")
-	require.Equal(t, [2]string{statusJSON, ""}, outputs(t, azure, pipeToScript, socketToSelf, printStatus))
-	require.Equal(t, [2]string{hidden, ""}, outputs(t, variable+"=false", file, file, printStatus))
-	require.ErrorContains(t, Process{Environ: []string{variable + "=never"}}.PrintStatus(set, nil), "must be true or false")
+	require.Equal(t, [2]string{hidden, ""}, outputs(t, github, pipeToScript, pipeToSelf, printStatus))
+	require.Equal(t, [2]string{hidden, ""}, outputs(t, "", file, file, printStatus))
 	require.NoError(t, set.Set(flagName, "true"))
-	require.Equal(t, [2]string{statusJSON, ""}, outputs(t, variable+"=false", file, file, printStatus), "the flag goes first")
+	require.Equal(t, [2]string{statusJSON, githubMask}, outputs(t, github, pipeToScript, pipeToSelf, printStatus))
+	require.Equal(t, [2]string{statusJSON, ""}, outputs(t, azure, pipeToScript, socketToSelf, printStatus))
 }
 
 func TestBuildkiteGetsAKeyOnStandardInput(t *testing.T) {
