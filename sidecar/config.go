@@ -71,7 +71,7 @@ type SessionConfig struct {
 	UncertainAfter time.Duration `config:"uncertain_after"` // time without a confirmed heartbeat after which new writes wait, or are rejected if their hold has no grace. With `kill_grace` it must be below `ttl` - `margin`
 	KillGrace      time.Duration `config:"kill_grace"`      // time between SIGTERM and the hard deadline, at which a command gets SIGKILL
 	Margin         time.Duration `config:"margin"`          // time between the hard deadline and the expiry, at least 500ms. With `timing.lock_delay` it must reach 500ms + `ttl` / 5
-	Grace          time.Duration `config:"grace"`           // how long after the hard deadline a run, an acquired lease, a leader, or a hold that asks for it may still resume. With 0 they end at that deadline; default: `0s`
+	Grace          time.Duration `config:"grace"`           // how long after the hard deadline a run, an acquired lease, a leader, or a hold that asks for it may still resume. With `0s` they end at that deadline
 }
 
 // LocalConfig is the local API, which controllers call.
@@ -124,6 +124,9 @@ type ProviderConfig struct {
 	Leader *leader.Settings `config:"leader"` // fence a Kubernetes controller by its Lease. It needs `profile: kubernetes`
 }
 
+// defaultGrace outlasts a usual failover of Postgres.
+const defaultGrace = 2 * time.Minute
+
 // DefaultConfig holds the defaults of DESIGN 4.
 func DefaultConfig() Config {
 	b := lease.DefaultBudget()
@@ -134,6 +137,7 @@ func DefaultConfig() Config {
 			UncertainAfter: b.UncertainAfter,
 			KillGrace:      b.KillGrace,
 			Margin:         b.Margin,
+			Grace:          defaultGrace,
 		},
 		SettleTimeout: 30 * time.Second,
 		Proxy:         ProxyConfig{Listen: "127.0.0.1:0", CallLimit: 15 * time.Minute, BodyLimit: 1 << 30},

@@ -25,7 +25,7 @@ session:
   kill_grace: 3s
   margin: 1s
   # While the authority is away, `forgeyard run` pauses its command. The command may
-  # still continue this long after the hard deadline. Default 0: it is ended.
+  # still continue this long after the hard deadline. With 0s it is ended.
   grace: 2m
 
 settle_timeout: 30s

@@ -14,8 +14,6 @@ data:
       people_address: authority.example.com:7401
       ca_file: /etc/forgeyard-join/ca.pem
       join_token_file: /etc/forgeyard-join/join.token
-    session:
-      grace: 2m
     local:
       socket: /run/forgeyard/sidecar.sock
     job:

@@ -19,6 +19,8 @@ type Options struct {
 	Dir       string // for data, logs and configuration
 	Detached  bool   // processes outlive the parent
 	DevConfig string // YAML for the configuration of StartAuthority; empty: none
+
+	PredatesGrace bool // the sidecar is of a release that rejects the key session.grace
 }
 
 func (o Options) programPath(name string) string { return filepath.Join(o.Bin, name) }

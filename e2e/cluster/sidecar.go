@@ -31,10 +31,21 @@ type Session struct {
 	UncertainAfter time.Duration `yaml:"uncertain_after"`
 	KillGrace      time.Duration `yaml:"kill_grace"`
 	Margin         time.Duration `yaml:"margin"`
-	Grace          time.Duration `yaml:"grace,omitempty"` // earlier releases reject the key
+	Grace          time.Duration `yaml:"grace"` // zero turns it off
 }
 
-// InstalledSession has the times that `forgeyard-sidecar init` gives a new node.
+// withoutGrace returns the keys that every release knows.
+func (s Session) withoutGrace() map[string]time.Duration {
+	return map[string]time.Duration{
+		"ttl":             s.TTL,
+		"interval":        s.Interval,
+		"uncertain_after": s.UncertainAfter,
+		"kill_grace":      s.KillGrace,
+		"margin":          s.Margin,
+	}
+}
+
+// InstalledSession has the default times of a sidecar.
 func InstalledSession() Session {
 	times := lease.DefaultBudget()
 	return Session{
@@ -140,6 +151,9 @@ func StartSidecar(ctx context.Context, opts Options, a *Authority, c SidecarConf
 		"proxy":     proxy,
 		"ops":       map[string]any{"listen": "127.0.0.1:0"},
 		"providers": c.Providers, "cleaning": c.Cleaning, "log": map[string]any{"level": "info", "format": "console"},
+	}
+	if opts.PredatesGrace {
+		config["session"] = c.Session.withoutGrace()
 	}
 	maps.Copy(config, c.More)
 	if err := writeYAML(s.configPath(), config); err != nil {

@@ -14,8 +14,6 @@ data:
       join_token_file: /etc/forgeyard-join/join.token
     job:
       enabled: true   # the authority forgets the node of a pod that is gone
-    session:
-      grace: 2m   # the leader keeps its Lease while the authority is away
     providers:
       - name: cluster
         url: https://kubernetes.default.svc

@@ -257,7 +257,7 @@ func TestOneFence_FrozenNode(t *testing.T) {
 	if f == nil {
 		return
 	}
-	f.reconfigureSidecar("s/grace: .*/grace: 2s/")
+	f.reconfigureSidecar("$a session: {grace: 2s}")
 	jobs := map[string]*fencedJob{}
 	for _, h := range listHoldings() {
 		for _, way := range listConnectings() {

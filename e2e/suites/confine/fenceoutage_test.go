@@ -80,7 +80,7 @@ func (f *fenceTable) prepareOutage(event outageEvent) *outage {
 	require.NoError(f.t, err)
 	f.t.Cleanup(link.Close)
 	_, port, _ := net.SplitHostPort(link.Addr) // it listens there
-	f.reconfigureSidecar(fmt.Sprintf("s/:7400/:%s/; s/grace: .*/grace: %s/", port, event.grace))
+	f.reconfigureSidecar(fmt.Sprintf("s/:7400/:%s/; $a session: {grace: %s}", port, event.grace))
 	f.policy = event.policy
 	return &outage{fenceTable: f, link: link}
 }

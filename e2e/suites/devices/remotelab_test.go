@@ -114,7 +114,7 @@ func (l *remoteLab) prepareShellOn(machine, script string, args ...string) *exec
 
 func (l *remoteLab) startSidecar(machine, file string) {
 	config := readLabFile[map[string]any](l.t, file)
-	config["session"] = map[string]any{} // the default times, for which the guide states its own
+	config["session"] = map[string]any{"grace": "0s"} // else the default times, for which the guide states its own
 	node := l.StartSidecar(cluster.SidecarConfig{
 		Node:    machine,
 		Network: "/run/netns/" + machine,

@@ -97,6 +97,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	s := pooledSite(t)
 	session := sidecar.DefaultConfig().Session
 	session.Interval = 6 * time.Second
+	session.Grace = 0
 	f := s.startFleet(12, 1, session)
 	at := f.uplinks()
 	s.checkShownConnections(f, at)

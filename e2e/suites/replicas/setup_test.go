@@ -45,6 +45,7 @@ func longSession() sidecar.SessionConfig {
 	s.TTL = 30 * time.Second
 	s.UncertainAfter = 20 * time.Second
 	s.Margin = 4 * time.Second
+	s.Grace = 0
 	return s
 }
 

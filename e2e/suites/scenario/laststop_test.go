@@ -91,7 +91,7 @@ func TestLastStop_ReleaseOnStopWaitsForTheAuthority(t *testing.T) {
 
 func TestLastStop_EndsWithTheGrace(t *testing.T) {
 	t.Parallel()
-	p := newLonePod(t, "job-plain.yaml", "grace: 2m", "grace: 2s")
+	p := newLonePod(t, "job-plain.yaml", "local:", "session: {grace: 2s}\nlocal:")
 	sidecar, _ := p.startAtWork()
 	require.NoError(t, p.Authority.Stop())
 
@@ -105,7 +105,7 @@ func TestLastStop_EndsWithTheGrace(t *testing.T) {
 
 func TestLastStop_DoesNotWaitWithNothingToReport(t *testing.T) {
 	t.Parallel()
-	p := newLonePod(t, "job.yaml", "grace: 2m", "grace: 1h")
+	p := newLonePod(t, "job.yaml", "local:", "session: {grace: 1h}\nlocal:")
 	sidecar, job := p.startAtWork()
 	p.writeFile("go-on", "")
 	p.requireSuccess(job)
@@ -118,7 +118,7 @@ func TestLastStop_DoesNotWaitWithNothingToReport(t *testing.T) {
 
 func TestLastStop_DoesNotWaitAfterARevocation(t *testing.T) {
 	t.Parallel()
-	p := newLonePod(t, "job-plain.yaml", "grace: 2m", "grace: 1h")
+	p := newLonePod(t, "job-plain.yaml", "local:", "session: {grace: 1h}\nlocal:")
 	sidecar, _ := p.startAtWork()
 
 	p.MustRun("nodes", "revoke", p.name, "--reason", "its token has leaked")
@@ -129,7 +129,7 @@ func TestLastStop_DoesNotWaitAfterARevocation(t *testing.T) {
 
 func TestStop_OfAMachineDoesNotWaitForTheAuthority(t *testing.T) {
 	t.Parallel()
-	p := newLonePod(t, "job.yaml", "grace: 2m", "grace: 1h", "enabled: true", "enabled: false")
+	p := newLonePod(t, "job.yaml", "local:", "session: {grace: 1h}\nlocal:", "enabled: true", "enabled: false")
 	sidecar, _ := p.startAtWork()
 	require.NoError(t, p.Authority.Stop())
 

@@ -25,6 +25,8 @@ type version struct {
 	name, bin string
 	// isTooOld is true if the programs of this tree do not call it. It may still call them.
 	isTooOld bool
+	// predatesGrace is true if its sidecar rejects the key session.grace.
+	predatesGrace bool
 }
 
 // mayCall reports whether a program of v works with a sidecar or an authority of another version.
@@ -37,6 +39,7 @@ func (v version) newStack(t *testing.T, dir string, authority *cluster.Authority
 	t.Helper()
 	s := fixture.NewIn(t, dir)
 	s.Bin = v.bin
+	s.PredatesGrace = v.predatesGrace
 	s.Authority = authority
 	return s
 }
@@ -78,5 +81,7 @@ func buildVersions(t *testing.T, from release) (old, new version) {
 		t.Skip(err)
 	}
 	require.NoError(t, err)
-	return version{name: "old", bin: oldBin, isTooOld: !from.isPrevious}, version{name: "new", bin: newBin}
+	old = version{name: "old", bin: oldBin, isTooOld: !from.isPrevious}
+	old.predatesGrace = from.version == "0.1.0" || from.version == "0.2.0"
+	return old, version{name: "new", bin: newBin}
 }

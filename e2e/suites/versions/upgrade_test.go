@@ -57,6 +57,7 @@ func installedWithSession(t *testing.T, from release, postgres string, session c
 	m := &machine{t: t, provider: provider.New(), session: session}
 	m.old, m.new = buildVersions(t, from)
 	m.Stack = fixture.New(t)
+	m.PredatesGrace = m.old.predatesGrace
 	m.Bin = filepath.Join(m.Dir, "bin")
 	require.NoError(t, os.Mkdir(m.Bin, 0o700))
 	m.installProgram("forgeyard-authority", m.old)

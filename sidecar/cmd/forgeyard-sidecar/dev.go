@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -67,13 +66,9 @@ func newDevCommand(environ []string) *cobra.Command {
 	return cmd
 }
 
-// devGrace is the session.grace that `init` writes, so that a trial behaves as an installation does.
-const devGrace = 2 * time.Minute
-
 // devDefaults returns the configuration that a file, the environment and flags can change.
 func devDefaults() sidecar.Config {
 	cfg := sidecar.DefaultConfig()
-	cfg.Session.Grace = devGrace
 	cfg.Log.Format = telemetry.Format()
 	if cfg.Log.Format == "console" {
 		cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -100,11 +99,4 @@ func TestASidecarWithoutAConfiguredSocketIsFound(t *testing.T) {
 	stop()
 	require.NoError(t, <-ended)
 	require.NoFileExists(t, filepath.Join(dir, "forgeyard", "sidecar.sock"))
-}
-
-func TestDevDefaults_HaveTheGraceOfAnInstallation(t *testing.T) {
-	t.Parallel()
-	template, err := os.ReadFile("../../internal/setup/sidecar.yaml.tmpl")
-	require.NoError(t, err)
-	require.Contains(t, string(template), fmt.Sprintf("\n  grace: %.0fm ", devDefaults().Session.Grace.Minutes()))
 }

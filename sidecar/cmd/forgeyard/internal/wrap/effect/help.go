@@ -9,7 +9,7 @@ Use it inside ` + "`forgeyard run`" + `. The sidecar writes the intent to disk b
 starts, and refuses the effect when the scope is not held. The scope is released after
 the effect has an outcome.
 
-If the sidecar has a session.grace, an effect that starts in an outage of the authority waits
+An effect that starts in an outage of the authority waits for up to session.grace,
 until the lease is confirmed. A command that is running pauses and continues with the run
 around it. After ` + "`forgeyard acquire`" + ` alone, it gets TERM and KILL by the hard deadline.`
 

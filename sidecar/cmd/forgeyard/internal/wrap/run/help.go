@@ -86,8 +86,8 @@ Formats:
   json     one object, as with -o json
 
 During an outage:
-  If the sidecar has a session.grace, the lease outlasts an outage of the authority for that
-  long. Writes through the sidecar, new steps under the lease and ` + "`forgeyard release`" + ` wait until
+  The lease outlasts an outage of the authority for the session.grace of the sidecar.
+  Writes through the sidecar, new steps under the lease and ` + "`forgeyard release`" + ` wait until
   it is confirmed. Other commands go on, also if the scope has another holder meanwhile.
 
 Exit codes: 0 if the scopes are held. 113, 114, 116, 117, 118, 130 and 2 as for ` + "`forgeyard run`" + `.`
