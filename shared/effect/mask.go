@@ -26,6 +26,10 @@ func MaskSecrets(operation string) string {
 	return maskKeys(strings.Join(segments, "/"))
 }
 
+// MaskedOperation returns the operation for a log, a view or a message. In the journal of a sidecar, Operation has
+// the whole path until the outcome is known.
+func (e Effect) MaskedOperation() string { return MaskSecrets(e.Operation) }
+
 // maskKeys hides each run of minKeyDigits or more hexadecimal digits.
 func maskKeys(text string) string {
 	var masked strings.Builder

@@ -148,6 +148,7 @@ func FromAnswer(m *pb.Answer) (lease.Answer, error) {
 	return a, nil
 }
 
+// FromEffect masks secrets in the operation. Peer 0.8: its sidecar sends the whole path.
 func FromEffect(m *pb.Effect) (effect.Effect, error) {
 	s, err := scope.Parse(m.GetScope())
 	if err != nil {
@@ -159,7 +160,7 @@ func FromEffect(m *pb.Effect) (effect.Effect, error) {
 		Scope:        s,
 		Epoch:        epoch.Epoch(m.GetEpoch()),
 		Provider:     m.GetProvider(),
-		Operation:    m.GetOperation(),
+		Operation:    effect.MaskSecrets(m.GetOperation()),
 		Safety:       effect.Safety(m.GetRetrySafety()),
 		Key:          m.GetIdempotencyKey(),
 		State:        effect.State(m.GetState()),

@@ -170,7 +170,7 @@ func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 
 // ToEffect converts; node is where the effect was journalled. What callers and
 // providers wrote into it is sanitized: a message with other bytes could not be
-// sent at all.
+// sent at all. Secrets in the operation are masked.
 func ToEffect(e effect.Effect, node string) *pb.Effect {
 	out := &pb.Effect{
 		Id:             e.ID,
@@ -179,7 +179,7 @@ func ToEffect(e effect.Effect, node string) *pb.Effect {
 		Epoch:          uint64(e.Epoch),
 		Node:           node,
 		Provider:       sanitizeText(e.Provider),
-		Operation:      sanitizeText(e.Operation),
+		Operation:      sanitizeText(e.MaskedOperation()),
 		RetrySafety:    string(e.Safety),
 		IdempotencyKey: sanitizeText(e.Key),
 		State:          string(e.State),
@@ -197,6 +197,13 @@ func ToEffect(e effect.Effect, node string) *pb.Effect {
 		out.Probe = new(sanitizeText(string(e.ProbePlan.State)))
 		out.ProbeDueAt = ToTime(e.ProbePlan.DueAt)
 	}
+	return out
+}
+
+// ToUnmaskedEffect is ToEffect with the operation as the journal has it. It must not leave the machine.
+func ToUnmaskedEffect(e effect.Effect, node string) *pb.Effect {
+	out := ToEffect(e, node)
+	out.Operation = sanitizeText(e.Operation)
 	return out
 }
 

@@ -37,6 +37,8 @@
 //     ended (TestMarkWritesCut_SparesWhatTheJobHasGivenUp).
 //   - An unknown effect keeps the steps that may have caused it, also after a restart
 //     (TestFindUnknownAttempt_OutlastsARestart).
+//   - The record of an effect has its whole path only until the outcome is known
+//     (TestJournal_KeepsAPathUntilItsOutcomeIsKnown).
 //   - Changes returns every state that the authority may need, until it is acknowledged
 //     (TestI6_ChangesComeAgainUntilTheyAreAcknowledged). It omits effects that began and
 //     settled between two reports. AppendRecent lists the last of those for a release

@@ -43,15 +43,13 @@ func (r *recentEffects) addLease(lease string) {
 }
 
 // AppendRecent adds the last settled effects of a lease to what Left has returned, unless they are in it.
-// Effects that settled before a restart are missing. Their operations are masked: the path of a webhook is its
-// secret, and the authority would store it for every job.
+// Effects that settled before a restart are missing.
 func (j *Journal) AppendRecent(left []effect.Effect, lease string) []effect.Effect {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.index.recent.byLease[lease] {
 		isListed := slices.ContainsFunc(left, func(listed effect.Effect) bool { return listed.ID == e.ID })
 		if !isListed {
-			e.Operation = effect.MaskSecrets(e.Operation)
 			left = append(left, e)
 		}
 	}

@@ -240,7 +240,7 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	if line := x.Log.Check(level, "effect"); line != nil {
 		line.Write(append([]zap.Field{
 			zap.Stringer("scope", e.Scope), zap.String("node", x.Node), zap.Stringer("epoch", e.Epoch), zap.String("state", string(state)),
-			zap.String("effect", e.ID), zap.String("provider", e.Provider), zap.String("operation", e.Operation), zap.String("reason", reason),
+			zap.String("effect", e.ID), zap.String("provider", e.Provider), zap.String("operation", e.MaskedOperation()), zap.String("reason", reason),
 		}, more...)...)
 	}
 	return state
@@ -303,7 +303,7 @@ func (x Effects) logRefusal(span tracing.Span, e effect.Effect, why *gate.Refusa
 	}
 	fields := []zap.Field{
 		zap.String("code", string(why.Code)), zap.String("detail", why.Detail), zap.String("node", x.Node),
-		zap.String("provider", e.Provider), zap.String("operation", e.Operation),
+		zap.String("provider", e.Provider), zap.String("operation", e.MaskedOperation()),
 	}
 	if !e.Scope.IsZero() {
 		fields = append(fields, zap.Stringer("scope", e.Scope), zap.Stringer("epoch", e.Epoch),

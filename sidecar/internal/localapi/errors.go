@@ -94,6 +94,8 @@ func statusWithEvent(code codes.Code, text string, event *pb.HoldEvent) error {
 	return st.Err()
 }
 
+var errPathsDenied = errors.New("a path can hold a secret, so only the user of the sidecar and root may see it; ask as one of them")
+
 func grpcCode(err error) codes.Code {
 	var malformedEffect *declared.InputError
 	var malformedKey *idempotency.InvalidError
@@ -110,7 +112,7 @@ func grpcCode(err error) codes.Code {
 		return codes.InvalidArgument
 	case errors.As(err, &malformedEffect), errors.As(err, &malformedKey):
 		return codes.InvalidArgument
-	case errors.As(err, &foreign):
+	case errors.As(err, &foreign), errors.Is(err, errPathsDenied):
 		return codes.PermissionDenied
 	case errors.Is(err, node.ErrNoHold), errors.Is(err, declared.ErrNoEffect), errors.Is(err, once.ErrNoAttempt):
 		return codes.NotFound

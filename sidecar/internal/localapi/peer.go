@@ -11,12 +11,15 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Peer is the calling process, as the kernel identifies it.
@@ -87,10 +90,33 @@ func (p Peer) canUseHoldOf(uid uint32) bool { return p.UID == uid }
 // canSeeHoldOf reports whether the peer may know of a hold of this user.
 func (p Peer) canSeeHoldOf(uid uint32) bool { return p.UID == uid || p.UID == 0 }
 
+// canReadJournal reports whether the peer could also read the files of this sidecar.
+func (p Peer) canReadJournal() bool { return p.UID == 0 || int(p.UID) == os.Geteuid() }
+
 // isSelfOrDescendantOf reports whether the peer is the process of a binding, or was started by it
 // or by what that has started.
 func (p Peer) isSelfOrDescendantOf(b node.Binding) bool {
 	return toProcess(b).State() == observe.Alive && slices.Contains(p.listAncestry(), node.Binding{PID: b.PID, StartTime: b.StartTime})
+}
+
+// jobEntry begins the entry of an environment that has the id of a job.
+const jobEntry = "FORGEYARD_JOB_ID="
+
+// readJob returns the job with which the peer was started. It is empty if the peer has ended, or this process may
+// not read its environment. Ancestors do not count: a caller can drop the variable to leave its job.
+func (p Peer) readJob() ownership.Job {
+	environment := observe.Environment(p.PID)
+	process := observe.Process{PID: p.PID, StartTime: p.StartTime}
+	if p.StartTime == 0 || process.State() != observe.Alive { // checked last, because the pid can be reused
+		return ""
+	}
+	for _, entry := range environment {
+		id, isJob := strings.CutPrefix(entry, jobEntry)
+		if isJob && len(id) <= lease.MaxName && utf8.ValidString(id) { // no job holds a lease under any other id
+			return ownership.Job(id)
+		}
+	}
+	return ""
 }
 
 type ancestryKey struct{}

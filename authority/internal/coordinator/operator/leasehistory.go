@@ -12,7 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
@@ -53,7 +52,6 @@ func (c *Coordinator) LeaseHistory(ctx context.Context, p access.Person, id stri
 		return cmp.Or(b.Effect.StartedAt.Compare(a.Effect.StartedAt), strings.Compare(b.Effect.ID, a.Effect.ID))
 	})
 	for i, e := range h.Effects {
-		h.Effects[i].Effect.Operation = effect.MaskSecrets(e.Effect.Operation)
 		h.Effects[i].Effect.Reason = view.Text(e.Effect.Reason)
 	}
 	h.FirstRejection, err = c.findFirstRejection(ctx, view, l)

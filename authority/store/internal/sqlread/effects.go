@@ -68,6 +68,7 @@ func effectToRow(e *lease.Evidence) EffectRow {
 func effectFromRow(r *EffectRow) (_ lease.Evidence, err error) {
 	copy(r.Effect.Digest[:], r.digest)
 	r.Effect.Epoch = epoch.Epoch(r.epoch)
+	r.Effect.Operation = r.Effect.MaskedOperation() // Data 0.8: it stored the whole path
 	if !r.observation.At.IsZero() {
 		r.Observation = new(r.observation)
 	}

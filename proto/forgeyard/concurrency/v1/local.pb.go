@@ -534,7 +534,8 @@ type HoldRequest struct {
 	Confined bool `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`
 	// The id of the job on this machine, such as FORGEYARD_JOB_ID. Jobs with one lineage have different
 	// ids, and share a lease only by parent. A job includes its parts: ci-7 includes ci-7/a. Two requests
-	// count as one job if neither has an id and the later one has no parent.
+	// count as one job if neither has an id and the later one has no parent. If it is empty, the sidecar takes
+	// the FORGEYARD_JOB_ID with which the calling process was started, if it may read that.
 	Job string `protobuf:"bytes,1041,opt,name=job,proto3" json:"job,omitempty"`
 	// The hold asks for session.grace. In an outage of the authority it is then suspended at its hard deadline,
 	// and not lost: its writes and its release wait until the authority has confirmed it. Nothing stops what the
@@ -2397,10 +2398,12 @@ func (x *WatchRequest) GetJobPid() int32 {
 }
 
 type EffectsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Scope string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	State string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Limit int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Show the whole path of each effect whose outcome is unknown. Only the user of the sidecar and root may ask for that.
+	Unmasked      bool `protobuf:"varint,1000,opt,name=unmasked,proto3" json:"unmasked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2454,6 +2457,13 @@ func (x *EffectsRequest) GetLimit() int32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *EffectsRequest) GetUnmasked() bool {
+	if x != nil {
+		return x.Unmasked
+	}
+	return false
 }
 
 type EffectsResponse struct {
@@ -3725,11 +3735,12 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x15\n" +
 	"\x05grace\x18\xe8\a \x01(\bR\x05grace\x12\x17\n" +
 	"\x06renews\x18\xe9\a \x01(\bR\x06renews\x12\x18\n" +
-	"\ajob_pid\x18\xea\a \x01(\x05R\x06jobPid\"R\n" +
+	"\ajob_pid\x18\xea\a \x01(\x05R\x06jobPid\"o\n" +
 	"\x0eEffectsRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"M\n" +
+	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12\x1b\n" +
+	"\bunmasked\x18\xe8\a \x01(\bR\bunmasked\"M\n" +
 	"\x0fEffectsResponse\x12:\n" +
 	"\aeffects\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.EffectR\aeffects\"\x8b\x02\n" +
 	"\x12BeginEffectRequest\x12\x19\n" +

@@ -221,7 +221,7 @@ func (q *prober) enqueueProbes() {
 	q.p.metrics.unprobed.Inc()
 	q.p.cfg.Log.Warn("too many effects wait for a probe, so an operator has to find out the outcome of this one",
 		zap.Stringer("scope", e.Scope), zap.String("node", q.p.cfg.Node), zap.Stringer("epoch", e.Epoch), zap.String("effect", e.ID),
-		zap.String("provider", e.Provider), zap.String("operation", e.Operation), zap.Int("limit", maxProbedEffects))
+		zap.String("provider", e.Provider), zap.String("operation", e.MaskedOperation()), zap.Int("limit", maxProbedEffects))
 }
 
 func (q *prober) isObsolete() bool {

@@ -117,7 +117,7 @@ func (p *Proxy) effectsFor(r *http.Request, c call) egress.Effects {
 }
 
 func (c call) newEffect(r *http.Request) effect.Effect {
-	e := effect.Effect{Operation: c.op.Name, Safety: c.op.Safety, Key: c.idempotencyKey(r)}
+	e := effect.Effect{Operation: cmp.Or(c.op.UnmaskedName, c.op.Name), Safety: c.op.Safety, Key: c.idempotencyKey(r)}
 	if c.upstream != nil {
 		e.Provider = c.upstream.provider.Name
 	}

@@ -67,7 +67,7 @@ func (p *Proxy) waitForRunningAttempt(r *http.Request, permit *egress.Permit, e 
 	}
 	p.metrics.repeats.WithLabelValues(repeatWaited).Inc()
 	p.cfg.Log.Info("a retry waits for the running attempt", zap.String("scope", scope), zap.String("node", p.cfg.Node),
-		zap.String("provider", e.Provider), zap.String("operation", e.Operation))
+		zap.String("provider", e.Provider), zap.String("operation", e.MaskedOperation()))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	stopWatchingLoss := permit.OnLoss(cancel)

@@ -123,7 +123,7 @@ func (p *Proxy) resumeProbes() {
 		p.skipProbe(e)
 		p.cfg.Log.Warn("a probe cannot go on after the restart, because its request may have had a secret, which is not stored, or its route has changed; an operator has to find out the outcome",
 			zap.Stringer("scope", e.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", e.Epoch), zap.String("effect", e.ID),
-			zap.String("provider", e.Provider), zap.String("operation", e.Operation))
+			zap.String("provider", e.Provider), zap.String("operation", e.MaskedOperation()))
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/forgeyard/concurrency/shared/effect"
 )
 
 // PathError says that a path can be read in two ways.
@@ -14,7 +16,9 @@ type PathError struct {
 	Problem string
 }
 
-func (e *PathError) Error() string { return fmt.Sprintf("path %q: %s", e.Path, e.Problem) }
+func (e *PathError) Error() string {
+	return fmt.Sprintf("path %q: %s", effect.MaskSecrets(e.Path), e.Problem)
+}
 
 // decodedPath is the segments of a path as one kind of server reads it.
 type decodedPath = []string

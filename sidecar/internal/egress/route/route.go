@@ -55,9 +55,10 @@ type Route struct {
 
 // Operation is what a request was found to be.
 type Operation struct {
-	Route                          // with the name "METHOD /path" where none matched
+	Route                          // with the name "METHOD /path" where none matched, and secrets masked
 	Segments     map[string]string // the escaped path parameters; only if the route has a probe
 	Unrecognised bool              // no route named it
+	UnmaskedName string            // only if no route named it. It is for the journal alone
 }
 
 // Fenced reports whether the operation needs a permit.
@@ -241,7 +242,8 @@ func (t Table) findRouteIndex(req Request, path decodedPath) (int, error) {
 
 func defaultOperation(method, escapedPath string) Operation {
 	path, _ := url.PathUnescape(escapedPath) // ListPathReadings has checked it
-	op := Operation{Unrecognised: true, Route: Route{Name: method + " " + path, Kind: Mutation, Safety: effect.ManualOnly}}
+	op := Operation{Unrecognised: true, UnmaskedName: method + " " + path}
+	op.Route = Route{Name: effect.MaskSecrets(op.UnmaskedName), Kind: Mutation, Safety: effect.ManualOnly}
 	if IsSafeMethod(method) {
 		op.Kind, op.Safety = Read, ""
 	}
