@@ -70,7 +70,7 @@ func addAwaitedNodeFindings(f *facts, v *verdict) {
 // usualFailover is Patroni's default ttl of 30 s, and time for the promotion and the next heartbeat.
 const usualFailover = 45 * time.Second
 
-// installedGrace is the session.grace that `forgeyard-sidecar init` writes.
+// installedGrace is the default of session.grace.
 const installedGrace = 2 * time.Minute
 
 // FailoverSettings are the settings of a replica that decide what a failover of Postgres costs.

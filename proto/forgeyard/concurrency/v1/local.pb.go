@@ -1027,7 +1027,7 @@ type HoldEvent struct {
 	// under the lease. Absent if that is unknown, because the sidecar was restarted.
 	FencedRequests *int64 `protobuf:"varint,54,opt,name=fenced_requests,json=fencedRequests,proto3,oneof" json:"fenced_requests,omitempty"`
 	Job            string `protobuf:"bytes,55,opt,name=job,proto3" json:"job,omitempty"`         // in Status, for the caller's own holds: the id of the job that has asked for it
-	Warning        string `protobuf:"bytes,56,opt,name=warning,proto3" json:"warning,omitempty"` // for the user, once it is granted: the name may be a misspelt device, or the last job has ended uncleanly
+	Warning        string `protobuf:"bytes,56,opt,name=warning,proto3" json:"warning,omitempty"` // for the user, once it is granted: the device is not reset, or the last job has ended uncleanly
 	Site           string `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`     // with the reason other-site: the one whose sidecar to ask
 	// For a hold that has asked for the grace, or has pausable work:
 	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // it may stay suspended this long after the hard deadline; absent: not at all
