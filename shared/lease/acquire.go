@@ -366,11 +366,16 @@ func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 			used[slot] = true
 		}
 	}
+	first := 0
+	if c.IsShort() {
+		used = c.slots.used
+		first = c.slots.lowestFree
+	}
 	if r.needsWholeScope(p) {
 		return []int{0}, len(used) == 0
 	}
-	for slot := range p.Slots() {
-		if len(taken) < units && !used[slot] {
+	for slot := first; slot < p.Slots() && len(taken) < units; slot++ {
+		if !used[slot] {
 			taken = append(taken, slot)
 		}
 	}

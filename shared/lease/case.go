@@ -24,6 +24,9 @@ type Case struct {
 	// Promises are the reservations that are alive or were consumed by a lease that has not ended,
 	// and the freezes that cover the scope.
 	Promises []reservation.Reservation
+
+	// slots is set only in the short case of a GrantBatch.
+	slots *slotIndex
 }
 
 // Change is what a rule wants written. Records that it does not name stay as

@@ -52,6 +52,9 @@ func (c Case) pickSharedSlot() (taken []int, ok bool) {
 	if c.isAtSharedLimit() {
 		return nil, false
 	}
+	if c.IsShort() {
+		return []int{c.slots.highest + 1}, true
+	}
 	slot := firstSharedSlot
 	for i := range c.Leases {
 		if l := &c.Leases[i]; l.IsShared() {
@@ -67,6 +70,9 @@ func (c Case) isAtSharedLimit() bool {
 		if c.Leases[i].IsShared() {
 			holders++
 		}
+	}
+	if c.IsShort() && holders > 0 {
+		holders = len(c.slots.used)
 	}
 	return holders >= maxSharedHolders
 }

@@ -76,6 +76,8 @@ type Outcome struct {
 
 	DeviceLine   *inventory.Line // of the last queue of devices that was served; nil: none
 	EndedAliases []scope.Scope   // see Devices.RecordEndedAliases
+
+	wantsWholeQueue map[scope.Scope]bool // see FollowUp
 }
 
 // AheadError says that a verified receipt is ahead of the store: the store has lost data. Witness
@@ -132,6 +134,9 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	if st.devices.surveyNeeded != nil {
 		return store.Changes{}, Outcome{}, st.devices.surveyNeeded
 	}
+	if st.batches.err != nil {
+		return store.Changes{}, Outcome{}, fmt.Errorf("decide: %w", st.batches.err)
+	}
 	if sc, ok := st.findUnlockedChange(); ok {
 		return store.Changes{}, Outcome{}, fmt.Errorf("decide: %s would change without its lock", sc)
 	}
@@ -142,6 +147,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	out.Served = st.dequeuedWaiters()
 	out.Refused = st.refused
 	out.Again = st.queues.followUps
+	out.wantsWholeQueue = st.batches.wantsWholeQueue
 	out.Lost = st.lostKeys
 	out.Passed = st.queues.passed
 	out.Devices = st.observeDevices(f)

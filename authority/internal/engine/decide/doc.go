@@ -35,6 +35,8 @@
 //     (TestFC35_I8_I9_RandomSetsNeverDeadlockAndNobodyIsForgotten).
 //   - A transaction loads only the head of a queue. It grants nothing to a request that would
 //     overtake one which was not loaded (TestNobodyOvertakesWhomATransactionHasNotSeen).
+//     A follow-up loads the whole queue if many waiters can join many holders. Such grants skip the
+//     other leases, and I1 is checked over all of them before the commit (lease.GrantBatch).
 //   - Only supersedable work is superseded, and it stops before the next request is granted
 //     (TestFC32_..., TestFC37_...). A request that would wait for itself is refused
 //     (TestFC33_..., TestFC107_...).

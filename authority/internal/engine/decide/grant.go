@@ -75,7 +75,7 @@ func (s *txState) checkAllScopes(f lease.Facts, w waitqueue.Waiter) (*lease.Answ
 // checkScopeAdmits checks whether one scope of w would be granted. It schedules another check when
 // the scope is busy for a reason that no release removes.
 func (s *txState) checkScopeAdmits(f lease.Facts, w waitqueue.Waiter, a waitqueue.Ask) *lease.Answer {
-	answer, isAdmitted := s.admitUnderTerms(f, s.settleScope(f, a.Scope, w.Session), w, a)
+	answer, isAdmitted := s.admitUnderTerms(f, s.settleForWaiter(f, w, a), w, a)
 	if isAdmitted {
 		return nil
 	}
@@ -135,7 +135,10 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 // planGrant computes the grant of one scope without applying it, or returns the refusal.
 func (s *txState) planGrant(f lease.Facts, holder lease.Session, w waitqueue.Waiter, ask waitqueue.Ask) (validatedChange, *lease.Answer) {
 	sc := ask.Scope
-	c := s.buildCase(Action{Scope: sc})
+	c, isShort := s.buildShortCase(w, ask)
+	if !isShort {
+		c = s.buildCase(Action{Scope: sc})
+	}
 	c.Sessions[holder.ID] = holder
 	ch, a := f.Grant(s.policyOf(sc), c, holder, w.Request(ask))
 	if a.Code != lease.Acquired {

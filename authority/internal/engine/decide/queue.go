@@ -153,8 +153,10 @@ func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 // serveQueues grants the scopes to the requests that wait for them, in order.
 func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 	s.grantFreeDevices(f) // a request for any device goes before later ones that name it
+	loaded := s.waitersFor(scopes)
+	s.allowGrantBatches(loaded)
 	var waiting []waitqueue.Waiter
-	for _, w := range s.waitersFor(scopes) {
+	for _, w := range loaded {
 		w = s.expireOrPark(f, w)
 		if w.State == waitqueue.Waiting && !w.AsksForDevices() {
 			waiting = append(waiting, w)
@@ -162,6 +164,7 @@ func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 		}
 	}
 	waitqueue.ServeAt(f.Now, waiting, func(w waitqueue.Waiter) waitqueue.Turn { return s.tryGrant(f, w) })
+	s.finishGrantBatches()
 	for _, sc := range scopes {
 		s.queues.heads[s.scopeID(sc)] = queueHead{}
 	}
@@ -252,10 +255,11 @@ func (s *txState) mayUnloadedWaiterBeNext(f lease.Facts, sc scope.Scope) bool {
 func (s *txState) areEarlierWaitersLoaded(w waitqueue.Waiter) bool {
 	for _, a := range w.Asks {
 		q := s.loaded.Queues[s.scopeID(a.Scope)]
-		if len(q.Next) < store.Heads || slices.Contains(q.Next, w.ID) || !w.Takes(a) {
+		if len(q.Next) < store.Heads || !w.Takes(a) {
 			continue
 		}
-		if last := s.loaded.Waiters[q.Next[len(q.Next)-1]]; last.Key().Compare(w.Key()) < 0 {
+		last := s.loaded.Waiters[q.Next[len(q.Next)-1]]
+		if last.Key().Compare(w.Key()) < 0 && !slices.Contains(q.Next, w.ID) {
 			return false
 		}
 	}
@@ -374,6 +378,9 @@ func (s *txState) describeBlockingSet(f lease.Facts, w waitqueue.Waiter) string 
 // recordPassedSet records the set that w has passed with its grant, if there is one.
 func (s *txState) recordPassedSet(w waitqueue.Waiter) {
 	if !s.mayPassWaitingSets(w) || s.queues.changed.rows[w.ID].State != waitqueue.Granted {
+		return
+	}
+	if !s.maySetWaitBefore(w) {
 		return
 	}
 	if set := s.firstWaiter(w.Asks[0].Scope); set != nil && set.IsSet() && isEarlierKey(set.Key(), w.Key()) {

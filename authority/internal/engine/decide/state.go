@@ -23,6 +23,7 @@ type txState struct {
 	// missingQueues has those of missingLocks whose whole queue is needed.
 	missingQueues []scope.Scope
 	devices       lockedDevices
+	batches       grantBatches
 
 	// ids has the ids of the loaded scopes, because computing an id is slow.
 	ids map[scope.Scope]scope.ID
@@ -53,6 +54,7 @@ func newState(d Decider, l store.Loaded) *txState {
 		decider:         d,
 		loaded:          l,
 		queues:          newQueues(),
+		batches:         grantBatches{wantsWholeQueue: map[scope.Scope]bool{}},
 		ids:             make(map[scope.Scope]scope.ID, len(l.Scopes)),
 		policies:        make(map[scope.Scope]lease.Policy, len(l.Scopes)),
 		active:          map[scope.ID][]lease.Lease{},
@@ -153,6 +155,9 @@ func (s *txState) scopeRecord(of scope.Scope) lease.Record {
 }
 
 func (s *txState) leasesOf(id scope.ID) []lease.Lease {
+	if b := s.batches.open[id]; b != nil {
+		return b.Leases()
+	}
 	if ls, ok := s.active[id]; ok {
 		return ls
 	}
@@ -228,10 +233,7 @@ func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
 	for _, r := range ch.Promises {
 		s.reservations.put(r.ID, r)
 	}
-	if len(ch.Leases) > 0 || len(ch.Evidence) > 0 {
-		s.active[s.scopeID(a.Scope)] = after.Leases
-		s.remnants[s.scopeID(a.Scope)] = leaseRemnants{unsettled: after.Unsettled, evidence: after.Evidence}
-	}
+	s.storeLeases(a.Scope, ch, after)
 	for _, v := range ch.Sessions {
 		before, known := s.lookupSession(v.ID)
 		if known && before.SetVersion != v.SetVersion && v.ID != a.Session {

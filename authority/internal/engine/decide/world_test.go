@@ -27,6 +27,7 @@ type world struct {
 	sessions map[string]lease.Session
 	waiters  map[string]waitqueue.Waiter
 	again    [][]scope.Scope // follow-up transactions that have not run yet
+	last     decide.Outcome  // of the last transaction
 	audit    []lease.Audit
 	refused  []decide.Refused
 	minted   int
@@ -100,6 +101,7 @@ func (w *world) runActions(actions ...decide.Action) []lease.Answer {
 		panic(err)
 	}
 	w.applyChanges(changes)
+	w.last = out
 	w.again = append(w.again, out.Again...)
 	w.audit = append(w.audit, changes.Audit...)
 	w.refused = append(w.refused, out.Refused...)
@@ -302,7 +304,7 @@ func (w *world) runFollowUps() {
 		}
 		next := w.again[0]
 		w.again = w.again[1:]
-		w.runActions(decide.Serve(next))
+		w.runActions(w.last.FollowUp(next))
 	}
 	panic("the queues are served for ever")
 }
