@@ -13,7 +13,7 @@ const flagName = "hold-keys"
 
 // AddFlag adds the flag --hold-keys.
 func AddFlag(set *pflag.FlagSet) {
-	set.Bool(flagName, false, "print the secret keys of your holds in JSON and YAML")
+	set.Bool(flagName, false, "print the secret keys of your holds, except in a table")
 }
 
 // PrintStatus writes a status in JSON or YAML, without its keys unless the flag asks for them. It masks those
