@@ -38,6 +38,7 @@ func TestResetHook_FollowsAnUncleanEndOfAFreeKind(t *testing.T) {
 		"the hook is for others": {hook: "acme/test-account:other"},
 		"a rule says free":       {hook: account, rule: policy.Rule{OnUncleanEnd: lease.FreeAfter}},
 		"a shared lease":         {hook: account, options: lease.RequestOptions{Shared: true}},
+		"a lease without units":  {hook: account, rule: policy.Rule{Mode: lease.ModeAllowParallel}},
 		"a leader":               {hook: account, options: lease.RequestOptions{Leader: true}},
 		"a leader under a rule":  {hook: account, options: lease.RequestOptions{Leader: true}, rule: policy.Rule{OnUncleanEnd: lease.CleanAfter}, isReset: true},
 	} {
@@ -57,4 +58,11 @@ func TestResetHook_FollowsAnUncleanEndOfAFreeKind(t *testing.T) {
 			require.Equal(t, lease.Acquired, l.askForAccount(toWork).Code)
 		})
 	}
+}
+
+func TestResetHook_IsNotDueAfterACleanEndOfAFreeKind(t *testing.T) {
+	t.Parallel()
+	l := newLabWithHookFor(t, inmemory.Config{Policy: policy.Config{Version: 1}}, account)
+	l.endLease(l.askForAccount(toWork).Lease, inmemory.Ending{Why: lease.Released})
+	require.Equal(t, lease.Acquired, l.askForAccount(toWork).Code)
 }

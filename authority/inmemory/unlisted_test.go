@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -242,4 +243,26 @@ func TestUnlisted_AForecastPromisesNoReset(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []scope.Scope{listed.Scope}, out.Reset)
 	require.Equal(t, []scope.Scope{unlisted.Scope}, out.Blocked)
+}
+
+func TestMisspeltDevice_GetsAWarningIfOnlyAWildcardAllowsIt(t *testing.T) {
+	t.Parallel()
+	valid := policy.Config{Version: 1, Scopes: []string{"acme/device:rack-*", "acme/device:rack-x"}}
+	l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}, Policy: valid})
+	require.Contains(t, l.holdDevice("rack-l", toWork).Warning(), "did you mean acme/device:rack-1?")
+	require.NotContains(t, l.holdDevice("rack-x", toWork).Warning(), "did you mean")
+}
+
+func TestMisspeltDevice_IsDrainedWithAWarning(t *testing.T) {
+	t.Parallel()
+	l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
+	drain := func(name string) lease.Answer {
+		r := inmemory.Promise{CommandID: l.session.at.NewID(), Kind: reservation.Drain, On: "acme/device:" + name, Why: "repair", Cause: "maintenance"}
+		a, _, err := l.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), r)
+		require.NoError(t, err)
+		require.Equal(t, lease.Done, a.Code, a.Detail)
+		return a
+	}
+	require.Contains(t, drain("rak-1").Detail, "is not in the inventory; did you mean acme/device:rack-1?")
+	require.Empty(t, drain("rack-1").Detail)
 }

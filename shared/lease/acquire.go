@@ -160,7 +160,7 @@ func (f Facts) checkScopeState(p Policy, c Case, want Purpose) *Answer {
 		l := c.blockingLease()
 		a.Holder = f.Summarize(l, c.Sessions[l.Session])
 	}
-	admitted := want == Reconcile || (want == Clean && p.OnUncleanEnd == CleanAfter)
+	admitted := want == Reconcile || (want == Clean && p.ResetsBlockedScope())
 	switch {
 	case r.State == Quarantined:
 		a.Reason = ScopeQuarantined

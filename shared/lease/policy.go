@@ -103,10 +103,12 @@ type Policy struct {
 	SupersedeCleanup bool `json:"supersede_cleanup,omitempty"`
 	// ResetHook comes from the nodes, not from the configuration. It is set only under CleanAfter.
 	ResetHook ResetHook `json:"-"`
-	// IsCleanByHook says that no rule has chosen CleanAfter: the scope would be free without its hook.
-	IsCleanByHook bool `json:"-"`
+	// ResetsFreeScope says that the scope is free only by its kind, and that a node has a hook for it. See forEndOf.
+	ResetsFreeScope bool `json:"-"`
 	// IsListedDevice says that the scope is a device, and that the valid scopes of its tenant list it.
 	IsListedDevice bool `json:"-"`
+	// IsListedByName says that an entry without a wildcard lists that device.
+	IsListedByName bool `json:"-"`
 	// Delegate is how long a node keeps an unused delegation. If it is zero, a node gets none. See AllowsDelegation.
 	Delegate time.Duration `json:"delegate,omitempty"`
 

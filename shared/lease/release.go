@@ -124,7 +124,7 @@ func (f Facts) judgeRelease(p Policy, rec Record, l Lease, s Session, r ReleaseR
 		how.clean = true // Nothing has run under it.
 	case Live, Ended:
 	}
-	if l.State != Granted && p.needsResetAfter(why) {
+	if l.State != Granted && p.forEndOf(l).needsResetAfter(why) {
 		how.clean = false
 	}
 	return why, how

@@ -306,7 +306,7 @@ func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) *Answer {
 // preferDrainOrFreeze replaces the refusal of a scope that waits for its reset hook, if it is drained or frozen
 // too. The reset would not get the request its scope, and a drain stops the retries of one that has failed.
 func (f Facts) preferDrainOrFreeze(p Policy, c Case, r AcquireRequest, closed *Answer) *Answer {
-	isLeftToHook := closed.Reason == ScopeBlocked && p.ResetHook != NoResetHook
+	isLeftToHook := closed.Reason == ScopeBlocked && (p.ResetHook != NoResetHook || p.ResetsFreeScope)
 	if !isLeftToHook || f.EffectiveRecord(p, c.Scope).Forgotten {
 		return closed
 	}

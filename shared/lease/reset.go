@@ -25,9 +25,21 @@ func (p Policy) needsResetAfter(why EndReason) bool {
 // markLeader is on the lease of a caller that has declared itself a controller.
 const markLeader Mark = "leader"
 
-// exemptsLeader reports whether l ends as under free, although its scope has a hook. A standby must not wait
-// for a reset that no rule asks for: the node with the hook may be the one that has failed.
-func (p Policy) exemptsLeader(l Lease) bool { return p.IsCleanByHook && l.hasMark(markLeader) }
+// forEndOf returns the policy that decides the end of l. A free scope with a hook is free in every decision but
+// this one: the unclean end of an ordinary lease with units blocks it until the hook has run.
+//
+// A lease without units has neighbours that a reset would disturb. The standby of a leader must not wait for a
+// reset that no rule asks for: the node with the hook may be the one that has failed.
+func (p Policy) forEndOf(l Lease) Policy {
+	runsJobOrHook := l.Purpose != Reconcile && !l.IsKeep() && !l.hasMark(markLeader)
+	if p.ResetsFreeScope && runsJobOrHook && l.hasOrdinarySlot() {
+		p.OnUncleanEnd = CleanAfter
+	}
+	return p.ForLease(l)
+}
+
+// ResetsBlockedScope reports whether a reset hook may open the scope when it is blocked.
+func (p Policy) ResetsBlockedScope() bool { return p.OnUncleanEnd == CleanAfter || p.ResetsFreeScope }
 
 // CleanedRequest is a release by a session that has run the reset hook of the
 // scope under its lease, with the gate closed.
@@ -357,6 +369,12 @@ func (l Lease) MarkUnlisted(hasHook bool) Lease {
 	if hasHook {
 		l.Marks = l.Marks.with(markUnlisted, l.Scope.String()+" is not reset, because it is not in the inventory; an operator can add it to `devices`")
 	}
+	return l
+}
+
+// WarnOfMisspelling returns l with a warning that its name may be misspelt. That of MarkUnlisted follows it.
+func (l Lease) WarnOfMisspelling(warning string) Lease {
+	l.Marks = l.Marks.with(markUnlisted, strings.TrimSpace(warning+" "+l.Marks[markUnlisted]))
 	return l
 }
 

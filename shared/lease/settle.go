@@ -138,7 +138,7 @@ type endDetails struct {
 // becomes valid again.
 func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how endDetails) Change {
 	var ch Change
-	p = p.ForLease(l)
+	p = p.forEndOf(l)
 	if l.IsShared() {
 		how.clean = true // Not even a process that has survived it blocks the scope.
 	}

@@ -37,7 +37,7 @@ func (r AcquireRequest) isShared() bool { return r.Options.Shared && r.Purpose =
 
 // ForLease returns the policy that applies to l. A shared lease ends as under free, whatever its scope has.
 func (p Policy) ForLease(l Lease) Policy {
-	if l.IsShared() || p.exemptsLeader(l) {
+	if l.IsShared() {
 		p.OnUncleanEnd = FreeAfter
 		p.ResetHook = NoResetHook
 	}
@@ -112,7 +112,7 @@ func (p Policy) describeSharingObstacle(s scope.Scope) string {
 		return "the scope has a capacity; ask for units instead, or use a scope with `requirement: exclusive`"
 	case p.Requirement != Exclusive || p.Mode == ModeAllowParallel:
 		return "the policy lets all jobs run side by side, so no deployment would wait; use a scope with `requirement: exclusive` and `mode: queue`"
-	case p.OnUncleanEnd == CleanAfter && !p.IsCleanByHook:
+	case p.OnUncleanEnd == CleanAfter:
 		return "the scope is reset after each job (`on_unclean_end: clean`); acquire it without shared"
 	case p.ConfirmEach:
 		return "the policy confirms each write (`confirm: per-effect`); acquire it without shared"

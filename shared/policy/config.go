@@ -89,18 +89,15 @@ func (f Found) UsesResetHook() bool {
 	return f.Policy.OnUncleanEnd == lease.CleanAfter || f.isFreeByDefault()
 }
 
-// AddResetHook applies what the nodes have declared. A hook makes a scope clean that is only free by default:
-// a job that crashes leaves at least as much as one that ends.
+// AddResetHook applies what the nodes have declared. The hook of a scope that is only free by default also runs
+// after an unclean end: a job that crashes leaves at least as much as one that ends.
 func (f *Found) AddResetHook(hook lease.ResetHook) {
-	if hook == lease.NoResetHook || !f.UsesResetHook() {
-		return
+	switch {
+	case f.isFreeByDefault():
+		f.Policy.ResetsFreeScope = hook != lease.NoResetHook
+	case f.Policy.OnUncleanEnd == lease.CleanAfter:
+		f.Policy.ResetHook = hook
 	}
-	if f.isFreeByDefault() {
-		f.Policy.OnUncleanEnd = lease.CleanAfter
-		f.Policy.IsCleanByHook = true
-		f.From["on_unclean_end"] = "the reset hook of a node"
-	}
-	f.Policy.ResetHook = hook
 }
 
 func defaultSourceLabel(k scope.Kind) string { return "default of " + string(k) }
@@ -117,6 +114,7 @@ func (c Config) Find(s scope.Scope) Found {
 	f := c.ApplyRules(s.Kind(), matching)
 	if s.Kind() == scope.Device {
 		f.Policy.IsListedDevice = slices.ContainsFunc(c.Scopes, func(entry string) bool { return scope.Match(entry, text) })
+		f.Policy.IsListedByName = slices.Contains(c.Scopes, text)
 	}
 	return f
 }

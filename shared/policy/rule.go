@@ -21,7 +21,7 @@ type Rule struct {
 	ClaimTimeout time.Duration      `config:"claim_timeout"`             // time for a job to claim a granted lease, before the next request is served
 	MaxHold      time.Duration      `config:"max_hold"`                  // maximum time that a job holds the scope, including the kill grace of its command; default: no limit
 	MaxKeep      time.Duration      `config:"max_keep"`                  // maximum time that a pipeline keeps the scope between two jobs; default: `max_hold`, or `24h`
-	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`            // what follows an unclean end. `reconcile` blocks the scope, `free` grants it again, `clean` runs a reset hook; default: by the kind of the scope, and `clean` instead of `free` if a node has a hook
+	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`            // what follows an unclean end. `reconcile` blocks the scope, `free` grants it again, `clean` runs a reset hook; default: by the kind of the scope. Under a default of `free`, a reset hook still runs after an ordinary job
 	Confirm      Confirm            `config:"confirm"`                   // record each request to a provider at the authority before it is sent. It needs `on_unclean_end: reconcile`
 	Confine      Confine            `config:"confine" json:",omitempty"` // whether jobs must run under `forgeyard run --confine`; default: `optional`
 	Check        Check              `config:"check" json:",omitempty"`   // whether `forgeyard run --check` may reopen the blocked scope; default: `forbidden`

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/generic/patternindex"
@@ -41,6 +42,7 @@ func (x *policyIndex) findPolicy(s scope.Scope) policy.Found {
 	if s.Kind() == scope.Device {
 		own, hasEntries := x.listed[s.Tenant()]
 		f.Policy.IsListedDevice = hasEntries && own.Matches(text)
+		f.Policy.IsListedByName = f.Policy.IsListedDevice && slices.Contains(x.config.Scopes, text)
 	}
 	return f
 }

@@ -12,7 +12,7 @@ const HookedAccount = Tenant + "/test-account:hooked"
 func (s *Site) findJudgedPolicy(of scope.Scope) lease.Policy {
 	found := s.policy.Find(of)
 	if _, isNamed := found.From["on_unclean_end"]; of.String() == HookedAccount && !isNamed {
-		found.Policy.OnUncleanEnd = lease.CleanAfter
+		found.Policy.ResetsFreeScope = true
 	}
 	return found.Policy
 }

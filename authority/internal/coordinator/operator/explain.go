@@ -157,6 +157,9 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = c.core.Inventory().AdjustPolicy(view.Record, found.Policy), found.Source
+	if x.Policy.ResetsFreeScope {
+		x.PolicyFrom += "; but the reset hook runs first after an ordinary job"
+	}
 	x.PolicyValues = c.core.ListPolicyValues(view.Record)
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
 	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten

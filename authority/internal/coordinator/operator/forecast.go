@@ -102,7 +102,7 @@ func (f *forecaster) compareScopes(out *Forecast) {
 		case wasOpen == isOpen || !f.view.Reads(sc):
 		case isOpen:
 			out.Reopened = append(out.Reopened, sc)
-		case f.policy(f.Scopes[sc]).OnUncleanEnd == lease.CleanAfter:
+		case f.policy(f.Scopes[sc]).ResetsBlockedScope():
 			out.Reset = append(out.Reset, sc)
 		default:
 			out.Blocked = append(out.Blocked, sc)

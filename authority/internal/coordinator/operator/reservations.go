@@ -51,8 +51,24 @@ func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r 
 	a, replayed, err := c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("promise", []any{want, r.For}), c.buildReserveAction(p, on, want, r.For))
 	if err == nil && a.Code == lease.Done && a.Reservation != nil {
 		a = c.recallForReservation(ctx, a)
+		a.Detail = strings.Trim(a.Detail+"; "+c.describeUnknownDevice(p, on), "; ")
 	}
 	return a, replayed, err
+}
+
+// describeUnknownDevice returns a warning if s is probably a misspelt device name, or "". It is no reason to
+// reject, because operators drain a device before they list it.
+func (c *Coordinator) describeUnknownDevice(p access.Person, s scope.Scope) string {
+	if s.IsZero() {
+		return ""
+	}
+	inv := c.core.Inventory()
+	policy := c.cfg.Policies.Find(s).Policy
+	mayRead := func(other scope.Scope) bool { return p.MayOn(access.Read, other.String()) == nil }
+	if err := inv.CheckName(s, policy, mayRead); err != nil {
+		return err.Error()
+	}
+	return inv.DescribeMisspelling(s, policy, mayRead)
 }
 
 func (c *Coordinator) buildReserveAction(p access.Person, on scope.Scope, want reservation.Reservation, lasts time.Duration) decide.Action {

@@ -45,7 +45,7 @@ type Reset struct {
 type ResetFacts struct {
 	Now          time.Time
 	Record       lease.Record
-	OnUncleanEnd lease.OnUncleanEnd
+	Policy       lease.Policy
 	HasHook      bool
 	Held         []lease.Lease
 	Unsettled    []lease.Lease
@@ -55,15 +55,12 @@ type ResetFacts struct {
 // HasResetHook reports whether some node resets s after an unclean end.
 func HasResetHook(core *coordinator.Core, s scope.Scope) bool {
 	p := core.Config().Policies.Find(s).Policy
-	if p.OnUncleanEnd != lease.CleanAfter {
-		return false
-	}
-	return p.ResetHook != lease.NoResetHook
+	return p.ResetHook != lease.NoResetHook || p.ResetsFreeScope
 }
 
 // DeriveReset returns nil unless the scope is blocked until a reset.
 func (f ResetFacts) DeriveReset() *Reset {
-	if f.Record.State != lease.Blocked || f.OnUncleanEnd != lease.CleanAfter {
+	if f.Record.State != lease.Blocked || !f.Policy.ResetsBlockedScope() {
 		return nil
 	}
 	r := &Reset{Failures: lease.CountFailedResets(f.Unsettled)}

@@ -49,11 +49,11 @@ func TestDeriveReset_NeedsAnOperatorOnlyIfNoHookHelps(t *testing.T) {
 		},
 	} {
 		f := ResetFacts{
-			Now:          now,
-			Record:       lease.Record{Scope: board, State: lease.Blocked},
-			OnUncleanEnd: lease.CleanAfter,
-			HasHook:      true,
-			Unsettled:    []lease.Lease{ended(time.Second)},
+			Now:       now,
+			Record:    lease.Record{Scope: board, State: lease.Blocked},
+			Policy:    lease.Policy{OnUncleanEnd: lease.CleanAfter},
+			HasHook:   true,
+			Unsettled: []lease.Lease{ended(time.Second)},
 		}
 		c.change(&f)
 		require.Equal(t, c.isAutomatic, f.DeriveReset().IsAutomatic, name)
@@ -79,11 +79,11 @@ func TestDeriveReset_StaysAFaultWhileTheHookRuns(t *testing.T) {
 			ended.Marks = lease.Marks{"reset-failed": "no power", "reset-attempt": c.attempt}
 		}
 		f := ResetFacts{
-			Now:          blockedAt.Add(20 * time.Minute),
-			Record:       lease.Record{State: lease.Blocked},
-			OnUncleanEnd: lease.CleanAfter,
-			Held:         []lease.Lease{{Purpose: lease.Clean, Node: "lab-1", AcquiredAt: blockedAt.Add(c.runAfter)}},
-			Unsettled:    []lease.Lease{ended},
+			Now:       blockedAt.Add(20 * time.Minute),
+			Record:    lease.Record{State: lease.Blocked},
+			Policy:    lease.Policy{OnUncleanEnd: lease.CleanAfter},
+			Held:      []lease.Lease{{Purpose: lease.Clean, Node: "lab-1", AcquiredAt: blockedAt.Add(c.runAfter)}},
+			Unsettled: []lease.Lease{ended},
 		}
 		require.Equal(t, c.isFault, f.DeriveReset().isFault(), name)
 	}

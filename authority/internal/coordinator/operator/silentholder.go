@@ -142,7 +142,7 @@ func (f *forecaster) advanceThroughBlock(l lease.Lease) (Aftermath, error) {
 		_, err := f.Run(decide.ReopenAfterTime(l.Scope, block.ID, block.After))
 		return AftermathTimed, err
 	}
-	if record.State == lease.Blocked && policy.OnUncleanEnd == lease.CleanAfter {
+	if record.State == lease.Blocked && policy.ResetsBlockedScope() {
 		return AftermathReset, nil
 	}
 	_, reportDue := f.Facts().FindDueReport(record, unsettled)

@@ -116,7 +116,7 @@ func (f ClosureFacts) findCause(last lease.Lease) Cause {
 		return CauseOther
 	case f.Record.State == lease.Quarantined:
 		return CauseQuarantine
-	case f.Policy.OnUncleanEnd == lease.CleanAfter:
+	case f.Policy.ResetsBlockedScope():
 		return CauseReset
 	case f.Record.Forgotten:
 		return CauseHistoryCut
@@ -183,7 +183,7 @@ func (f ClosureFacts) deriveReset() *Reset {
 	return ResetFacts{
 		Now:          f.Now,
 		Record:       f.Record,
-		OnUncleanEnd: f.Policy.OnUncleanEnd,
+		Policy:       f.Policy,
 		HasHook:      f.HasHook,
 		Held:         slices.DeleteFunc(slices.Clone(f.Latest), func(l lease.Lease) bool { return l.State == lease.Ended }),
 		Unsettled:    f.Unsettled,

@@ -90,7 +90,7 @@ func (c Check) findObstacle(f lease.Facts, checked jobScope, all []jobScope) *le
 		refusal, _ := f.Admit(checked.policy, checked.records, lease.AcquireRequest{Session: c.Job.Session, Purpose: lease.Reconcile})
 		return &refusal
 	}
-	isResetInstead := checked.policy.OnUncleanEnd == lease.CleanAfter // checkMayLiftBlock gives a better reason for it
+	isResetInstead := checked.policy.ResetsBlockedScope() // checkMayLiftBlock gives a better reason for it
 	if !checked.policy.PermitsCheck() && !isResetInstead {
 		return c.refuseCheck(f, checked, lease.NotAllowed, policyForbidsCheck)
 	}
@@ -150,7 +150,7 @@ func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {
 	reports := c.Reports[j.ask.Scope]
 	hasAllReports := reports.MayCheck && reports.ForgottenAt.Equal(rec.ForgottenAt)
 	switch {
-	case j.policy.OnUncleanEnd == lease.CleanAfter:
+	case j.policy.ResetsBlockedScope():
 		return newCheckRefusal(lease.ScopeCleaning, "it is reset first")
 	case !j.policy.PermitsCheck():
 		return c.refuseCheck(f, j, lease.ScopeBlocked, policyForbidsCheck)

@@ -26,7 +26,7 @@ func ReopenAfterTime(s scope.Scope, watched string, waited time.Duration) Action
 func (d Decider) NeedsEvidence(loaded store.Loaded) bool {
 	for _, rec := range loaded.Scopes {
 		isBlockedByLease := rec.State == lease.Blocked && !rec.Forgotten
-		if isBlockedByLease && d.Policies(rec.Scope).OnUncleanEnd != lease.CleanAfter {
+		if isBlockedByLease && !d.Policies(rec.Scope).ResetsBlockedScope() {
 			return true
 		}
 	}

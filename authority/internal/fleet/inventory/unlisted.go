@@ -100,6 +100,19 @@ func (inv *Inventory) CheckName(s scope.Scope, p lease.Policy, mayShow func(scop
 	return &policy.InvalidError{Field: "scope", Value: s.String(), Allowed: problem}
 }
 
+// DescribeMisspelling returns a warning for a name that the valid scopes allow only by a wildcard, if a device
+// for which mayShow is true has a similar one. Otherwise it returns "".
+func (inv *Inventory) DescribeMisspelling(s scope.Scope, p lease.Policy, mayShow func(scope.Scope) bool) string {
+	if p.IsListedByName || !inv.Omits(s, p) {
+		return ""
+	}
+	nearest := inv.findNearest(s)
+	if nearest.IsZero() || !mayShow(nearest) {
+		return ""
+	}
+	return s.String() + " is not in the inventory; did you mean " + nearest.String() + "?"
+}
+
 // findNearest returns the device whose name is most like that of s, or the zero scope if none is similar.
 func (inv *Inventory) findNearest(s scope.Scope) scope.Scope {
 	var names []string

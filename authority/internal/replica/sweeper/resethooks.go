@@ -47,8 +47,8 @@ func (c *Maintenance) openScopesWithoutHook(ctx context.Context, closed []lease.
 }
 
 func (c *Maintenance) lacksResetHook(s scope.Scope) bool {
-	found := c.cfg.Policies.Find(s)
-	return found.UsesResetHook() && found.Policy.ResetHook == lease.NoResetHook
+	p := c.cfg.Policies.Find(s).Policy
+	return p.OnUncleanEnd == lease.CleanAfter && p.ResetHook == lease.NoResetHook
 }
 
 func (c *Maintenance) selectUncheckedWithoutHook(closed []lease.Record) (out []lease.Record) {
