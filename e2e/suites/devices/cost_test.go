@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
 
-// The two kinds of request take turns, so that a busy machine slows both down alike. The named scope is
-// in no inventory.
+// The two kinds of request take turns, so that a busy machine slows both down alike. The named devices are
+// of another model.
 func TestAnyOf500DevicesCostsAtMostThreeTimesANamedOne(t *testing.T) {
 	for _, store := range []string{"sqlite", "postgres"} {
 		t.Run(store, func(t *testing.T) {
@@ -26,6 +26,9 @@ func TestAnyOf500DevicesCostsAtMostThreeTimesANamedOne(t *testing.T) {
 			var devices []map[string]any
 			for n := range 500 {
 				devices = append(devices, phoneEntry(n))
+			}
+			for n := range 200 {
+				devices = append(devices, phoneEntry(500+n, "model", "other"))
 			}
 			l := startLab(t, serving, devices...)
 			node := l.StartSidecar(cluster.SidecarConfig{Node: "lab-1", Session: cluster.LongSession()})
@@ -44,7 +47,7 @@ func TestAnyOf500DevicesCostsAtMostThreeTimesANamedOne(t *testing.T) {
 				return h.Scope()
 			}
 			for n := range 200 {
-				s, err := scope.New("acme", scope.Device, fmt.Sprint("other-", n))
+				s, err := scope.New("acme", scope.Device, fmt.Sprint("rack-", 500+n))
 				require.NoError(t, err)
 				measure(&named, func() (*client.Hold, error) { return c.Acquire(t.Context(), s) })
 				got := measure(&chosen, func() (*client.Hold, error) { return c.AcquireAny(t.Context(), []string{"model=pixel8"}) })

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
 
@@ -78,23 +79,32 @@ func TestAcquire_GetsTheDeviceThatIsKeptForAJobBehindItsProcess(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		first, second []string
+		jobs          [2]string // the CI job of each call
 		want          int
 	}{
 		{name: "no lineage"},
 		{name: "a lineage and none", first: []string{"--lineage", "job-1"}},
-		{name: "the lineages of two jobs", first: []string{"--lineage", "job-1"}, second: []string{"--lineage", "job-2"}, want: busy},
-		{name: "a wait names the job too", first: []string{"--lineage", "job-1"}, second: []string{"--lineage", "job-2", "--wait", "3s"}, want: busy},
+		{name: "two lineages", first: []string{"--lineage", "job-1"}, second: []string{"--lineage", "job-2"}},
+		{name: "two CI jobs", jobs: [2]string{"ci-1", "ci-2"}, want: busy},
+		{name: "a wait names the job too", jobs: [2]string{"ci-1", "ci-2"}, second: []string{"--wait", "3s"}, want: busy},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			l := startLab(t, cluster.Serving{}, phoneEntry(1), phoneEntry(2))
 			node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
-			acquire := []string{"acquire", "--any", "model=pixel8", "--for", "1h", "--pid", strconv.Itoa(os.Getpid())}
-			l.runForgeyard(node, 0, slices.Concat(acquire, tt.first)...)
+			args := []string{"acquire", "--any", "model=pixel8", "--for", "1h", "--pid", strconv.Itoa(os.Getpid())}
+			acquire := func(job string, more []string, want int) string {
+				cmd := l.JobCommand(node, slices.Concat(args, more)...)
+				cmd.Env = append(cmd.Env, "FORGEYARD_JOB_ID="+job)
+				code, said := fixture.Run(cmd)
+				require.Equal(t, want, code, said)
+				return said
+			}
+			acquire(tt.jobs[0], tt.first, 0)
 			l.startJob(node, "", "--any", "model=pixel8", "--any", "model=pixel8", "--holder", "run:pair").awaitQueued()
 			l.awaitStates("held kept")
 
-			said := l.runForgeyard(node, tt.want, slices.Concat(acquire, tt.second)...)
+			said := acquire(tt.jobs[1], tt.second, tt.want)
 
 			require.Equal(t, tt.want == busy, strings.Contains(lastLine(said), "run:pair goes first"), said)
 		})

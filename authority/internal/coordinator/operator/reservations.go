@@ -51,7 +51,9 @@ func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r 
 	a, replayed, err := c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("promise", []any{want, r.For}), c.buildReserveAction(p, on, want, r.For))
 	if err == nil && a.Code == lease.Done && a.Reservation != nil {
 		a = c.recallForReservation(ctx, a)
-		a.Detail = strings.Trim(a.Detail+"; "+c.describeUnknownDevice(p, on), "; ")
+		if warning := c.describeUnknownDevice(p, on); warning != "" {
+			a.Detail = strings.TrimPrefix(a.Detail+"; "+warning, "; ")
+		}
 	}
 	return a, replayed, err
 }
