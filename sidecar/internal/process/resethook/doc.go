@@ -20,8 +20,8 @@
 //     neither does the former one (TestFC82_ADelayedCommandDuringTheResetIsRefused).
 //   - A scope that was not released cleanly is reset under a new epoch before it is
 //     granted again (TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn).
-//   - Only the policy clean has that reset. A hook still runs after a release under any other
-//     policy, and the log warns once for each hook (TestClean_WarnsOnceForEachHook).
+//   - The policy clean has that reset, and so has a scope that is free only by its kind. Under any
+//     other policy, a hook runs only after a release.
 //   - An idle device is checked once in each interval, by one node, and never within an
 //     interval after a job (TestHealthCheck_RunsOncePerInterval, TestHealthCheck_SkipsAUsedDevice,
 //     TestHealthCheck_LeavesADeviceToOneNode).

@@ -13,9 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/exectest"
@@ -75,54 +73,6 @@ func TestAHookOfAPoolGetsItsSlots(t *testing.T) {
 	t.Parallel()
 	term := ownership.Term{Scope: pixel(t), Grant: ownership.Grant{Fence: ownership.FenceSlot, Slots: "0,3"}}
 	require.Equal(t, node.Reset{Result: node.ResetDone}, hooked(t, patience, `[ "$FORGEYARD_SLOTS" = "0 3" ]`).Clean(t.Context(), term))
-}
-
-func TestClean_WarnsOnceForEachHook(t *testing.T) {
-	t.Parallel()
-	firstScopes := []string{"acme/test-account:a", "acme/custom:a"}
-	for name, tc := range map[string]struct {
-		policy lease.OnUncleanEnd
-		want   []string
-	}{
-		"free":      {policy: lease.FreeAfter, want: firstScopes},
-		"reconcile": {policy: lease.ReconcileAfter, want: firstScopes},
-		"clean":     {policy: lease.CleanAfter},
-		"not named": {},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			exectest.SkipIfShort(t)
-			var hooks []resethook.Hook
-			for _, pattern := range []string{"acme/test-account:*", "acme/custom:*"} {
-				match, err := scope.ParsePattern(pattern)
-				require.NoError(t, err)
-				hooks = append(hooks, resethook.Hook{Match: match, Command: []string{"true"}, Timeout: patience})
-			}
-			core, warnings := observer.New(zap.WarnLevel)
-			c := resethook.New(resethook.Config{
-				Hooks:      hooks,
-				Clock:      clock.System(),
-				Log:        zap.New(core),
-				Registerer: prometheus.NewRegistry(),
-			})
-
-			for _, text := range []string{"acme/test-account:a", "acme/test-account:b", "acme/custom:a", "acme/custom:a"} {
-				s, err := scope.Parse(text)
-				require.NoError(t, err)
-				reset := c.Clean(t.Context(), ownership.Term{Scope: s, OnUncleanEnd: tc.policy})
-				require.Equal(t, node.ResetDone, reset.Result)
-			}
-
-			var warned []string
-			for _, warning := range warnings.All() {
-				fields := warning.ContextMap()
-				require.Contains(t, warning.Message, "on_unclean_end: clean")
-				require.Equal(t, string(tc.policy), fields["on_unclean_end"])
-				warned = append(warned, fields["scope"].(string))
-			}
-			require.Equal(t, tc.want, warned)
-		})
-	}
 }
 
 func TestI5_AHookRunsOnALeash(t *testing.T) {
