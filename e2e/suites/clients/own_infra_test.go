@@ -37,7 +37,7 @@ func TestOwnInfrastructureIsKeptFromPlanToApply(t *testing.T) {
 	p.startScript(0, "infra plan prod 42", "TF_VAR_release=42").requireExit(0)
 	p.takeWrites()
 	arrived, pass := states.delayNext(prod)
-	former := p.startScript(1, "infra apply prod 42")
+	former := p.startScript(1, "infra apply prod 42", lockOnly)
 	arrived(former)
 	former.revokeLease(prod)
 	pass()

@@ -37,7 +37,7 @@ func TestOwnMergesAreCheckedOneAtATime(t *testing.T) {
 	require.Contains(t, p.runShell(`git merge -q --no-edit 0002-orders; ! git push "$ORIGIN" HEAD:main`), "token")
 
 	// A merge that loses its lease during the check is refused, and its retry lands.
-	former := p.startScript(0, "merge docs "+oneMigration, docs).waitForText("paused")
+	former := p.startScript(0, "merge docs "+oneMigration, docs, lockOnly).waitForText("paused")
 	former.revokeLease("forgeyard/merge-target:main")
 	former.isRefused(reason)
 	require.Equal(t, "0002-orders\n", files())

@@ -176,7 +176,7 @@ func TestOwnReleaseStopsWithItsLease(t *testing.T) {
 	p.writePackages("v1.1.0")
 	p.takeWrites()
 	arrived, pass = git.delayNext("/info/refs")
-	former := p.startScript(0, "release v1.1.0")
+	former := p.startScript(0, "release v1.1.0", lockOnly)
 	arrived(former)
 	former.revokeLease("forgeyard/release-channel:versions")
 	pass()
@@ -269,7 +269,7 @@ func TestOwnLatestNeverMovesBack(t *testing.T) {
 
 	// A job has chosen v1.10.0, and loses its lease.
 	arrived, pass = images.delayNext("/manifests/v1.10.0")
-	former := p.startScript(0, "latest")
+	former := p.startScript(0, "latest", lockOnly)
 	arrived(former)
 	former.revokeLease("forgeyard/release-channel:latest")
 	p.takeWrites()

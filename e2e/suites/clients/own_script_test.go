@@ -100,6 +100,10 @@ func (s *script) requireExit(code int) string {
 	return s.output()
 }
 
+// lockOnly lets a script reach the proxy while its run is paused. The connections of a fenced one pass through that
+// run, so they would wait, and show no refusal.
+const lockOnly = "FORGEYARD_LOCK_ONLY=true"
+
 // revokeLease takes the scope from the script. `forgeyard run` is paused first, so its command goes on
 // as on a machine that has not noticed.
 func (s *script) revokeLease(scope string) {
@@ -115,7 +119,7 @@ func (s *script) revokeLease(scope string) {
 	})
 }
 
-// isRefused lets the script go on after lose, until it prints the refusal and fails. The exit code
+// isRefused lets the script go on after revokeLease, until it prints the refusal and fails. The exit code
 // is 115 or that of the command, whichever end `forgeyard run` notices first.
 func (s *script) isRefused(refusal string) {
 	t := s.project.t
