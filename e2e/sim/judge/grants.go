@@ -57,6 +57,7 @@ type request struct {
 	heir, ifKept, overrides bool
 	needsNoReport           bool
 	isShared                bool
+	claimsPosition          bool
 	checksFor               []scope.Scope // of the job whose check it is
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Judge watches one authority. Use New.
@@ -32,7 +33,8 @@ type Judge struct {
 	blocked      []scope.Scope
 	reservations []reservation.Reservation
 	requests     map[string]request // by lease
-	partner      *Judge             // of the other site
+	waiting      []*waitqueue.Waiter
+	partner      *Judge // of the other site
 	closures     []*Closure
 	refusedBy    map[string]reservation.Reservation // by the detail of the response
 	executions   []execution
@@ -196,6 +198,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	}
 	j.trackReservations(c.Promises, func() { j.grantedAll(&c) })
 	j.noteReclaims(c.Audit)
+	j.checkQueues(c.Granted, c.Waiters)
 }
 
 func (j *Judge) grantedAll(c *memory.Commit) {
@@ -255,7 +258,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 	j.checkAllScopesGranted(g, by.Granted)
 	j.grants[grantKey{l.ID, l.Epoch}], of.all = g, append(of.all, g)
 	j.checkKeepBegins(g)
-	j.checkNobodyBetween(g)
+	j.checkNobodyBetween(g, by.Leases)
 	if l.State == lease.Ended { // by the same transaction
 		if l.IsKeep() { // a job that waited may continue it
 			of.setLastGrant(g)

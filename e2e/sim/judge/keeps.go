@@ -11,8 +11,12 @@ import (
 
 // checkNobodyBetween judges a job that demands a keep: whoever had each of its slots last belongs to
 // its pipeline. The ledger also has the grants that a restore has taken from the database.
-func (j *Judge) checkNobodyBetween(g *Grant) {
+func (j *Judge) checkNobodyBetween(g *Grant, written []lease.Lease) {
 	if !j.requests[g.lease.ID].ifKept {
+		return
+	}
+	if g.isShared {
+		j.checkSharedUnderKeep(g, written)
 		return
 	}
 	for _, slot := range g.lease.Slots {
@@ -26,6 +30,32 @@ func (j *Judge) checkNobodyBetween(g *Grant) {
 			j.Break("keep", "%s is granted to a job that demands a keep, and %s had ended: %s", g, last, last.lease.EndReason)
 		}
 	}
+}
+
+// checkSharedUnderKeep is checkNobodyBetween for a shared job. The keep has not ended before the transaction of
+// the grant, which has written these leases, and the grant has not continued it.
+func (j *Judge) checkSharedUnderKeep(g *Grant, written []lease.Lease) {
+	keep := g.ledger.last[0]
+	if keep == nil || !g.mayJoinKeep(keep) {
+		j.Break("keep", "%s is shared and demands a keep, and the last ordinary lease was no keep of its pipeline", g)
+		return
+	}
+	mayHaveEndedLater := containsLease(written, keep.lease.ID) && keep.lease.EndReason != lease.RanOut
+	switch {
+	case keep.successor != nil:
+		j.Break("keep", "%s is shared and demands a keep, and %s came in between", g, keep.successor)
+	case keep.ended && !mayHaveEndedLater:
+		j.Break("keep", "%s is shared and demands a keep, and %s had ended: %s", g, keep, keep.lease.EndReason)
+	default:
+		j.notes.Count(story.SharedBesideKeep)
+	}
+}
+
+// mayJoinKeep reports whether the new grant g is the one exception of I1: it is shared, it has demanded a keep, and
+// other is a keep of its pipeline.
+func (g *Grant) mayJoinKeep(other *Grant) bool {
+	demandsKeep := g.judge.requests[g.lease.ID].ifKept
+	return g.isShared && demandsKeep && other.lease.IsKeep() && lease.PartOf(g.lease.Lineage, other.lease.Lineage)
 }
 
 // checkKeepBegins judges a new keep: it directly follows a released job of its pipeline.
@@ -48,7 +78,10 @@ func (j *Judge) checkKeepBegins(g *Grant) {
 // checkKeepEnds judges the end of a keep: it does not run out early, and only its pipeline continues it.
 func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 	k := &g.lease
-	next := func(l lease.Lease) bool { return l.Scope == k.Scope && !l.IsKeep() && l.Lineage == k.Lineage }
+	next := func(l lease.Lease) bool {
+		isOrdinaryJob := !l.IsKeep() && !j.requests[l.ID].isShared
+		return l.Scope == k.Scope && isOrdinaryJob && l.Lineage == k.Lineage
+	}
 	switch {
 	case !k.IsKeep() || k.State != lease.Ended:
 	case k.EndReason == lease.Expired, k.EndReason == lease.RanOut && k.EndedAt.Before(k.MaxUntil), j.hasKeepRunOutEarly(g):
@@ -60,8 +93,13 @@ func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 	}
 }
 
-// isKeepOrContinuation reports whether g is a keep, or the job that continues one. A soft reservation waits for both.
+// isKeepOrContinuation reports whether g is a keep, the job that continues one, or a shared job beside one. A soft
+// reservation waits for them.
 func (g *Grant) isKeepOrContinuation() bool {
+	if g.isShared {
+		keep := g.ledger.last[0]
+		return keep != nil && g.mayJoinKeep(keep)
+	}
 	wasNotKept := func(slot int) bool {
 		last := g.ledger.last[slot]
 		return last == nil || last.lease.EndReason != lease.Continued

@@ -41,6 +41,7 @@ func (j *Judge) NoteLossyFailover(leases []lease.Lease, sessions []lease.Session
 
 func (j *Judge) noteDataLoss(leases []lease.Lease, sessions []lease.Session, isFailover bool) {
 	j.reservations = nil // the database may have lost them
+	j.waiting = nil
 	j.sessionsBeforeLoss, j.sessions = j.sessions, nil
 	for _, of := range j.scopes {
 		of.held = nil
@@ -146,6 +147,7 @@ func (j *Judge) checkReclaim(g *Grant) {
 // It excuses nothing. A commit that is missing counts as never made, so nobody may have acted on it.
 func (j *Judge) Recovered(copiedAt time.Duration, leases []lease.Lease, reservations []reservation.Reservation) {
 	j.reservations = slices.DeleteFunc(reservations, func(r reservation.Reservation) bool { return r.Kind != reservation.Units })
+	j.waiting = nil
 	stored := make(map[grantKey]lease.Lease, len(leases))
 	for _, l := range leases {
 		stored[grantKey{l.ID, l.Epoch}] = l

@@ -27,9 +27,14 @@ func (g *Grant) isOfOtherMode(other *Grant) bool {
 	return g.isShared != other.isShared && len(g.lease.Slots) > 0 && len(other.lease.Slots) > 0
 }
 
-// checkModesApart judges I1: no shared lease is held beside an ordinary one.
+// mustFollow reports whether the new grant g may begin only when earlier has ended, because of their modes.
+func (g *Grant) mustFollow(earlier *Grant) bool {
+	return g.isOfOtherMode(earlier) && !g.mayJoinKeep(earlier)
+}
+
+// checkModesApart judges I1: no shared lease is held beside an ordinary one, except beside the keep of its pipeline.
 func (j *Judge) checkModesApart(g *Grant) {
-	if at := slices.IndexFunc(g.ledger.held, g.isOfOtherMode); at >= 0 {
+	if at := slices.IndexFunc(g.ledger.held, g.mustFollow); at >= 0 {
 		j.Break("I1", "%s is granted while %s has not ended, and only one of them is shared", g, g.ledger.held[at])
 	}
 	if g.isShared && len(g.lease.Slots) == 0 {
@@ -38,13 +43,16 @@ func (j *Judge) checkModesApart(g *Grant) {
 	if g.isShared && len(g.ledger.held) > 0 {
 		j.notes.Count(story.SharedTogether)
 	}
+	if g.isShared && len(j.requests[g.lease.ID].leases) > 1 {
+		j.notes.Count(story.SharedSet)
+	}
 }
 
 // succeedOtherMode makes g the successor of the earlier grants of the other mode. Shared leases never replace each
-// other.
+// other, nor the keep of their pipeline. So Acts finds each write of a shared job after the grant of an ordinary lease.
 func (of *ledger) succeedOtherMode(g *Grant) {
 	for _, earlier := range of.all {
-		if earlier.successor == nil && earlier.isOfOtherMode(g) {
+		if earlier.successor == nil && g.mustFollow(earlier) {
 			earlier.successor = g
 			g.judge.notes.Count(story.ModeChanged)
 		}

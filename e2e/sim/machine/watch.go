@@ -184,6 +184,9 @@ func (w *watch) onMessage(m node.Message) {
 	if m.Command.Acquire.IfKept {
 		w.judge.DemandsKeep(leases)
 	}
+	if m.Command.Acquire.Priority > 0 || m.Command.Acquire.Waited > 0 {
+		w.judge.ClaimsPosition(leases)
+	}
 	if m.Command.Acquire.Override != "" {
 		w.judge.OverridesFreezes(leases)
 	}

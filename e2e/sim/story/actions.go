@@ -72,8 +72,11 @@ const (
 
 	SilenceEndedHold = "silence ended hold"
 
-	SharedTogether = "shared holders together"
-	ModeChanged    = "shared and ordinary in turn"
+	SharedTogether   = "shared holders together"
+	ModeChanged      = "shared and ordinary in turn"
+	SharedSet        = "lease of a shared set"
+	SharedBesideKeep = "shared beside a keep"
+	SetParkedByKeep  = "set parked by a keep"
 
 	PermitEnded       = "last permit ended"
 	RemoteEndReported = "remote end reported"
@@ -101,6 +104,7 @@ func Actions() []string {
 		StepStopped,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged, PermitEnded, RemoteEndReported,
+		SharedSet, SharedBesideKeep, SetParkedByKeep,
 		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, InterruptionChecked, LostRunnerTimed,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
