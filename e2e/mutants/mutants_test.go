@@ -48,6 +48,7 @@ func everyMutant() []mutant {
 		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(), stopRules(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(), interruptionGuards(), renewalGuards(), stepStopGuards(), sharedGuards(), remoteGuards(),
+		sharedKeepGuards(),
 		pauseGuards(), falseAlarmGuards(),
 		placeGuards(),
 		storeGuards(),

@@ -42,6 +42,43 @@ func sharedGuards() []mutant {
 	}
 }
 
+// sharedKeepGuards let a pipeline test beside its keep, and park the shared sets of others.
+func sharedKeepGuards() []mutant {
+	const (
+		rule     = "shared/lease/sharedlease.go"
+		decide   = "authority/internal/engine/decide/"
+		search   = "shared/waitqueue/deadlock.go"
+		unit     = rules + " -run=TestShared_"
+		nodes    = "./authority/internal/coordinator/nodes -run=TestShared_"
+		ring     = "./shared/waitqueue -run=TestRing_Shared"
+		beside   = "tests-run-beside-their-keep"
+		parked   = "shared-set-waits-for-a-keep"
+		validate = unit + "OnlyItsOwn"
+	)
+	return []mutant{
+		{"a keep admits only its own pipeline", rule, "l.KeptFor(other.Lineage)", "l.IsKeep()", validate},
+		{"a keep admits only later leases", rule, " && other.Epoch > l.Epoch", "", validate},
+		{"a keep must admit every shared lease", rule, "if slices.ContainsFunc(leases, isExcluded) {", "if slices.ContainsFunc(leases, isExcluded) && false {", validate},
+		{"a shared lease beside its keep is valid", "shared/lease/validate.go", "leases = withoutAdmittingKeep(leases)", "", unit + "RunsBeside"},
+		{"a lost shared grant is no rival of its keep", "shared/lease/reclaim.go", "if l.admitsShared(other) || other.admitsShared(l) {", "if false {", unit + "LostGrantIsNoRival"},
+		{"only a request that demands a keep shares it", rule, " && isKept && !r.IfKept {", " && isKept && false {", unit + "IsRefusedWhere"},
+		{"a shared lease does not continue its keep", "shared/lease/acquire.go", "case r.isShared(): //", "case false: //", storyBreaks(beside, "keep")},
+		{"a shared lease promises no keep", "shared/lease/keep.go", "l.hasOrdinarySlot() && PartOf", "l.Units() > 0 && PartOf", unit + "OutlastsItsKeep"},
+		{"the tests of a keep go first", decide + "keep.go", "return w.Continue(s.decider.Aging)", "return w", storyBreaks(beside, "order")},
+		{"a keep parks a shared set", decide + "waiting.go", "parked = s.parkIfKept(parked)", "", storyBreaks(parked, "order")},
+		{"a new keep parks the sets that wait", decide + "keep.go", "s.lockSetsToPark(release.Scope)", "", nodes + "NewKeepParks"},
+		{"the end of a keep wakes a set", decide + "waiting.go", "return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)", "return true", storyBreaks(parked, "expect")},
+		{"a set that a keep parks goes on waiting", "shared/lease/reasons.go", "ScopeKept: {ReopensItself: true, ", "ScopeKept: {", storyBreaks(parked, "expect")},
+		{"a set that will be parked closes no cycle by its position", decide + "group.go", "s.parkIfKept(w))", "w)", nodes + "ParkedSetDeadlocks"},
+		{"a parked set can deadlock with a keep", search, " && w.ParkedFor != lease.ScopeKept", "", ring},
+		{"a test does not deadlock with its keep", search, "isOrdinary && !l.KeptFor(w.Lineage)", "isOrdinary", ring},
+	}
+}
+
 func TestEveryMutantOfSharedLeasesIsKilled(t *testing.T) {
 	build(t, sharedGuards()).killAll(t, sharedGuards())
+}
+
+func TestEveryMutantOfSharedLeasesAndKeepsIsKilled(t *testing.T) {
+	build(t, sharedKeepGuards()).killAll(t, sharedKeepGuards())
 }

@@ -252,7 +252,7 @@ func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
 }
 
 // Grant gives the scope to s under a new epoch. Call it only after Admit has accepted the request.
-// It also ends a keep for the lineage of the request, and the expired leases that are in the way.
+// It also ends the expired leases that are in the way, and a keep for the lineage of a request that is not shared.
 func (f Facts) Grant(p Policy, c Case, s Session, r AcquireRequest) (Change, Answer) {
 	expired := f.expireLeasesForGrant(p, c, r)
 	if len(expired.Leases) == 0 {
@@ -266,10 +266,14 @@ func (f Facts) Grant(p Policy, c Case, s Session, r AcquireRequest) (Change, Ans
 }
 
 func (f Facts) grantOrContinueKeep(p Policy, c Case, s Session, r AcquireRequest) (Change, Answer) {
-	if k, kept := c.findKeepFor(r); kept {
-		return f.continueKeep(p, c, s, r, k)
+	k, isKept := c.findKeepFor(r)
+	switch {
+	case !isKept:
+		return f.grantLease(p, c, s, r, nil)
+	case r.isShared(): // the keep stays as it is
+		return f.grantLease(p, c.withoutKeep(p, k, r), s, r, nil)
 	}
-	return f.grantLease(p, c, s, r, nil)
+	return f.continueKeep(p, c, s, r, k)
 }
 
 // grantLease makes the lease. It prefers the slots in kept to other free ones.
@@ -385,9 +389,12 @@ func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 }
 
 // blockingLease is the lease that is named to a request that has to wait: the first that takes
-// units.
+// units. A keep goes before the shared leases beside it, which may come and go while it lasts.
 func (c Case) blockingLease() Lease {
-	at := slices.IndexFunc(c.Leases, func(l Lease) bool { return l.Units() > 0 })
+	at := slices.IndexFunc(c.Leases, Lease.hasOrdinarySlot)
+	if at < 0 {
+		at = slices.IndexFunc(c.Leases, Lease.IsShared)
+	}
 	return c.Leases[max(at, 0)]
 }
 

@@ -13,8 +13,9 @@
 //
 // # Guarantees, and the tests that prove them
 //
-//   - I1: a Change never leaves two open leases of an exclusive scope. Validate checks each
-//     Change before it is written (TestI2_ValidateRefusesTwoHoldersAndFallingEpochs;
+//   - I1: a Change never leaves two open leases of an exclusive scope, except shared ones and the keep
+//     of their pipeline. Validate checks each Change before it is written
+//     (TestI2_ValidateRefusesTwoHoldersAndFallingEpochs;
 //     e2e/model: TestI1_ExhaustiveSearchFindsNoTwoOwners).
 //   - I2: every grant, force release and reopening raises the epoch of its scope
 //     (TestFC04_EveryChangeOfOwnershipRaisesTheEpoch; e2e/model:

@@ -30,6 +30,9 @@ const (
 // release has made no keep.
 const NotKept Reason = "not-kept"
 
+// ScopeKept is the reason of a shared set that is parked until the keep of another pipeline ends.
+const ScopeKept Reason = "scope-kept"
+
 // DefaultMaxKeep bounds a keep where the policy sets neither MaxKeep nor MaxHold.
 const DefaultMaxKeep = 24 * time.Hour
 
@@ -39,7 +42,7 @@ func (p Policy) LongestKeep() time.Duration { return cmp.Or(p.MaxKeep, p.MaxHold
 // IsKeep reports whether l keeps its scope for the next job of a pipeline.
 func (l Lease) IsKeep() bool { return l.Holder.Kind == HolderPipeline }
 
-// KeptFor reports whether l is a keep that a request of this lineage continues.
+// KeptFor reports whether l is a keep that a request of this lineage continues, or shares.
 func (l Lease) KeptFor(lineage string) bool { return l.IsKeep() && PartOf(lineage, l.Lineage) }
 
 // GivenBackBy names who has given the scope back while the job of l had it, or is empty. The release
@@ -203,7 +206,7 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	return ch, a
 }
 
-// findKeepFor returns the keep that r continues. Of several it is the one with the longest lineage.
+// findKeepFor returns the keep that r continues or shares. Of several it is the one with the longest lineage.
 func (c Case) findKeepFor(r AcquireRequest) (found Lease, ok bool) {
 	if r.Lineage == "" || r.Purpose != Work || r.Beside {
 		return found, false
@@ -217,7 +220,7 @@ func (c Case) findKeepFor(r AcquireRequest) (found Lease, ok bool) {
 	return found, ok
 }
 
-// withoutKeep returns the case as the request that continues k sees it. A soft reservation that has
+// withoutKeep returns the case as the request that continues or shares k sees it. A soft reservation that has
 // begun meanwhile waits for the pipeline, as it waits for any earlier holder.
 func (c Case) withoutKeep(p Policy, k Lease, r AcquireRequest) Case {
 	c.Leases = filter(c.Leases, func(l Lease) bool { return l.ID != k.ID })
@@ -260,9 +263,9 @@ func preferKeptSlots(p Policy, kept, free []int) []int {
 }
 
 // isHeldByLineage reports whether the scope is kept for r, or held by a job of its pipeline, which
-// may still keep it.
+// may still keep it. A shared job keeps nothing.
 func (c Case) isHeldByLineage(r AcquireRequest) bool {
-	return slices.ContainsFunc(c.Leases, func(l Lease) bool { return l.Units() > 0 && PartOf(r.Lineage, l.Lineage) })
+	return slices.ContainsFunc(c.Leases, func(l Lease) bool { return l.hasOrdinarySlot() && PartOf(r.Lineage, l.Lineage) })
 }
 
 // isUnchangedSince reports whether nobody was granted the scope after the epoch e. The keep that r

@@ -76,6 +76,9 @@ var reasons = map[Reason]reasonTraits{
 	ScopeReserved:     {AcquireCodes: whileClosed, ReopensItself: true},
 	ReservationNotDue: {AcquireCodes: whileClosed, ReopensItself: true},
 
+	// The request waits for a keep, and lets others pass.
+	ScopeKept: {ReopensItself: true, IsBusy: true},
+
 	// Grants are paused.
 	HistoryCut: {AcquireCodes: whilePaused, ReopensItself: true, MayAllowCheck: true, PausesKeys: true},
 	Switchover: {AcquireCodes: whilePaused},

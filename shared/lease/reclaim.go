@@ -147,6 +147,9 @@ func (f Facts) describeReclaimObstacle(p Policy, c Case, held Lease) string {
 
 // conflictsWith reports whether the two leases cannot exist together.
 func (l Lease) conflictsWith(other Lease) bool {
+	if l.admitsShared(other) || other.admitsShared(l) {
+		return false
+	}
 	sharesSlot := slices.ContainsFunc(l.Slots, func(slot int) bool { return slices.Contains(other.Slots, slot) })
 	return sharesSlot || l.excludes(other) || other.excludes(l)
 }

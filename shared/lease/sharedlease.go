@@ -7,8 +7,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Shared leases hold an exclusive scope together, and never beside another lease with a slot. Their jobs promise
-// not to change the scope. So a shared lease has no fencing token, and its end leaves nothing to check.
+// Shared leases hold an exclusive scope together. The only other lease with a slot beside them is the keep of their
+// own pipeline. Their jobs promise not to change the scope. So a shared lease has no fencing token, and its end
+// leaves nothing to check.
 
 // firstSharedSlot is above every capacity. A shared lease takes one slot from here on, so each rule that does not
 // know such leases counts it as a holder.
@@ -29,8 +30,27 @@ func MarkShared(name string, isShared bool) string {
 	return name
 }
 
-// hasOrdinarySlot reports whether l excludes shared leases.
+// hasOrdinarySlot reports whether l excludes shared leases, except those that it admits as a keep.
 func (l Lease) hasOrdinarySlot() bool { return l.Units() > 0 && !l.IsShared() }
+
+// admitsShared is the one exception of I1: l is a keep, and other is a shared lease that was granted to its
+// pipeline during that keep. Nothing acts under a keep, so no write of an owner overlaps with the shared job.
+func (l Lease) admitsShared(other Lease) bool {
+	return other.IsShared() && l.KeptFor(other.Lineage) && other.Epoch > l.Epoch
+}
+
+// withoutAdmittingKeep leaves out a keep that has shared leases beside it, if it admits all of them.
+func withoutAdmittingKeep(leases []Lease) []Lease {
+	at := slices.IndexFunc(leases, Lease.IsKeep)
+	if at < 0 || !slices.ContainsFunc(leases, Lease.IsShared) {
+		return leases
+	}
+	isExcluded := func(l Lease) bool { return l.IsShared() && !leases[at].admitsShared(l) }
+	if slices.ContainsFunc(leases, isExcluded) {
+		return leases
+	}
+	return slices.Concat(leases[:at], leases[at+1:])
+}
 
 // isShared ignores the option of a request to reconcile or to clean, which always needs the whole scope.
 func (r AcquireRequest) isShared() bool { return r.Options.Shared && r.Purpose == Work }
@@ -94,8 +114,8 @@ func (r AcquireRequest) checkShared(p Policy, c Case) *Answer {
 	if problem == "" && r.Beside {
 		problem = "the mode allow-parallel waits for no deployment; leave that mode out"
 	}
-	if _, isKept := c.findKeepFor(r); problem == "" && isKept {
-		problem = "the scope is kept for this pipeline; continue the keep without shared, or use `forgeyard give-back` first"
+	if _, isKept := c.findKeepFor(r); problem == "" && isKept && !r.IfKept {
+		problem = "the scope is kept for this pipeline; add --if-kept to run beside the keep, or use `forgeyard give-back` first"
 	}
 	if problem == "" {
 		return nil

@@ -163,14 +163,14 @@ func TestShared_IsRefusedWhereItCannotWork(t *testing.T) {
 		b.c.Leases = []lease.Lease{kept}
 	}
 	for want, change := range map[string]func(*testbed, *lease.AcquireRequest){
-		"a device":               func(b *testbed, _ *lease.AcquireRequest) { b.c.Scope.Scope = board },
-		"has a capacity":         func(b *testbed, _ *lease.AcquireRequest) { b.policy.Requirement = lease.Capacity },
-		"all jobs run side":      func(b *testbed, _ *lease.AcquireRequest) { b.policy.Requirement = lease.None },
-		"`mode: queue`":          func(b *testbed, _ *lease.AcquireRequest) { b.policy.Mode = lease.ModeAllowParallel },
-		"on_unclean_end: clean":  func(b *testbed, _ *lease.AcquireRequest) { b.policy.OnUncleanEnd = lease.CleanAfter },
-		"confirm: per-effect":    func(b *testbed, _ *lease.AcquireRequest) { b.policy.ConfirmEach = true },
-		"leave that mode out":    func(_ *testbed, r *lease.AcquireRequest) { r.Beside = true },
-		"kept for this pipeline": keep,
+		"a device":              func(b *testbed, _ *lease.AcquireRequest) { b.c.Scope.Scope = board },
+		"has a capacity":        func(b *testbed, _ *lease.AcquireRequest) { b.policy.Requirement = lease.Capacity },
+		"all jobs run side":     func(b *testbed, _ *lease.AcquireRequest) { b.policy.Requirement = lease.None },
+		"`mode: queue`":         func(b *testbed, _ *lease.AcquireRequest) { b.policy.Mode = lease.ModeAllowParallel },
+		"on_unclean_end: clean": func(b *testbed, _ *lease.AcquireRequest) { b.policy.OnUncleanEnd = lease.CleanAfter },
+		"confirm: per-effect":   func(b *testbed, _ *lease.AcquireRequest) { b.policy.ConfirmEach = true },
+		"leave that mode out":   func(_ *testbed, r *lease.AcquireRequest) { r.Beside = true },
+		"add --if-kept":         keep,
 	} {
 		t.Run(want, func(t *testing.T) {
 			b := setup(t)

@@ -79,8 +79,9 @@ func validateHolders(after Case) error {
 }
 
 // checkOneOwnerPerSlot checks that no slot is held twice, that no units are held beside an exclusive
-// lease, and that only shared leases are held beside a shared one.
+// lease, and that only shared leases are held beside a shared one. A keep that admits them does not count.
 func checkOneOwnerPerSlot(leases []Lease) error {
+	leases = withoutAdmittingKeep(leases)
 	holder := make(map[int]string, len(leases))
 	exclusive := ""
 	for _, l := range leases {

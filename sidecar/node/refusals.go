@@ -140,7 +140,7 @@ func (n *requests) onWaitTimeout(r *request) {
 		n.failRequest(r, ownership.AuthorityUnreachable, detail, holder)
 	case t.Place != nil && t.Place.ParkedFor == lease.ScopeReopening:
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the wait ended while the scope was "+t.Place.Parked, nil)
-	case isWaitingForDomain(t.Place), isWaitingForReopening(t.Place):
+	case isWaitingForDomain(t.Place), isWaitingForReopening(t.Place), isWaitingForKeep(t.Place):
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, stayedBusy+": "+t.Place.Parked, nil)
 	case holder == nil: // a pause after a restore, for example
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, stayedBusy+reasonSuffix(t.Detail), nil)
@@ -154,6 +154,9 @@ func (n *requests) onWaitTimeout(r *request) {
 func isWaitingForReopening(p *ownership.Place) bool {
 	return p != nil && lease.Reasons()[p.ParkedFor].FollowsLease
 }
+
+// isWaitingForKeep reports whether a keep has parked a set. The holder that it has heard of may have another scope.
+func isWaitingForKeep(p *ownership.Place) bool { return p != nil && p.ParkedFor == lease.ScopeKept }
 
 // timeoutCause returns what the request was last known to wait for.
 func (r *request) timeoutCause() lease.Reason {

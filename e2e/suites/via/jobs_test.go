@@ -304,7 +304,7 @@ func testRefusals(l *laptop) {
 		{"--via gate --patient --scope S -- true", "--patient: needs --wait", exitUsage},
 		{"--via gate --scope " + confined + "prod -- true", "only for confined jobs", exitRefused},
 		{"--via gate --scope S -- forgeyard run --via gate --scope S -- true", "inside another run", exitUsage},
-		{"--via gate --shared --scope S --scope " + free + "second -- true", "can share only one scope", exitUsage},
+		{"--via gate --shared --if-kept --lineage p/api --scope S --scope " + free + "second -- true", "is not kept for p/api", exitRefused},
 		{"--via gate --confine=false --scope S -- no-such-command", "start no-such-command: no such command", 127},
 		{"--via gate --scope S -- ./crlf", `names the interpreter "/bin/sh\r"`, 127},
 		{"--via nobody@gate --scope S -- true", "ssh cannot connect to nobody@gate", exitUnreachable},

@@ -1,11 +1,13 @@
 package localapi
 
 import (
+	"slices"
+
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// checkSharedRequest refuses the options that make no sense for a job that does not change its scope. The authority
+// checkSharedRequest refuses the options that make no sense for a job that does not change its scopes. The authority
 // refuses the scopes that cannot be shared.
 func checkSharedRequest(r node.Request) error {
 	if !r.Options.Shared {
@@ -13,19 +15,20 @@ func checkSharedRequest(r node.Request) error {
 	}
 	const isForOwners = "give it to the job that deploys"
 	replacesOthers := r.Mode != "" && r.Mode != lease.ModeQueue && r.Mode != lease.ModeRejectNew
+	asks := append([]node.Ask{r.Ask}, r.More...)
+	hasAsk := func(such func(node.Ask) bool) bool { return slices.ContainsFunc(asks, such) }
 	for _, option := range []struct {
 		isGiven      bool
 		name, advice string
 	}{
-		{r.Labels != "", "any", "a device has one user at a time, so leave shared out"},
-		{len(r.More) > 0, "a second scope", "ask for each scope by itself, as with two nested runs or two acquires"},
+		{hasAsk(func(a node.Ask) bool { return a.Labels != "" }), "any", "a device has one user at a time, so leave shared out"},
 		{r.Purpose != lease.Work, "the purpose " + string(r.Purpose), "a check needs the whole scope, so leave shared out"},
 		{replacesOthers, "the mode " + string(r.Mode), "use the mode queue or reject-new"},
-		{r.Units > 1, "units", "ask for units without shared"},
+		{hasAsk(func(a node.Ask) bool { return a.Units > 1 }), "units", "ask for units without shared"},
 		{r.Ordinal != 0, "an ordinal", isForOwners},
-		{r.Expected != nil, "an expected version", isForOwners},
-		{r.Reservation != "", "a reservation", isForOwners},
-		{r.KeepFor > 0 || r.IfKept, "a keep", isForOwners},
+		{hasAsk(func(a node.Ask) bool { return a.Expected != nil }), "an expected version", isForOwners},
+		{hasAsk(func(a node.Ask) bool { return a.Reservation != "" }), "a reservation", isForOwners},
+		{r.KeepFor > 0, "making a keep", isForOwners},
 		{r.Heir, "heir", isForOwners},
 	} {
 		if option.isGiven {

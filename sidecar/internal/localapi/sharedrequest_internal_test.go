@@ -15,18 +15,18 @@ func TestCheckSharedRequest_RefusesTheOptionsOfAnOwner(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*node.Request){
 		"any":                   func(r *node.Request) { r.Labels = "model=pixel8" },
-		"a second scope":        func(r *node.Request) { r.More = make([]node.Ask, 1) },
 		"the purpose reconcile": func(r *node.Request) { r.Purpose = lease.Reconcile },
 		"the mode latest":       func(r *node.Request) { r.Mode = lease.ModeLatest },
-		"units":                 func(r *node.Request) { r.Units = 2 },
+		"units":                 func(r *node.Request) { r.More[0].Units = 2 },
 		"an ordinal":            func(r *node.Request) { r.Ordinal = 7 },
 		"an expected version":   func(r *node.Request) { r.Expected = new(epoch.Epoch(7)) },
 		"a reservation":         func(r *node.Request) { r.Reservation = "id" },
-		"a keep":                func(r *node.Request) { r.KeepFor = time.Minute },
+		"making a keep":         func(r *node.Request) { r.KeepFor = time.Minute },
 		"heir":                  func(r *node.Request) { r.Heir = true },
 	} {
 		t.Run(want, func(t *testing.T) {
-			r := node.Request{Purpose: lease.Work}
+			r := node.Request{Purpose: lease.Work, More: make([]node.Ask, 1)}
+			r.IfKept = true
 			r.Mode = lease.ModeRejectNew
 			r.Options.Shared = true
 			require.NoError(t, checkSharedRequest(r))

@@ -220,7 +220,7 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 		return nil
 	}
 	lineageLeases := s.lineageLeases()
-	waiting := append(s.deadlockCandidates(), w)
+	waiting := append(s.deadlockCandidates(), s.parkIfKept(w))
 	_, inheritance := s.findInheritedScope(w)
 	if inheritance != "" || !isLineageWaitedFor(w, waiting, lineageLeases) {
 		return nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -33,6 +34,7 @@ func WithKeep(release Action, r lease.KeepRequest) Action {
 		}
 		a := s.runNestedRule(f, both)
 		s.moveNextJobsAhead(release.Scope)
+		s.lockSetsToPark(release.Scope)
 		return a
 	}
 	return out
@@ -99,6 +101,42 @@ func (s *txState) moveNextJobsAhead(sc scope.Scope) {
 	}
 }
 
+// lockSetsToPark runs the transaction again with the scopes of the shared sets that a new keep of sc parks. Its end
+// then parks them, and serves the queues that they have held up. Nothing else may happen in those for hours.
+func (s *txState) lockSetsToPark(sc scope.Scope) {
+	for _, w := range s.waitersFor([]scope.Scope{sc}) {
+		_, isKept := s.findParkingKeep(w, sc)
+		if isKept && w.Parked == "" && !s.areAllScopesLocked(w) {
+			s.missingLocks = append(s.missingLocks, w.Scopes()...)
+		}
+	}
+}
+
+// findParkingKeep returns the keep of sc that parks w.
+func (s *txState) findParkingKeep(w waitqueue.Waiter, sc scope.Scope) (lease.Lease, bool) {
+	if !w.IsSharedSet() {
+		return lease.Lease{}, false
+	}
+	held := s.leasesOf(s.scopeID(sc))
+	at := slices.IndexFunc(held, w.IsParkedByKeep)
+	if at < 0 {
+		return lease.Lease{}, false
+	}
+	return held[at], true
+}
+
+// parkIfKept returns w as parked, if a keep parks it. Its scopes must be locked and settled.
+func (s *txState) parkIfKept(w waitqueue.Waiter) waitqueue.Waiter {
+	for _, a := range w.Asks {
+		if k, isKept := s.findParkingKeep(w, a.Scope); isKept {
+			detail := fmt.Sprintf("%s is kept for %s until %s, and other jobs may go first meanwhile",
+				a.Scope, k.Lineage, moment.Format(k.MaxUntil.UTC()))
+			return w.ParkClosed(a.Scope, lease.ScopeKept, detail)
+		}
+	}
+	return w
+}
+
 // hasKeptScope reports whether a scope that w asks for is kept for it.
 func (s *txState) hasKeptScope(w waitqueue.Waiter) bool {
 	if w.Lineage == "" || w.Purpose != lease.Work {
@@ -113,9 +151,12 @@ func (s *txState) hasKeptScope(w waitqueue.Waiter) bool {
 // findBlockingKeep describes a keep of another pipeline that w waits for, or returns nil. Only the first
 // request of a queue is checked against the scope itself.
 func (s *txState) findBlockingKeep(f lease.Facts, w waitqueue.Waiter) *lease.Summary {
+	if w.Parked != "" && w.ParkedFor != lease.ScopeKept {
+		return nil
+	}
 	for _, a := range w.Asks {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
-			if l.IsKeep() && !l.KeptFor(w.Lineage) && w.Parked == "" {
+			if l.IsKeep() && !l.KeptFor(w.Lineage) {
 				return f.Summarize(l, lease.Session{})
 			}
 		}

@@ -55,8 +55,8 @@ func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answe
 }
 
 // parkOrUnpark checks whether every scope of w would be granted. It parks w when neither time
-// nor a release can help, and unparks it when they can again. A parked waiter lets others
-// pass. Any other one keeps its place in all of its queues. The refusal is nil if every scope admits w.
+// nor a release can help, or when it is a shared set behind a keep, and unparks it afterwards. A parked waiter
+// lets others pass. Any other one keeps its place in all of its queues. The refusal is nil if every scope admits w.
 func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Waiter, *lease.Answer) {
 	refusal, closed := s.checkAllScopes(f, w)
 	parked := w.Park(s.findInheritedScope(w))
@@ -75,6 +75,10 @@ func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Wai
 			refusal.Detail = s.appendReopenTime(f, closed, refusal.Detail)
 		}
 		s.queues.answers[w.ID] = []lease.Answer{prefixScope(w, closed, *refusal)}
+	}
+	isBusy := refusal != nil && refusal.Code == lease.Busy
+	if parked.Parked == "" && isBusy {
+		parked = s.parkIfKept(parked)
 	}
 	return s.storeParking(w, parked), refusal
 }
@@ -127,7 +131,11 @@ func (s *txState) isStillParked(f lease.Facts, w waitqueue.Waiter) bool {
 	if by, _ := s.findInheritedScope(w); by == w.ParkedBy {
 		return true
 	}
-	answer, ok := f.Admit(s.policyOf(w.ParkedBy), s.settleScope(f, w.ParkedBy, w.Session), w.Request(w.Asks[at]))
+	settled := s.settleScope(f, w.ParkedBy, w.Session)
+	if w.ParkedFor == lease.ScopeKept {
+		return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)
+	}
+	answer, ok := f.Admit(s.policyOf(w.ParkedBy), settled, w.Request(w.Asks[at]))
 	return !ok && answer.Closed()
 }
 

@@ -67,8 +67,11 @@ func (c *Maintenance) findWaitersForSharedLeases(
 	isUnread := map[scope.Scope]bool{} // the queues with a shared candidate
 	for _, w := range candidates {
 		isCandidate[w.ID] = true
-		if w.Options.Shared {
-			isUnread[w.Asks[0].Scope] = true
+		if !w.Options.Shared {
+			continue
+		}
+		for _, a := range w.Asks {
+			isUnread[a.Scope] = true
 		}
 	}
 	for _, l := range held {

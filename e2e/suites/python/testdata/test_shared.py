@@ -38,8 +38,9 @@ def test_a_task_holds_beside_a_fixture(forgeyard_hold: Callable[..., Any]) -> No
     assert asyncio.run(hold_in_task()).shared
 
 
-def test_a_second_scope_is_refused() -> None:
-    with pytest.raises(forgeyard.RefusedError, match="a second scope") as refusal:
-        with forgeyard.hold([STAGING, "acme/environment:prod"], shared=True):
+def test_a_set_is_shared_on_each_of_its_scopes() -> None:
+    prod = "acme/environment:prod"
+    with forgeyard.hold([STAGING, prod], shared=True) as holds, forgeyard.hold(prod, shared=True):
+        assert [(held.shared, held.epoch) for held in holds] == [(True, 0), (True, 0)]
+        with pytest.raises(forgeyard.BusyError, match="in shared mode"), forgeyard.hold(STAGING):
             pass
-    assert refusal.value.reason == "refused"

@@ -67,7 +67,7 @@ func runVia(a *cli.App, f runFlags, remote viaFlags, given *pflag.FlagSet, args 
 
 // buildViaRequest adds what only this machine knows of the job. The Linux machine checks how the flags combine.
 func buildViaRequest(a *cli.App, f runFlags, remote viaFlags, given *pflag.FlagSet, args []string) (via.Request, error) {
-	if err := cmp.Or(checkViaFlags(given), checkViaArguments(a, f, remote, args)); err != nil {
+	if err := cmp.Or(checkViaFlags(given), checkViaArguments(a, remote, args)); err != nil {
 		return via.Request{}, err
 	}
 	name := commandName(filepath.Base(args[0]))
@@ -94,14 +94,12 @@ func checkViaFlags(given *pflag.FlagSet) (refusal error) {
 	return refusal
 }
 
-func checkViaArguments(a *cli.App, f runFlags, remote viaFlags, args []string) error {
+func checkViaArguments(a *cli.App, remote viaFlags, args []string) error {
 	switch {
 	case remote.destination == "":
 		return errors.New("--via: must name a machine as ssh does, for example ci@gate.example.com")
 	case len(args) == 0:
 		return errNoCommand
-	case f.shared && len(f.scopes) > 1:
-		return errors.New("--shared: a job with --via can share only one scope; leave --shared out, or run the command on a Linux machine with a sidecar")
 	case a.Env(cli.OwnPrefix+"LEASE", "") != "":
 		return errors.New("--via: cannot be used inside another run, or after `forgeyard acquire`; give all scopes to one run, with --scope for each")
 	}
