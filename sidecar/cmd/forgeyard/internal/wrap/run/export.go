@@ -101,8 +101,10 @@ func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) er
 func (f *exportFlags) variablesToExport(r *scopeRun, parts []client.Part, before map[string]string) map[string]string {
 	own := r.holdVariables(parts)
 	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || isSecretVariable(name) && !f.withKey })
-	if parts[0].IsShared() { // empty, as under run, so that a script with `set -u` can read it
-		own[cli.OwnPrefix+"EPOCH"] = ""
+	for i, part := range parts {
+		if part.IsShared() { // empty, as under run, so that a script with `set -u` can read it
+			own[wrap.VariablePrefix(i)+"EPOCH"] = ""
+		}
 	}
 	for _, line := range r.app.Environ {
 		if name, _, _ := strings.Cut(line, "="); own[name] == "" && isOptionalHoldVariable(name) {
