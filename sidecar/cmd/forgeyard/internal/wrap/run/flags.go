@@ -86,7 +86,7 @@ func addFlagGroup(set *pflag.FlagSet, title string, add func(*pflag.FlagSet)) {
 func (f *runFlags) addScopeFlags(set *pflag.FlagSet) {
 	set.Func("scope", "scope to hold, as `tenant/kind:name`; several scopes are granted together or not at all", f.addScope)
 	set.Func("any", "instead of --scope: any free device with these `labels`, such as model=pixel8,os!=13 or os in (14,15); once for each device", f.addSelector)
-	set.BoolVar(&f.shared, "shared", false, "hold the scope beside other jobs with this flag, and never beside one without it; for jobs that do not deploy")
+	set.BoolVar(&f.shared, "shared", false, "hold each scope beside other jobs with this flag, and never beside one without it; for jobs that do not deploy")
 	set.Func("units", "`number` of units of the preceding --scope, if it has a capacity (default 1)", f.setUnits)
 	set.Func("reservation", "`id` of the reservation to use for the preceding --scope", f.setReservation)
 	set.Func("expected-version", "`epoch` of the preceding --scope, read while it was free, or that of your own last lease; "+
