@@ -131,6 +131,7 @@ type Summary struct {
 	ExpiresIn time.Duration `json:"expires_in"`       // of its session; zero when not alive
 	Until     time.Time     `json:"until,omitzero"`   // the planned end of the lease, such as that of a loan or a keep
 	Shared    bool          `json:"shared,omitempty"` // as Lease.IsShared
+	KeptBy    Holder        `json:"kept_by,omitzero"` // as Lease.KeptBy
 }
 
 func newRejection(r Reason, detail string) Answer {
@@ -152,6 +153,7 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		ExpiresIn: f.Remaining(s),
 		Until:     l.PlannedEnd(),
 		Shared:    l.IsShared(),
+		KeptBy:    l.KeptBy(),
 	}
 	if l.isSessionless() {
 		sum.ExpiresIn = max(f.timeUntilLimit(l), 0)

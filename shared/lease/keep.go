@@ -85,6 +85,7 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 		a.Reason, a.Detail = NotKept, why
 		return release, a
 	}
+	k = k.MadeBy(*a.Lease)
 	if isResetDue {
 		k.setMark(markResetDue, "")
 		a.Lease = new(ch.Leases[0])

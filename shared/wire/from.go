@@ -106,6 +106,7 @@ func FromSummary(m *pb.Summary) (*lease.Summary, error) {
 		Origin:    FromOrigin(m.GetOrigin()),
 		Until:     FromTime(m.GetUntil()),
 		Shared:    m.GetShared(),
+		KeptBy:    FromHolder(m.GetKeptBy()),
 	}, nil
 }
 

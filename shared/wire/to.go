@@ -113,7 +113,7 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 	if s == nil {
 		return nil
 	}
-	return &pb.Summary{
+	m := &pb.Summary{
 		Scope:     s.Scope.String(),
 		Lease:     s.Lease,
 		Holder:    ToHolder(s.Holder),
@@ -127,6 +127,10 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 		Until:     ToTime(s.Until),
 		Shared:    s.Shared,
 	}
+	if s.KeptBy != (lease.Holder{}) {
+		m.KeptBy = ToHolder(s.KeptBy)
+	}
+	return m
 }
 
 // ToAnswer carries durations of a fresh response only. now is the store's clock.

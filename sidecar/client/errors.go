@@ -54,8 +54,8 @@ func (e *BusyError) Error() string {
 	if h.Holder == (lease.Holder{}) && e.Message != "" {
 		return plaintext.Visible(e.Message)
 	}
-	if h.Holder.Kind == lease.HolderPipeline {
-		return plaintext.Visible(withOrigin(fmt.Sprintf("%s is kept for the next job of %s until %s", e.Scope, h.Holder.ID, moment.Format(h.Until)), h.Origin))
+	if h.IsKeep() {
+		return plaintext.Visible(e.Scope + " is " + h.DescribeKeep())
 	}
 	if h.Holder.Kind == lease.HolderDelegation {
 		return plaintext.Visible(fmt.Sprintf("%s is delegated to node %s, which has not given it back in time", e.Scope, h.Node))

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -182,6 +183,11 @@ func KeepFor(d time.Duration) Option {
 	}
 }
 
+// KeepDespiteFailure goes with KeepFor: a release with Failed keeps the scopes too, and records no ordinal. A job that
+// was cancelled, has crashed, has timed out or leaves an unknown outcome keeps nothing, and Release then returns a
+// *RefusedError with the reason not-kept. A release without Succeeded or Failed keeps nothing either.
+func KeepDespiteFailure() Option { return func(o *options) { o.request.KeepDespiteFailure = true } }
+
 // IfKept makes the authority refuse the request, with the reason not-kept, unless each of its scopes
 // is still kept for the Lineage. Nobody else has then held them since the hold that has kept them.
 func IfKept() Option { return func(o *options) { o.request.IfKept = true } }
@@ -205,13 +211,14 @@ func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (b
 
 // recordKeepResult reads from the last event of a release whether each scope is kept.
 func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) error {
-	asksForKeep := h.request.GetKeepFor() != nil && r.GetSucceeded() && r.GetHandOnTo() == ""
+	hasKeptResult := r.GetSucceeded() || h.request.GetKeepDespiteFailure() && r.GetResult() != ""
+	asksForKeep := h.request.GetKeepFor() != nil && hasKeptResult && r.GetHandOnTo() == ""
 	if !asksForKeep || r.GetNoWait() {
 		return nil
 	}
 	var first time.Time
 	for _, m := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
-		if m.GetReason() != string(ownership.Kept) {
+		if m.GetReason() != string(ownership.Kept) && !wire.HasMadeKeep(m) {
 			return &RefusedError{
 				Reason: string(ownership.NotKept),
 				Scope:  m.GetScope(),

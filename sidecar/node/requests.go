@@ -107,6 +107,9 @@ func (r *Request) digest() string {
 	if r.usesKeep() { // Data 0.5: any other request must keep its stored digest
 		fmt.Fprintf(h, " keep %d %t", r.KeepFor, r.IfKept)
 	}
+	if r.KeepsDespiteFailure {
+		fmt.Fprint(h, " despite failure")
+	}
 	if options := r.Options.Decisive(); options != (lease.RequestOptions{}) {
 		fmt.Fprintf(h, " options %s", formatOptions(options))
 	}

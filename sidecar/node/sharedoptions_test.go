@@ -103,6 +103,10 @@ var nestedCases = map[string][]nestedCase{
 			says:  "keep_for 1h",
 		},
 	},
+	"KeepsDespiteFailure": {
+		{outer: withKeepDespiteFailure, inner: withKeepDespiteFailure, want: shares},
+		{outer: withKeepFor(time.Hour), inner: withKeepDespiteFailure, want: rejected, says: "keep_despite_failure"},
+	},
 	"IfKept": {{outer: withIfKept, inner: withIfKept, want: shares}, {inner: withIfKept, want: rejected, says: "if_kept"}},
 	"Confined": {
 		{inner: withConfinement, want: shares},

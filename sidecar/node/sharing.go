@@ -191,6 +191,8 @@ type LeaseOptions struct {
 	Confined    bool            `json:"confined,omitempty"`
 	Protected   bool            `json:"protected,omitempty"` // the authority has said that nothing can supersede it
 
+	KeepsDespiteFailure bool `json:"keep_despite_failure,omitempty"`
+
 	Later lease.RequestOptions `json:"later,omitzero"` // only the decisive ones
 }
 
@@ -205,6 +207,8 @@ func (h *hold) requestedOptions() LeaseOptions {
 		IfKept:      r.IfKept,
 		Confined:    r.Confined,
 		Later:       r.Options.Decisive(),
+
+		KeepsDespiteFailure: r.KeepsDespiteFailure,
 	}
 }
 
@@ -264,6 +268,8 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 		return reject("if_kept", true, "was acquired without it")
 	case want.KeepFor > 0 && !honoursKeep:
 		return reject("keep_for", want.KeepFor, "does not end with this request")
+	case want.KeepsDespiteFailure && !has.KeepsDespiteFailure:
+		return reject("keep_despite_failure", true, "was acquired without it")
 	case want.Later != (lease.RequestOptions{}) && want.Later != has.Later:
 		return reject("options", formatOptions(want.Later), "was not acquired with these options")
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/lease"
 	waittree "github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -92,6 +93,31 @@ func (j jobData) listEarlierTurns() []waitqueue.Waiter {
 	return j.Of.Queue[:j.Index]
 }
 
+// AwaitedKeep returns the oldest keep of another pipeline, or nil. A job does not wait for a keep of its own.
+func (j jobData) AwaitedKeep() *lease.Lease {
+	lineage := ""
+	if j.Index < len(j.Of.Queue) {
+		lineage = j.Of.Queue[j.Index].Lineage
+	}
+	at := slices.IndexFunc(j.Of.Held, func(l lease.Lease) bool { return l.IsKeep() && !l.KeptFor(lineage) })
+	if at < 0 {
+		return nil
+	}
+	return &j.Of.Held[at]
+}
+
+// AwaitedJob returns the lease whose end the job probably waits for, or nil. It is never a keep.
+func (j jobData) AwaitedJob() *lease.Lease {
+	jobs := filterRows(j.Of.Held, func(l lease.Lease) bool { return !l.IsKeep() })
+	switch {
+	case len(jobs) == 0:
+		return nil
+	case j.Of.IsShared(): // all of them have to end
+		return &jobs[len(jobs)-1]
+	}
+	return &jobs[0]
+}
+
 // WaitsForBothModes reports whether shared and ordinary jobs go first. The usual time is that of one mode only.
 func (j jobData) WaitsForBothModes() bool {
 	hasOtherMode := func(w waitqueue.Waiter) bool { return w.Options.Shared != j.Of.IsShared() }
@@ -106,12 +132,9 @@ func (j jobData) Turns() time.Duration {
 // Start returns when the job probably starts, or the zero time if nobody can say.
 func (j jobData) Start() time.Time {
 	s := j.Of
-	if !s.Usual.Known() || len(s.Held) == 0 || s.Held[0].IsKeep() {
+	awaited := j.AwaitedJob()
+	if !s.Usual.Known() || awaited == nil || j.AwaitedKeep() != nil {
 		return time.Time{}
-	}
-	awaited := s.Held[0]
-	if s.IsShared() { // all of them have to end
-		awaited = s.Held[len(s.Held)-1]
 	}
 	free := awaited.AcquiredAt.Add(s.Usual.Median)
 	if free.Before(s.Window.Now) {

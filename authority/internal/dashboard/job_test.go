@@ -49,3 +49,23 @@ func TestJobStart_KnowsThatSharedJobsRunTogether(t *testing.T) {
 		})
 	}
 }
+
+func TestJobStart_WaitsOnlyForTheKeepOfAnotherPipeline(t *testing.T) {
+	t.Parallel()
+	began := time.Unix(1e9, 0)
+	held := []lease.Lease{
+		{Slots: []int{0}, Holder: lease.Holder{Kind: lease.HolderPipeline, ID: "p"}, Lineage: "p"},
+		{Slots: []int{1 << 20}, AcquiredAt: began, Lineage: "p/api"},
+	}
+	for lineage, want := range map[string]time.Time{"p": began.Add(time.Minute), "other": {}} {
+		t.Run(lineage, func(t *testing.T) {
+			t.Parallel()
+			j := jobData{Of: &scopeData{}}
+			j.Of.Held = held
+			j.Of.Queue = []waitqueue.Waiter{{Lineage: lineage}}
+			j.Of.Usual = coordinator.Usual{Median: time.Minute, Of: 3}
+			require.Equal(t, want, j.Start())
+			require.Equal(t, want.IsZero(), j.AwaitedKeep() != nil)
+		})
+	}
+}

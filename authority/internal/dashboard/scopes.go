@@ -276,6 +276,15 @@ func (s *scopeData) Only() *liveLease {
 	return &s.Holders[0]
 }
 
+// Keep returns the keep of a scope whose other holders, if it has any, are shared. Otherwise it returns nil.
+func (s *scopeData) Keep() *liveLease {
+	at := slices.IndexFunc(s.Held, lease.Lease.IsKeep)
+	if at < 0 || len(s.Held) > 1 && !s.IsShared() {
+		return nil
+	}
+	return &s.Holders[at]
+}
+
 // IsShared reports whether the scope is held in shared mode.
 func (s *scopeData) IsShared() bool { return slices.ContainsFunc(s.Held, lease.Lease.IsShared) }
 

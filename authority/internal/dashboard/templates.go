@@ -32,7 +32,7 @@ func listTemplates(functions template.FuncMap) (templates, error) {
 	out := templates{}
 	for _, name := range names {
 		page := strings.TrimSuffix(path.Base(name), ".html")
-		if page != "frame" && page != "parts" {
+		if page != "frame" && !strings.HasPrefix(page, "parts") {
 			out[page] = sync.OnceValues(func() (*template.Template, error) { return parsePage(name, functions) })
 		}
 	}
@@ -42,7 +42,7 @@ func listTemplates(functions template.FuncMap) (templates, error) {
 // parsePage parses the file of a page together with the frame and the parts.
 func parsePage(name string, functions template.FuncMap) (*template.Template, error) {
 	t := template.New("frame.html").Funcs(functions).Option("missingkey=error")
-	t, err := t.ParseFS(files, "templates/frame.html", "templates/parts.html", name)
+	t, err := t.ParseFS(files, "templates/frame.html", "templates/parts*.html", name)
 	if err != nil {
 		return nil, err
 	}

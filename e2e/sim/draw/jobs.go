@@ -218,6 +218,8 @@ func (a *generator) drawPipelines() {
 			j.IfKept = step > 0 && !a.OneIn(5)
 			if step < steps-1 {
 				j.KeepFor = oneOf(a, 3*time.Second, 10*time.Second, a.longestKeep(j.Scopes))
+				j.KeepsFailed = p%2 == 1
+				j.Fails = j.KeepsFailed && step == 0
 			}
 			if step > 0 && !a.OneIn(4) { // it starts when that job has ended; otherwise at a fixed time
 				j.Needs, j.Pause = fmt.Sprintf("p%d-%d", p+1, step), a.UpTo(oneOf(a, time.Second, 12*time.Second))

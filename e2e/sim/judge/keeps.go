@@ -71,6 +71,10 @@ func (j *Judge) checkKeepBegins(g *Grant) {
 			j.Break("keep", "%s keeps a scope that no job of its pipeline has just released", g)
 		case last.givenBack && last.result == bothSites:
 			j.Break(Acknowledged, "%s keeps a scope that was given back during %s", g, last)
+		case last.lease.JobResult().Status == lease.JobFailed && last.lease.JobResult().Interruption != "":
+			j.Break("keep", "%s keeps a scope after %s, which has not ended by itself", g, last)
+		case last.lease.JobResult().Status == lease.JobFailed && g.lease.Ordinal != 0:
+			j.Break("keep", "%s has the ordinal of %s, which has failed", g, last)
 		}
 	}
 }

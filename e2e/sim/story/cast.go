@@ -104,6 +104,7 @@ type (
 		After       string        // a job that hands its scope on to this one
 		Pipeline    string        // its lineage, which other jobs share
 		KeepFor     time.Duration
+		KeepsFailed bool // with KeepFor: it keeps its scopes also if it Fails
 		IfKept      bool
 		Needs       string        // a job that has to end before this one starts
 		Pause       time.Duration // between the two

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
@@ -42,6 +43,9 @@ func (e *refusedError) Error() string {
 		return text + ". " + lease.AdviseAtBlock("")
 	}
 	busy := ev.GetReason() == string(ownership.Refused) || ev.GetReason() == string(ownership.WaitTimeout)
+	if keep := wire.FromKeep(ev.GetHolder()); keep != nil && busy {
+		return keep.Scope.String() + " is " + keep.DescribeKeep() + ". Wait for it (wait), or see `forgeyard explain " + keep.Scope.String() + "`"
+	}
 	if h := ev.GetHolder(); h != nil && busy {
 		text = fmt.Sprintf("%s is held by %s:%s on node %s with epoch %d since %s",
 			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), moment.Format(h.GetSince().AsTime()))

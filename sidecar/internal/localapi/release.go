@@ -126,8 +126,7 @@ const (
 
 // addCancelOfTimeout takes the exit code of timeout(1) for a cancel, if a release names none.
 func addCancelOfTimeout(r *pb.LocalReleaseRequest, now time.Time) {
-	const exitTimedOut = 124
-	if r.GetExitCode() == exitTimedOut && len(r.GetCancelledAt()) == 0 {
+	if r.GetExitCode() == lease.ExitTimedOut && len(r.GetCancelledAt()) == 0 {
 		r.CancelledAt = append(r.CancelledAt, timestamppb.New(now))
 	}
 }

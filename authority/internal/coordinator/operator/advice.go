@@ -281,20 +281,6 @@ func forceReleaseCommandLine(h *lease.Summary) string {
 
 func formatTime(t time.Time) string { return moment.Format(t.UTC()) }
 
-// advisePipelineKeep is for a scope that a pipeline keeps between two of its jobs.
-func advisePipelineKeep(x Explanation) advice {
-	h := x.Holder
-	return advice{
-		{text: fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s. Nothing runs under the keep.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until))},
-		{text: "Wait until that job has ended, or until the keep has expired."},
-		{
-			text: "If the pipeline will not continue, a force-release frees the scope at once. " +
-				"A job of that pipeline with --if-kept is then refused. To end the keep:",
-			command: forceReleaseCommandLine(h),
-		},
-	}
-}
-
 // explainBlock adds what the advice for a blocked or quarantined scope needs.
 func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) error {
 	x.MayReopen = MayReopen(p, view.Record)

@@ -40,8 +40,11 @@ func adviseShared(x Explanation) advice {
 }
 
 func describeOneOfHolders(h *lease.Summary) string {
+	if h.IsKeep() {
+		return fmt.Sprintf("%s keeps the scope until %s, with epoch %d.", h.Holder, formatTime(h.Until), h.Epoch) + describeKeepMaker(h)
+	}
 	text := h.Holder.String()
-	if h.Node != "" { // a keep has none
+	if h.Node != "" { // an operator's claim has none
 		text += " on node " + h.Node
 	}
 	if origin := h.Origin.String(); origin != "" {
@@ -55,4 +58,32 @@ func describeOneOfHolders(h *lease.Summary) string {
 		text += " Its session has expired."
 	}
 	return text
+}
+
+// advisePipelineKeep is for a scope that a pipeline keeps between two of its jobs.
+func advisePipelineKeep(x Explanation) advice {
+	h := x.Holder
+	kept := fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until))
+	out := plainAdvice(kept + describeKeepMaker(h) + " Nothing runs under the keep.")
+	result := "frees the scope at once"
+	if x.HolderCount > 1 {
+		result = "ends only the keep"
+	}
+	if slices.ContainsFunc(x.Holders, func(other *lease.Summary) bool { return other.Shared }) {
+		out = out.appendPlain("Shared jobs run beside the keep, and run on when it ends. A request without --shared waits for them too.")
+	}
+	out = out.appendPlain("Wait until the next job of the pipeline has ended, or until the keep has expired.")
+	return append(out, sentence{
+		text: "If the pipeline will not continue, a force-release " + result + ". " +
+			"A job of that pipeline with --if-kept is then refused. To end the keep:",
+		command: forceReleaseCommandLine(h),
+	})
+}
+
+// describeKeepMaker returns a sentence after a space, or "" if the maker is unknown.
+func describeKeepMaker(keep *lease.Summary) string {
+	if maker := keep.DescribeMaker(); maker != "" {
+		return " The keep was made by " + maker + "."
+	}
+	return ""
 }

@@ -30,7 +30,8 @@ type ListedScope struct {
 	Scope       scope.Scope
 	State       DeviceState // every scope has the states of a device
 	Holders     []lease.Holder
-	IsShared    bool // it is held in shared mode
+	IsShared    bool             // it is held in shared mode
+	Keeps       []*lease.Summary // of those holders that are keeps
 	Waiting     int
 	LastGranted time.Time // zero: before the retention
 }
@@ -161,6 +162,9 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 		rows[i].IsShared = slices.ContainsFunc(records.leases[s], lease.Lease.IsShared)
 		for _, l := range records.leases[s] {
 			rows[i].Holders = append(rows[i].Holders, l.Holder)
+			if l.IsKeep() {
+				rows[i].Keeps = append(rows[i].Keeps, f.Summarize(l, lease.Session{}))
+			}
 		}
 		if len(last[s]) > 0 {
 			rows[i].LastGranted = last[s][0].AcquiredAt

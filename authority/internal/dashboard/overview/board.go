@@ -87,6 +87,19 @@ func (s *Scope) OnlyLease() *lease.Lease {
 	return s.Held[0].Lease
 }
 
+// Keep returns the keep of a scope whose other holders, if it has any, are shared. Otherwise it returns nil.
+func (s *Scope) Keep() (keep *lease.Lease) {
+	for _, h := range s.Held {
+		switch {
+		case h.Lease.IsKeep() && keep == nil:
+			keep = h.Lease
+		case !h.Lease.IsShared():
+			return nil
+		}
+	}
+	return keep
+}
+
 // IsDeviceQueue reports whether requests for any device wait here.
 func (s *Scope) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
 

@@ -63,6 +63,10 @@ type job struct {
 	Link string `json:"link,omitempty"`
 
 	Shared bool `json:"shared,omitempty"`
+
+	// KeptBy and KeptUntil are set for a keep: the holder whose release has made it, and its limit.
+	KeptBy    string    `json:"kept_by,omitempty"`
+	KeptUntil time.Time `json:"kept_until,omitzero"`
 }
 
 func newJob(h lease.Holder, node string, o lease.Origin, isShared bool) job {
@@ -129,7 +133,14 @@ func (s *Sender) readHolder(ctx context.Context, ev *event) (*job, error) {
 	if l.ID != ev.line.Lease && (!wasHeld || ev.kind == eventReopened) {
 		return nil, nil
 	}
-	return new(newJob(l.Holder, l.Node, l.Origin, l.IsShared())), nil
+	holder := newJob(l.Holder, l.Node, l.Origin, l.IsShared())
+	if l.IsKeep() {
+		holder.KeptUntil = l.MaxUntil.UTC()
+	}
+	if maker := l.KeptBy(); maker.ID != "" {
+		holder.KeptBy = maker.String()
+	}
+	return &holder, nil
 }
 
 // addWaiters lists the requests that waited for the scope at the time of the event, by its name or by its labels.

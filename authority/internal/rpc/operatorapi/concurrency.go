@@ -152,10 +152,10 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		Advice: x.Advice,
 		Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
-	out.Shared = out.GetHolder().GetShared()
 	out.HolderCount = int32(x.HolderCount)
 	for _, h := range x.Holders {
 		out.Holders = append(out.Holders, wire.ToSummary(h))
+		out.Shared = out.GetShared() || h.Shared // the first holder may be a keep
 	}
 	out.Queued = int32(x.Queued)
 	out.Queue = s.toWaitingList(x.Queue)
@@ -359,6 +359,9 @@ func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) 
 		row := &pb.ListedScope{Scope: listed.Scope.String(), State: string(listed.State), Waiting: int32(listed.Waiting), Shared: listed.IsShared}
 		for _, h := range listed.Holders {
 			row.Holders = append(row.Holders, wire.ToHolder(h))
+		}
+		for _, keep := range listed.Keeps {
+			row.Keeps = append(row.Keeps, wire.ToSummary(keep))
 		}
 		if !listed.LastGranted.IsZero() {
 			row.LastGrantedAt = timestamppb.New(listed.LastGranted)

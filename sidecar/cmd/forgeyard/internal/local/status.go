@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -193,6 +194,8 @@ func describeWaitReason(h *pb.HoldEvent) string {
 	switch other := h.GetHolder(); {
 	case h.GetParked() != "":
 		return "parked: " + h.GetParked()
+	case wire.FromKeep(other) != nil:
+		return wire.FromKeep(other).DescribeKeep()
 	case other != nil:
 		return lease.MarkShared(show.Holder(other.GetHolder())+" on "+other.GetNode(), other.GetShared())
 	}

@@ -135,7 +135,8 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 // formatHolderSummary names holder, node, epoch, since and liveness in one line.
 func formatHolderSummary(h *pb.Summary) string {
 	if isPipelineHolder(h.GetHolder()) {
-		return fmt.Sprintf("%s with epoch %d since %s (kept for its next job until %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.When(h.GetUntil()))
+		kept := "kept for its next job" + formatKeepMaker(wire.FromHolder(h.GetKeptBy())) + " until " + show.When(h.GetUntil())
+		return fmt.Sprintf("%s with epoch %d since %s (%s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), kept)
 	}
 	if isOperatorHolder(h.GetHolder()) {
 		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
@@ -143,6 +144,20 @@ func formatHolderSummary(h *pb.Summary) string {
 	alive := show.Yes(h.GetAlive(), "alive: its node keeps renewing the lease", "its session has expired")
 	name := lease.MarkShared(show.Holder(h.GetHolder()), h.GetShared())
 	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", name, h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
+}
+
+// formatKeepMaker follows the word "kept". It is empty if the maker is unknown.
+func formatKeepMaker(maker lease.Holder) string {
+	if maker.ID == "" {
+		return ""
+	}
+	return " by " + maker.String()
+}
+
+// formatKeep says who has made the keep m, and until when it lasts.
+func formatKeep(m *pb.Lease) string {
+	l, _ := wire.FromLease(m) // an invalid lease names no maker
+	return "kept" + formatKeepMaker(l.KeptBy()) + " until " + show.When(m.GetMaxUntil())
 }
 
 func newForceReleaseCommand(a *cli.App) *cobra.Command {

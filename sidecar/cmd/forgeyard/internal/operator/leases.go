@@ -101,7 +101,9 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, ori
 			alive, expires = "claimed", expires+", at "+show.When(l.GetMaxUntil())
 		}
 		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
-			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
+			keep, _ := wire.FromLease(l) // an invalid lease names no maker
+			alive = "kept" + formatKeepMaker(keep.KeptBy())
+			expires += ", at " + show.When(l.GetMaxUntil())
 		}
 		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), epoch.Epoch(l.GetEpoch()), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
 		if columns.plannedEnd {
@@ -216,6 +218,9 @@ func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope, jobs *jobFinder) {
 	g.Header("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT", show.SharedTitle)
 	for _, s := range scopes {
 		holders := joinFirstHolders(s.GetHolders())
+		for _, keep := range s.GetKeeps()[:min(len(s.GetKeeps()), maxNamedHolders)] {
+			holders += "; kept" + formatKeepMaker(wire.FromHolder(keep.GetKeptBy())) + " until " + show.When(keep.GetUntil())
+		}
 		g.Row(s.GetScope(), s.GetState(), holders, show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()), show.Shared(s.GetShared()))
 		named := s.GetHolders()[:min(len(s.GetHolders()), maxNamedHolders)]
 		jobs.writeHolders(g, s.GetScope(), named)

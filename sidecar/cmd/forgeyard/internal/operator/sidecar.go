@@ -191,6 +191,9 @@ func formatOpenState(holder *pb.Lease) string {
 
 func describeLeaseHolder(l *pb.Lease) string {
 	text := lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()) + show.Yes(l.GetNode() != "", " on "+l.GetNode(), "") + " with lease " + l.GetId()
+	if isPipelineHolder(l.GetHolder()) {
+		text += ", " + formatKeep(l)
+	}
 	if origin := wire.FromOrigin(l.GetOrigin()).String(); origin != "" {
 		text += ", " + origin
 	}

@@ -18,7 +18,7 @@ type Flag struct {
 var allowedFlags = []string{
 	"scope", "any", "shared", "units", "reservation", "expected-version",
 	"wait", "skip-if-busy", "busy-exit-code", "mode", "priority", "ordinal", "patient", "override-freeze",
-	"holder", "link", "by", "operation", "lineage", "keep-for", "if-kept",
+	"holder", "link", "by", "operation", "lineage", "keep-for", "keep-despite-failure", "if-kept",
 	"kill-grace", "no-grace", "verbose",
 }
 

@@ -363,15 +363,17 @@ func (f *skipFlags) check(waits bool) error {
 // maxKeep bounds the flag. The policy of each scope allows less.
 const maxKeep = 365 * 24 * time.Hour
 
-// keepFlags holds --keep-for and --if-kept.
+// keepFlags holds --keep-for, --keep-despite-failure and --if-kept.
 type keepFlags struct {
-	period cli.Period
-	ifKept bool
+	period         cli.Period
+	despiteFailure bool
+	ifKept         bool
 }
 
 func (f *keepFlags) addFlags(set *pflag.FlagSet) {
 	f.period = cli.Period{Longest: maxKeep}
 	set.Var(&f.period, "keep-for", "after the command has succeeded, keep the scopes this long for the next run of --lineage, on any machine")
+	set.BoolVar(&f.despiteFailure, "keep-despite-failure", false, "with --keep-for, keep the scopes after a failure too; not after a cancel, a crash or a timeout")
 	set.BoolVar(&f.ifKept, "if-kept", false, "refuse the run unless its scopes are still kept for --lineage, so that nobody was in between")
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -52,7 +51,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 // effects that are under way, but not for longer than the lease lives. A keep needs the response of the authority,
 // so it also waits for the grace. A signal ends this wait.
 func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, signals <-chan os.Signal, end commandEnd, how ...client.Ending) {
-	grace := r.graceOfKeep(h.Current(), how)
+	grace := r.graceOfKeep(h.Current(), end)
 	ctx, cancelWait := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelWait()
 	timeout := r.clock.NewTimer(wrap.OutcomeTimeout + grace)
@@ -148,9 +147,11 @@ func (r *scopeRun) withEndOfCommand(end commandEnd) client.Ending {
 	}
 }
 
-// graceOfKeep returns how long a release with these options may wait beyond the hard deadline.
-func (r *scopeRun) graceOfKeep(e client.Event, how []client.Ending) time.Duration {
-	keeps := r.flags.keep.period.Given && len(how) > 0 // only a success has options
+// graceOfKeep returns how long the release after this end may wait beyond the hard deadline.
+func (r *scopeRun) graceOfKeep(e client.Event, end commandEnd) time.Duration {
+	keepsSuccess := r.flags.keep.period.Given && end.result.Status == lease.JobSucceeded
+	keepsFailure := r.mayKeepAfterFailure(end) && !end.WasCancelled
+	keeps := keepsSuccess || keepsFailure
 	if !keeps || e.GraceUntil == 0 {
 		return 0
 	}
@@ -190,24 +191,6 @@ func (r *scopeRun) reportUnknownOutcomes(ctx context.Context, h *client.Hold) {
 	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left, r.status.Shared))
 }
 
-// keepOptions checks the two flags against the others, and returns their options.
-func (f *runFlags) keepOptions() ([]client.Option, error) {
-	const needsName = "%s: needs --lineage with a name that all jobs of the pipeline share, for example --lineage pipeline-77"
-	switch k := f.keep; {
-	case k.period.Given && k.period.Time == 0:
-		return nil, errors.New("--keep-for 0: must be above 0, for example 2h; leave it out to keep nothing")
-	case k.period.Given && f.lineage == "":
-		return nil, fmt.Errorf(needsName, "--keep-for")
-	case k.ifKept && f.lineage == "":
-		return nil, fmt.Errorf(needsName, "--if-kept")
-	case k.period.Given && f.handOnTo != "":
-		return nil, errors.New("--keep-for: cannot be combined with --hand-on-to, which gives the scope away")
-	case k.ifKept:
-		return []client.Option{client.KeepFor(k.period.Time), client.IfKept()}, nil
-	}
-	return []client.Option{client.KeepFor(f.keep.period.Time)}, nil
-}
-
 // finishSucceeded ends a run whose command has succeeded.
 func (r *scopeRun) finishSucceeded(ctx context.Context, h *client.Hold) error {
 	switch {
@@ -228,29 +211,6 @@ func (r *scopeRun) finishCancelled() error {
 		r.app.Say("%s: no ordinal is recorded, and %s is neither kept nor handed on. Run the job again to finish its work", detail, r.request)
 	}
 	return r.finishWithStatus(0, "ended", detail)
-}
-
-// finishKept ends a run whose command has succeeded and that was to keep its scopes. Without the keep
-// it fails, so that the pipeline stops before somebody approves a plan that nothing protects.
-func (r *scopeRun) finishKept(h *client.Hold) error {
-	until := h.KeptUntil()
-	if !until.IsZero() {
-		r.status.KeptUntil = until
-		if !r.flags.skip.ifBusy { // cron would mail the line
-			r.app.Say("%s is kept for the next job of %s until %s", r.request, r.request.lineage, moment.Format(until))
-		}
-		return r.finishWithStatus(0, "ended", "")
-	}
-	if refused, ok := errors.AsType[*client.RefusedError](r.unkept); ok {
-		return r.finishWithStatus(cli.ExitRefused, refused.Reason, "the command has succeeded, but "+refused.Detail)
-	}
-	return r.finishWithStatus(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s is kept", r.request))
-}
-
-// isNotKeptError reports whether a release has worked and made no keep.
-func isNotKeptError(err error) bool {
-	refused, ok := errors.AsType[*client.RefusedError](err)
-	return ok && refused.Reason == string(ownership.NotKept)
 }
 
 // finishWithOrdinal ends a run with an ordinal whose command has succeeded. It fails unless the sidecar has
