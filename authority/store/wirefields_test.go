@@ -50,7 +50,6 @@ func checkWire[T any, M proto.Message](t *testing.T, name string, to func(T) M, 
 var leaseNotSent = fieldtest.Reasons{
 	"DrainUntil":     "only the authority waits for a drain",
 	"DrainVersion":   "only the authority waits for a drain",
-	"Ordinal":        "the node knows it from its request, and sends it beside a lost grant",
 	"SupersedeUntil": "it travels as a duration, which counts from the node's request",
 }
 

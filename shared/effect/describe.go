@@ -48,6 +48,9 @@ func (e Effect) WasCutByStop() bool {
 	return e.hasCause(CauseSidecarStop) || e.hasCause(CauseConnectionCut) && !e.HasUnansweredWrite()
 }
 
+// HasLostLink reports whether e is the command of a job with --via whose ssh link was down.
+func (e Effect) HasLostLink() bool { return e.IsKilledCommand() && e.Reason == ReasonLinkDown }
+
 // HasUnansweredWrite reports whether e is a raw connection on which an HTTP write is known to have no response.
 func (e Effect) HasUnansweredWrite() bool {
 	return e.hasCause(CauseConnectionWrite) || e.hasCause(CauseConnectionCut) && e.Reason == ReasonWriteCut

@@ -203,5 +203,5 @@ func (f Facts) rebuildLease(p Policy, held Lease) Lease {
 	if p.MaxHold > 0 && endsTooLate {
 		l.MaxUntil = latest
 	}
-	return l
+	return l.MarkOperation(held.Operation())
 }

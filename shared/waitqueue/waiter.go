@@ -47,6 +47,9 @@ type Waiter struct {
 	Replaceable bool `json:"replaceable,omitempty"`
 	// Rollback says that its operation is a rollback, so Ordinal may be lower than one that has succeeded.
 	Rollback bool `json:"rollback,omitempty"`
+	// Operation is stored with each lease, for the history. No rule reads it.
+	// Data 0.8: it stored none, and drops it when it stores the waiter again.
+	Operation lease.Operation `json:"operation,omitempty"`
 	// Heir says that a holder with the same Lineage will hand a scope on to it. It is parked while such a
 	// holder has the scope, and is not refused as a deadlock with its own operation.
 	Heir bool `json:"heir,omitempty"`

@@ -69,6 +69,7 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 		Accounted:    m.GetAccounted(),
 		Confirm:      m.GetConfirm(),
 		Supersedable: m.GetSupersedable(),
+		Ordinal:      m.GetOrdinal(),
 		Lineage:      m.GetLineage(),
 		SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
 		Origin:       FromOrigin(m.GetOrigin()),

@@ -78,6 +78,12 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		PlannedEnd:         ToTime(l.PlannedEnd()),
 		Shared:             l.IsShared(),
 	}
+	if l.Ordinal != 0 {
+		out.Ordinal = new(l.Ordinal)
+	}
+	if l.Operation() != "" {
+		out.Operation = new(string(l.Operation()))
+	}
 	if l.OnUncleanEnd != "" {
 		out.OnUncleanEnd = new(string(l.OnUncleanEnd))
 	}

@@ -49,6 +49,19 @@ func TestDelegation_GrantsAFencedRequest(t *testing.T) {
 	require.Equal(t, ownership.Owned, b.currentTerm(use).State)
 }
 
+// The report of a use has neither, so the history would lack them.
+func TestDelegation_LeavesOrdinalsAndOperationsToTheAuthority(t *testing.T) {
+	t.Parallel()
+	for name, option := range map[string]requestOption{"ordinal": withOrdinal(41), "operation": withOperation("deploy")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setup(t)
+			require.NotEmpty(t, b.obtainDelegation())
+			require.NotEqual(t, ownership.Owned, b.currentTerm(b.startWith(option)).State)
+		})
+	}
+}
+
 func TestANodeHasAtMost1000Delegations(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -88,18 +88,11 @@ func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
 	if r.Value("as") == "text" {
 		q.Page = page.Request{Limit: reportLines, Count: page.CountNone}
 	}
-	parseSince := func(text string, now time.Time) (time.Time, error) {
-		return moment.LastStart(text, r.Value("until"), now)
-	}
-	parseUntil := func(text string, now time.Time) (time.Time, error) { return moment.LastEnd(a.SinceText, text, now) }
-	q.Since, err = r.parseTimeField("since", parseSince)
+	q.Since, q.Until, err = r.parsePeriod(a.SinceText)
 	if err == nil && q.Since.IsZero() {
 		q.Since, err = moment.Last(defaultSince, r.Board.Now.UTC())
 	}
 	a.Since = q.Since
-	if err == nil {
-		q.Until, err = r.parseTimeField("until", parseUntil)
-	}
 	return q, err
 }
 

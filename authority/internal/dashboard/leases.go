@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -67,16 +68,32 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 }
 
 // endedLeasesQuery returns the query for the store, which takes a search with * for a pattern of scopes.
-func (r *request) endedLeasesQuery() operator.LeaseQuery {
-	q := operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.storePageRequest()}
+func (r *request) endedLeasesQuery() (q operator.LeaseQuery, err error) {
+	q = operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.storePageRequest()}
 	if _, err := scope.ParsePattern(r.Value("q")); err == nil {
 		q.Scope, q.Search = r.Value("q"), ""
 	}
-	return q
+	q.Since, q.Until, err = r.parsePeriod(r.Value("since"))
+	return q, err
+}
+
+// parsePeriod reads the fields since and until. An absent one is zero, but until is read as if since were sinceText.
+func (r *request) parsePeriod(sinceText string) (since, until time.Time, _ error) {
+	parseSince := func(text string, now time.Time) (time.Time, error) {
+		return moment.LastStart(text, r.Value("until"), now)
+	}
+	parseUntil := func(text string, now time.Time) (time.Time, error) { return moment.LastEnd(sinceText, text, now) }
+	since, errSince := r.parseTimeField("since", parseSince)
+	until, errUntil := r.parseTimeField("until", parseUntil)
+	return since, until, cmp.Or(errSince, errUntil)
 }
 
 func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
-	found, err := d.Operator.Leases(r.Context(), r.Person, r.endedLeasesQuery())
+	q, err := r.endedLeasesQuery()
+	if err != nil {
+		return err
+	}
+	found, err := d.Operator.Leases(r.Context(), r.Person, q)
 	for _, row := range found.Rows {
 		data.Ended = append(data.Ended, row.Lease)
 	}
@@ -114,12 +131,12 @@ func listLeaseColumns() []string {
 }
 
 func toHeldLeasesExport(rows []*overview.Held) export {
-	e := export{Name: "leases", Columns: append(listLeaseColumns(), "shared")}
+	e := export{Name: "leases", Columns: append(listLeaseColumns(), "shared", "ordinal", "operation")}
 	for _, h := range rows {
 		l := h.Lease
 		row := []any{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
 			l.AcquiredAt.UTC().Format(time.RFC3339), len(h.Of.Queue), l.Origin.By, l.Origin.Link, l.IsShared()}
-		e.Rows = append(e.Rows, row)
+		e.Rows = append(e.Rows, appendWorkCells(row, *l))
 	}
 	return e
 }
@@ -130,8 +147,12 @@ const endedBatchRows = 2000
 // exportEndedLeases returns all ended leases that match the filter, newest first. The first columns are
 // those of the export of held leases, but the epoch is in full.
 func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
-	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes", "shared")
-	q := r.endedLeasesQuery()
+	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes", "shared",
+		"ordinal", "operation")
+	q, err := r.endedLeasesQuery()
+	if err != nil {
+		return view{}, err
+	}
 	q.Page = page.Request{Limit: endedBatchRows, Count: page.CountNone}
 	isDone := false
 	return r.streamExport(export{Name: "ended-leases", Columns: columns}, func(ctx context.Context) (rows [][]any, _ error) {
@@ -156,7 +177,16 @@ func toEndedExportRow(l lease.Lease) []any {
 	for _, cell := range formatJobCells(l) {
 		row = append(row, cell)
 	}
-	return append(row, l.IsShared())
+	return appendWorkCells(append(row, l.IsShared()), l)
+}
+
+// appendWorkCells adds the ordinal and the operation of l. A cell is empty if l has none.
+func appendWorkCells(row []any, l lease.Lease) []any {
+	ordinal := ""
+	if l.Ordinal != 0 {
+		ordinal = strconv.FormatUint(l.Ordinal, 10)
+	}
+	return append(row, ordinal, string(l.Operation()))
 }
 
 // formatJobCells returns the five cells that describe the job. A number that is unknown stays empty, so that

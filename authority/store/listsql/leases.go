@@ -2,6 +2,7 @@ package listsql
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -9,6 +10,8 @@ import (
 )
 
 const notEnded = `l.state <> 'ended'` // must match the predicate of the partial indexes
+
+const endedAfter = `l.state = 'ended' AND l.ended_at > ?` // likewise
 
 // Leases returns the query for these columns of the table lease, named l.
 func (d Dialect) Leases(columns string, f store.LeaseFilter) List {
@@ -23,12 +26,32 @@ func (d Dialect) Leases(columns string, f store.LeaseFilter) List {
 		order = fmt.Sprintf(d.Unsorted, order)
 	}
 	where := allOf(d.leaseConditions(f), onlyIf(f.After != nil, sqlCondition(order+` < ?`, last)))
-	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM lease l`, where, ` ORDER BY `+order+` DESC`)}, limit: f.Limit}
+	table, tableArgs := leaseTable(f)
+	where.args = append(tableArgs, where.args...)
+	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM `+table, where, ` ORDER BY `+order+` DESC`)}, limit: f.Limit}
+}
+
+// leaseTable returns the rows in which a filter searches, named l, and the arguments of that text. The LIMIT bounds
+// the cost whichever plan the database chooses for the conditions.
+func leaseTable(f store.LeaseFilter) (string, []any) {
+	if f.AmongLast == 0 {
+		return `lease l`, nil
+	}
+	id := f.Scope.ID()
+	return fmt.Sprintf(`(SELECT * FROM lease WHERE scope_id = ? ORDER BY epoch DESC LIMIT %d) l`, f.AmongLast), []any{id[:]}
 }
 
 // CountLeases returns the query for one number.
 func (d Dialect) CountLeases(f store.LeaseFilter) Query {
-	return d.buildCountQuery(`lease l`, d.leaseConditions(f), f.MaxCount)
+	table, tableArgs := leaseTable(f)
+	where := d.leaseConditions(f)
+	where.args = append(tableArgs, where.args...)
+	return d.buildCountQuery(table, where, f.MaxCount)
+}
+
+// CountEndsAfter returns the query for the number of leases that have ended after a time. It stops at most.
+func (d Dialect) CountEndsAfter(t time.Time, most int) Query {
+	return d.buildCountQuery(`lease l`, sqlCondition(endedAfter, d.Time(t)), most)
 }
 
 // HeldBySession returns the query for rows of a session and a number.
@@ -52,8 +75,26 @@ func (d Dialect) leaseConditions(f store.LeaseFilter) condition {
 	return allOf(
 		onlyIf(!f.Ended, sqlCondition(notEnded)), onlyIf(!f.Scope.IsZero(), sqlCondition(`l.scope_id = ?`, id[:])), d.matchesSelection(`l.scope`, f.Scopes.OfTenant(f.Tenant)),
 		equalIfSet(`l.node`, f.Node), d.matchesLeaseState(f.State), matchesHolder(store.HolderKindColumn, `l.holder_id`, f.Holder),
-		onlyIf(!f.AliveAfter.IsZero(), anyOf(sqlCondition(notEnded), sqlCondition(`l.state = 'ended' AND l.ended_at > ?`, d.Time(f.AliveAfter)))),
+		onlyIf(!f.AliveAfter.IsZero(), d.wasAliveAfter(f.AliveAfter)),
+		onlyIf(!f.AcquiredBefore.IsZero(), sqlCondition(`l.acquired_at < ?`, d.Time(f.AcquiredBefore))),
+		onlyIf(f.NamedSuccess, d.isNamedSuccess()),
 		onlyIf(f.FromID != "", sqlCondition(`l.id >= ?`, f.FromID)), d.containsText(f.Search, `l.scope`, `l.holder_kind || ':' || l.holder_id`, `l.node`, `l.id`))
+}
+
+func (d Dialect) wasAliveAfter(t time.Time) condition {
+	if d.FewEnds {
+		const held, ended = `SELECT l.id FROM lease l WHERE ` + notEnded, `SELECT l.id FROM lease l WHERE ` + endedAfter
+		return sqlCondition(`l.id IN (`+held+` UNION ALL `+ended+`)`, d.Time(t))
+	}
+	return anyOf(sqlCondition(notEnded), sqlCondition(endedAfter, d.Time(t)))
+}
+
+// isNamedSuccess is lease.Lease.IsNamedSuccess. It searches the JSON of the marks, in which no value has a bare quote.
+func (d Dialect) isNamedSuccess() condition {
+	isNamed := anyOf(sqlCondition(`l.ordinal <> 0`), d.containsText(`"operation":"`, `l.marks`))
+	isShared := sqlCondition(fmt.Sprintf(d.First, `l.slots`)+` >= ?`, lease.FirstSharedSlot)
+	hasSucceeded := d.containsText(`"result":"succeeded"`, `l.marks`)
+	return allOf(isNamed, equalIfSet(`l.purpose`, lease.Work), notTrue(isShared), hasSucceeded)
 }
 
 // matchesLeaseState keeps a list of ended leases away from the index of their ends. That index has nearly

@@ -24,6 +24,11 @@ type Dialect struct {
 	Holder   string                      // format: a member of the holder in w.body; takes its name
 	Unsorted string                      // format: the text column, in a form that no index serves
 	HasTime  string                      // format: the column holds a time; empty if the planner infers that from a comparison
+	First    string                      // format: the first number in a column with a list, or NULL
+
+	// FewEnds says that few leases have ended since the AliveAfter of a filter, so the index of the ends finds them
+	// fastest. It is for a planner that has no statistics; see CountEndsAfter.
+	FewEnds bool
 }
 
 // Query is a statement with its arguments.

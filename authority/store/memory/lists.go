@@ -63,7 +63,15 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 	} else if f.Ended {
 		rows = r.leases.scan(matchAll)
 	}
+	if f.AmongLast > 0 && len(rows) > f.AmongLast {
+		newestFirst := func(a, b *lease.Lease) int { return cmp.Compare(b.Epoch, a.Epoch) }
+		rows = slices.SortedFunc(slices.Values(rows), newestFirst)[:f.AmongLast]
+	}
 	return filterRows(rows, func(l *lease.Lease) bool {
+		isTooNew := !f.AcquiredBefore.IsZero() && l.AcquiredAt.UnixMicro() >= f.AcquiredBefore.UnixMicro()
+		if isTooNew || f.NamedSuccess && !l.IsNamedSuccess() {
+			return false
+		}
 		return matchesField(f.Scope, l.Scope) && matchesField(f.Node, l.Node) && matchesField(f.State, l.State) && matchesHolder(f.Holder, l.Holder) &&
 			(f.AliveAfter.IsZero() || isHeld(l) || l.EndedAt.UnixMicro() > f.AliveAfter.UnixMicro()) &&
 			l.ID >= f.FromID && scopes.Selects(l.Scope.String()) && matchesSearch(f.Search, l.Holder, l.Scope.String(), l.Node, l.ID)

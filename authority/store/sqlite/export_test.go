@@ -38,6 +38,13 @@ func LeasesQuery(f store.LeaseFilter) string {
 	return listDialect().Leases(sqlread.LeaseColumns, f).Parts()[0].Text
 }
 
+// FewEndsQuery is LeasesQuery for a period in which few leases have ended.
+func FewEndsQuery(f store.LeaseFilter) string {
+	d := listDialect()
+	d.FewEnds = true
+	return d.Leases(sqlread.LeaseColumns, f).Parts()[0].Text
+}
+
 // LastLeasesQuery is the query of LastLeases.
 const LastLeasesQuery = lastLeases
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -52,6 +53,19 @@ func TestEndedLeases_AreReadInTheOrderOfTheList(t *testing.T) {
 	plan, err := s.Plan(t.Context(), sqlite.LeasesQuery(store.LeaseFilter{Ended: true, State: lease.Ended, Node: "node-7"}))
 	require.NoError(t, err)
 	require.Equal(t, []string{"SCAN l"}, plan)
+}
+
+func TestLeasesOfAShortPeriod_AreFoundByTheIndexOfEnds(t *testing.T) {
+	t.Parallel()
+	s, err := sqlitetest.Open(t.Context(), config(t))
+	require.NoError(t, err)
+	defer s.Close()
+	filter := store.LeaseFilter{Ended: true, AliveAfter: time.Unix(1, 0), AcquiredBefore: time.Unix(2, 0), After: &store.Cursor{}}
+	plan, err := s.Plan(t.Context(), sqlite.FewEndsQuery(filter))
+	require.NoError(t, err)
+	require.Equal(t, "SEARCH l USING PRIMARY KEY (id=?)", plan[0])
+	require.Contains(t, strings.Join(plan, "\n"), "lease_tombstone (ended_at>?)")
+	require.NotContains(t, plan, "SCAN l")
 }
 
 func TestPrune_ReadsTheOldestRowsByAnIndex(t *testing.T) {

@@ -32,8 +32,12 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 	} {
 		s := "acme/environment:" + name
 		q.b.runScriptAsJob(q.nodes[0], c.code, "S="+s+"; "+c.script)
-		q.b.waitForOutput([]string{"leases", "--ended", "--scope", s}, " "+c.cells+` +-\n`)
-		require.Regexp(t, " "+c.cells+`\n`, q.b.MustRun("concurrency", "explain", s), name)
+		lineEnd := `\n`
+		if name == "ordinal" {
+			lineEnd = ` +5 +-\n`
+		}
+		q.b.waitForOutput([]string{"leases", "--ended", "--scope", s}, " "+c.cells+` +-`+lineEnd)
+		require.Regexp(t, " "+c.cells+lineEnd, q.b.MustRun("concurrency", "explain", s), name)
 	}
 }
 

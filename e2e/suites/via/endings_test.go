@@ -198,6 +198,7 @@ func (m *team) testHistoryOfSilentJob(t *testing.T) {
 	history := s.MustRun("effects", "--scope", s.scope)
 	require.Contains(t, history, "the ssh link to the job was down")
 	require.Equal(t, 1, strings.Count(history, "bash"), history)
+	require.Contains(t, s.MustRun("explain", s.scope), "lost its ssh link to node")
 }
 
 // testKilledWatchdog shows the exception that the guarantees name, and that these tests can see an overlap.

@@ -28,6 +28,7 @@ func buildAdvice(x Explanation) advice {
 		plainAdvice(adviseDevice(x)...),
 		repeatedAdvice(adviseQueue(x)...),
 		plainAdvice(adviseLabelQueue(x)...),
+		plainAdvice(adviseLastSuccess(x)...),
 		plainAdvice(adviseOrdinal(x)...),
 	)
 }

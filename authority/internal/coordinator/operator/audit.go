@@ -136,9 +136,17 @@ func (c *Coordinator) isDomain(s scope.Scope) bool {
 	return r != nil && string(r.Pattern) == s.String()
 }
 
+// checkPeriod checks the filters since and until of a list. A zero time is no bound.
+func checkPeriod(since, until time.Time) error {
+	if !until.IsZero() && !since.Before(until) {
+		return &input.Error{Field: "until", Value: formatOptionalTime(until), Problem: "must be after since, which is " + formatOptionalTime(since)}
+	}
+	return nil
+}
+
 func (q AuditQuery) validate() error {
-	if !q.Until.IsZero() && !q.Since.Before(q.Until) {
-		return &input.Error{Field: "until", Value: formatOptionalTime(q.Until), Problem: "must be after since, which is " + formatOptionalTime(q.Since)}
+	if err := checkPeriod(q.Since, q.Until); err != nil {
+		return err
 	}
 	if len(q.Actions) > maxActions {
 		return &input.Error{Field: "action", Value: fmt.Sprint(len(q.Actions)), Problem: fmt.Sprintf("must be given at most %d times", maxActions)}

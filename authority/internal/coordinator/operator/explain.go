@@ -78,6 +78,8 @@ type Explanation struct {
 	Usual    coordinator.Usual
 	// Recent has the leases that have ended last, the newest first.
 	Recent []lease.Lease
+	// LastSuccess is the last lease that has succeeded with an ordinal or an operation, or nil.
+	LastSuccess *lease.Lease
 	// Unsettled has the ended leases that keep the scope closed.
 	Unsettled  []lease.Lease
 	Audit      []lease.Audit
@@ -173,6 +175,9 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	}
 	c.explainHolder(ctx, view, &x)
 	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, view.Leases, &x)); err != nil {
+		return Explanation{}, err
+	}
+	if err := c.explainLastSuccess(ctx, ViewOf(p), view.Record, &x); err != nil {
 		return Explanation{}, err
 	}
 	if x.Silence, err = c.ForecastSilence(ctx, p, view.Leases, view.Sessions); err != nil {

@@ -74,6 +74,10 @@ type LeaseQuery struct {
 	Ended  bool   // those that have ended too
 	FromID string `json:"-"` // only this id and higher ones
 
+	// Since and Until select the leases that were held at some time between them, and imply Ended. Zero is no bound.
+	// A page token does not cover them, because "2h ago" is another time for each page.
+	Since, Until time.Time `json:"-"`
+
 	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
 }
 
@@ -85,7 +89,9 @@ func (q LeaseQuery) toStoreFilter(p access.Person) (store.LeaseFilter, error) {
 		err = input.CheckNode(q.Node)
 	}
 	f := store.LeaseFilter{Scope: one, Scopes: of, Node: q.Node, Holder: holder, Search: q.Search, FromID: q.FromID, Ended: q.Ended}
-	return f, cmp.Or(err, errHolder, input.CheckOptionalName("q", q.Search))
+	f.AliveAfter = q.Since
+	f.AcquiredBefore = q.Until
+	return f, cmp.Or(err, errHolder, input.CheckOptionalName("q", q.Search), checkPeriod(q.Since, q.Until))
 }
 
 // LeaseRow is a lease with the liveness of its session. The claim of an operator has no session,
@@ -99,6 +105,7 @@ type LeaseRow struct {
 
 // Leases returns a page of the leases that the user reads, newest first.
 func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery) (none page.Of[LeaseRow], _ error) {
+	q.Ended = q.Ended || !q.Since.IsZero() || !q.Until.IsZero()
 	f, err := q.toStoreFilter(p)
 	pg, errPage := c.parsePageRequest(page.Named("leases", q), q.Page)
 	pg.asOf = time.Time{} // a lease keeps its place when it ends

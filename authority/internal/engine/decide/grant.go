@@ -157,6 +157,7 @@ func (s *txState) planGrant(f lease.Facts, holder lease.Session, w waitqueue.Wai
 	addParallelMark(s.policyOf(sc), &ch, a.Lease)
 	addWaitedMark(s.measureWait(f, w), &ch, a.Lease)
 	addCancelsBeforeMark(w, &ch, a.Lease)
+	markGrant(&ch, a.Lease, func(l lease.Lease) lease.Lease { return l.MarkOperation(w.Operation) })
 	return s.validateChange(sc, c, ch, a)
 }
 

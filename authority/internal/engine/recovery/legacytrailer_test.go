@@ -22,6 +22,7 @@ func isLaterField(path string) bool {
 	isSingle := slices.Contains([]string{
 		"Commits.Changes.Scopes.unchecked_end",
 		"Commits.Changes.Waiters.one_job",
+		"Commits.Changes.Waiters.operation",
 		"Commits.Changes.Waiters.held_devices",
 	}, path)
 	isOfPasses := strings.HasPrefix(path, "Commits.Changes.Waiters.passes.")
@@ -132,4 +133,12 @@ func TestCheckIn_HasHeldDevicesInItsTrailer(t *testing.T) {
 	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", HeldDevices: []scope.Scope{board}}}
 	text, _ := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
 	require.NotContains(t, text, "held_devices")
+}
+
+func TestCheckIn_HasOperationsInItsTrailer(t *testing.T) {
+	t.Parallel()
+	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", Operation: "deploy"}}
+	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
+	require.NotContains(t, text, "operation")
+	require.Equal(t, []string{"[]", "[]", `{"operations":{"W2":"deploy"}}`}, trailer)
 }

@@ -1,6 +1,7 @@
 package operatorapi
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -89,7 +90,14 @@ func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesReq
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
+	since, errSince := parseOptionalTime("since", r.GetSince())
+	until, errUntil := parseOptionalTime("until", r.GetUntil())
+	if err := cmp.Or(errSince, errUntil); err != nil {
+		return nil, rpc.ToStatus(err)
+	}
 	list, err := s.Coordinator.Leases(ctx, p, operator.LeaseQuery{
+		Since:  since,
+		Until:  until,
 		Scope:  r.GetScope(),
 		Tenant: r.GetTenant(),
 		Node:   r.GetNode(),
@@ -193,6 +201,9 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	now := s.Coordinator.StoreNow()
 	for _, l := range x.Recent {
 		out.Recent = append(out.Recent, wire.ToLease(l, now))
+	}
+	if x.LastSuccess != nil {
+		out.LastSuccess = wire.ToLease(*x.LastSuccess, now)
 	}
 	for _, a := range x.Audit {
 		out.Audit = append(out.Audit, toAudit(a))

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
@@ -48,7 +46,7 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			mixed := strings.Contains(r.GetScope(), "*") || (r.GetScope() == "" && proto.Size(r) > 0)
-			printPeriod(a, r)
+			printPeriod(a, "lines", r.GetSince(), r.GetUntil())
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				jobs := newJobFinder(cmd.Context(), c, &pb.ListLeasesRequest{Scope: r.GetScope(), Node: r.GetNode(), Ended: true})
 				table := func(g *show.Grid, list *pb.ListAuditResponse) { writeAuditRows(g, list.GetEntries(), jobs, mixed) }
@@ -84,28 +82,9 @@ func addFilterAdvice(err error, aboutNodes bool) error {
 
 func (f *auditFlags) buildRequest(of string, now time.Time) (*pb.ListAuditRequest, error) {
 	r := &pb.ListAuditRequest{Scope: of, By: show.Yes(f.onlyOperators, "people", ""), Actor: f.actor, Action: f.actions, Node: f.node, Q: f.search}
-	if f.since != "" {
-		since, err := moment.LastStart(f.since, f.until, now)
-		if err != nil {
-			return nil, &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("--since %v", err)}
-		}
-		r.Since = timestamppb.New(since)
-	}
-	if f.until != "" {
-		until, err := moment.LastEnd(f.since, f.until, now)
-		if err != nil {
-			return nil, &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("--until %v", err)}
-		}
-		r.Until = timestamppb.New(until)
-	}
-	return r, nil
-}
-
-// printPeriod shows how --since and --until were parsed.
-func printPeriod(a *cli.App, r *pb.ListAuditRequest) {
-	if a.Output == cli.TableFormat && (r.Since != nil || r.Until != nil) {
-		a.Say("lines from %s until %s", cmp.Or(show.When(r.Since), "the start"), cmp.Or(show.When(r.Until), "now"))
-	}
+	var err error
+	r.Since, r.Until, err = parsePeriod(f.since, f.until, now)
+	return r, err
 }
 
 // writeAuditRows adds the column SCOPE if the lines can be about several scopes.

@@ -76,9 +76,12 @@ func writeBriefHistory(g *show.Grid, r *pb.ExplainScopeResponse) {
 		return
 	}
 	g.Line("")
-	g.Header("LAST HOLDERS", "ENDED", "WHY")
-	for _, l := range recent[:min(len(recent), maxBriefRows)] {
-		g.Row(lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), show.When(l.GetEndedAt()), formatEndWithDetail(l))
+	recent = recent[:min(len(recent), maxBriefRows)]
+	work := workColumns(slices.ContainsFunc(recent, namesWork))
+	g.Header(append([]any{"LAST HOLDERS", "ENDED", "WHY"}, work.titles()...)...)
+	for _, l := range recent {
+		cells := []any{lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared()), show.When(l.GetEndedAt()), formatEndWithDetail(l)}
+		g.Row(append(cells, work.cells(l)...)...)
 		g.Job(l.GetOrigin())
 	}
 }

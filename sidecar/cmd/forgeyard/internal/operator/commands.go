@@ -278,20 +278,24 @@ func (w *originColumns) addFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP((*bool)(w), "wide", "w", false, "add who started each job, and the link to its page")
 }
 
-// writeHeader writes the titles of a table.
-func (w originColumns) writeHeader(g *show.Grid, titles ...any) {
+// withTitles adds the titles of the cells of withCells.
+func (w originColumns) withTitles(titles []any) []any {
 	if w {
 		titles = append(titles, "BY", "LINK")
 	}
-	g.Header(append(titles, show.SharedTitle)...)
+	return append(titles, show.SharedTitle)
 }
 
-// writeRow writes the cells of a holder with this origin.
-func (w originColumns) writeRow(g *show.Grid, o *pb.Origin, isShared bool, cells ...any) {
+// withCells adds the cells of a holder with this origin.
+func (w originColumns) withCells(cells []any, o *pb.Origin, isShared bool) []any {
 	if w {
 		cells = append(cells, o.GetBy(), o.GetLink())
 	}
-	g.Row(append(cells, show.Shared(isShared))...)
+	return append(cells, show.Shared(isShared))
+}
+
+// writeJob names the job below the last row, unless the columns do.
+func (w originColumns) writeJob(g *show.Grid, o *pb.Origin) {
 	if !w {
 		g.Job(o)
 	}

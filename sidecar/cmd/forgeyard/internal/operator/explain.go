@@ -115,12 +115,14 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 	}
 	if recent := r.GetRecent(); len(recent) > 0 {
 		g.Line("\nformer leases:")
-		g.Header(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
+		work := workColumns(slices.ContainsFunc(recent, namesWork))
+		titles := withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")
+		g.Header(append(titles, work.titles()...)...)
 		for _, l := range recent {
 			why := formatEndWithDetail(l)
 			holder := lease.MarkShared(show.Holder(l.GetHolder()), l.GetShared())
 			cells := []any{holder, l.GetNode(), epoch.Epoch(l.GetEpoch()), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
-			g.Row(withHistoryCells(l, cells...)...)
+			g.Row(append(withHistoryCells(l, cells...), work.cells(l)...)...)
 		}
 	}
 	if audit := r.GetAudit(); len(audit) > 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -15,6 +16,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -29,7 +31,8 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 			"last if its node stopped renewing it now. It includes the grace. UNTIL is the planned end of\n" +
 			"a lease that has one, such as the loan of a device.\n" +
 			"A list with ended leases also shows when and why each ended, the result of its job,\n" +
-			"its wait and its writes.",
+			"its wait and its writes. ORDINAL and OPERATION come last, if a lease has one.",
+		Example: "  forgeyard leases --ended --scope acme/environment:prod --since 'yesterday 18:00' --until 08:00",
 	}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
@@ -47,23 +50,48 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 		service = c
 		return c.ListLeases(ctx, r)
 	}
-	return makeListCommand(a, cmd, "leases", r, listLeases, func(g *show.Grid, list *pb.ListLeasesResponse) {
+	makeListCommand(a, cmd, "leases", r, listLeases, func(g *show.Grid, list *pb.ListLeasesResponse) {
 		if columns == nil {
 			columns = chooseLeaseColumns(list.GetLeases(), g.HasMoreRows && includesEnded(r))
 			if g.HasMoreRows && !columns.plannedEnd {
 				columns.plannedEnd = mayHavePlannedEnd(cmd.Context(), service, r)
 			}
+			if g.HasMoreRows {
+				columns.work = true // a later page may need them
+			}
 		}
 		writeLeaseRows(g, list.GetLeases(), *columns, origins)
 	})
+	addLeasePeriodFlags(a, cmd, r)
+	return cmd
+}
+
+// addLeasePeriodFlags adds --since and --until to a finished command, which then parses them into r first.
+func addLeasePeriodFlags(a *cli.App, cmd *cobra.Command, r *pb.ListLeasesRequest) {
+	since := cmd.Flags().String("since", "", "only leases that were held at this time or later, also ended ones: "+moment.LastHelp)
+	until := cmd.Flags().String("until", "", "only leases that were acquired before this time, also ended ones")
+	list := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if r.Since, r.Until, err = parsePeriod(*since, *until, time.Now()); err != nil {
+			return err
+		}
+		r.Ended = r.Ended || r.Since != nil || r.Until != nil
+		printPeriod(a, "leases", r.GetSince(), r.GetUntil())
+		return list(cmd, args)
+	}
 }
 
 // leaseColumns says which of the optional columns a table of leases has.
-type leaseColumns struct{ plannedEnd, history bool }
+type leaseColumns struct {
+	plannedEnd, history bool
+	work                workColumns
+}
 
 func chooseLeaseColumns(rows []*pb.LeaseRow, expectsEnded bool) *leaseColumns {
 	hasEnded := func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) }
+	hasWork := func(r *pb.LeaseRow) bool { return namesWork(r.GetLease()) }
 	return &leaseColumns{
+		work:       workColumns(slices.ContainsFunc(rows, hasWork)),
 		plannedEnd: slices.ContainsFunc(rows, hasPlannedEnd),
 		history:    expectsEnded || slices.ContainsFunc(rows, hasEnded),
 	}
@@ -79,6 +107,7 @@ func mayHavePlannedEnd(ctx context.Context, c pb.ConcurrencyServiceClient, filte
 	}
 	held := proto.CloneOf(filter)
 	held.Ended = false
+	held.Since, held.Until = nil, nil // they imply Ended
 	list, err := cli.ReadPages(ctx, cli.Pages{}, held, c.ListLeases)
 	return err != nil || slices.ContainsFunc(list.GetLeases(), hasPlannedEnd)
 }
@@ -92,7 +121,7 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, ori
 		titles = append(titles, "ENDED", "WHY")
 		titles = withHistoryTitles(titles...)
 	}
-	origins.writeHeader(g, titles...)
+	g.Header(append(origins.withTitles(titles), columns.work.titles()...)...)
 	for _, r := range rows {
 		l := r.GetLease()
 		alive := show.Yes(r.GetAlive(), "yes", "no")
@@ -113,7 +142,9 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, columns leaseColumns, ori
 			cells = append(cells, show.When(l.GetEndedAt()), formatEndAndBlock(l))
 			cells = withHistoryCells(l, cells...)
 		}
-		origins.writeRow(g, l.GetOrigin(), l.GetShared(), cells...)
+		cells = origins.withCells(cells, l.GetOrigin(), l.GetShared())
+		g.Row(append(cells, columns.work.cells(l)...)...)
+		origins.writeJob(g, l.GetOrigin())
 	}
 }
 

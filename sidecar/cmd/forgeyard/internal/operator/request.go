@@ -88,6 +88,9 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 	}
 	for _, l := range x.GetLeases() {
 		g.Line("  lease %s of %s with epoch %d %s", l.GetId(), l.GetScope(), l.GetEpoch(), formatLeaseState(l))
+		if work := describeWork(l); work != "" {
+			g.Line("  its work: %s", work)
+		}
 		if l.GetUnsettled() {
 			g.Line("  it keeps the scope closed. %s", lease.AdviseAtBlock(l.GetScope()))
 		}
@@ -209,14 +212,16 @@ func newWaitersCommand(a *cli.App) *cobra.Command {
 }
 
 func writeWaiterRows(g *show.Grid, waiters []*pb.Waiting, origins originColumns) {
-	origins.writeHeader(g, "POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST")
+	titles := []any{"POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST"}
+	g.Header(origins.withTitles(titles)...)
 	for _, w := range waiters {
 		givesUp := show.Yes(w.GetState() == string(waitqueue.Waiting), show.Span(w.GetWaitRemaining()), "")
 		cells := []any{
 			show.Number(w.GetPosition()), formatWanted(w), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
 			show.When(w.GetSince()), givesUp, formatWaiterState(w), w.GetRequest(),
 		}
-		origins.writeRow(g, w.GetOrigin(), w.GetShared(), cells...)
+		g.Row(origins.withCells(cells, w.GetOrigin(), w.GetShared())...)
+		origins.writeJob(g, w.GetOrigin())
 	}
 }
 
