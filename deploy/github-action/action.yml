@@ -7,7 +7,7 @@ inputs:
   any:
     description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
   shared:
-    description: If true, hold one scope beside other shared jobs, and never beside an ordinary one. For jobs that do not deploy. A forgeyard run of the job then needs --shared too
+    description: If true, hold the scopes beside other shared jobs, and never beside an ordinary one. For jobs that do not deploy. A forgeyard run of the job then needs --shared too
     default: "false"
   wait:
     description: The longest wait for the scopes. A fenced step waits as long for another one, and at least a minute
@@ -21,6 +21,8 @@ inputs:
     description: What to do if the scopes are busy, as --mode of forgeyard run. With latest, this job replaces the waiting ones. By default the policy decides
   ordinal:
     description: The number of this build, such as github.run_id. It is recorded if the job succeeds, and jobs with a lower number are refused from then on
+  flags:
+    description: Further flags of forgeyard acquire, such as --operation=rollback. One on each line, without quotes. A flag that has an input is refused
   sidecar-config:
     description: A sidecar.yaml. If no sidecar runs, the action starts one with it for this job. For --confine, give it the provider connect://*
   audience:
@@ -29,7 +31,7 @@ inputs:
     description: The start of the node name of that sidecar
     default: github-
   job-status:
-    description: Tells the post step how the job has ended. Set it only on Gitea and Forgejo, to the expression job.status. There, ordinal needs it
+    description: Tells the post step how the job has ended. Set it only on Gitea and Forgejo, to the expression job.status. There, ordinal and --keep-for need it
     default: "default:${{ job.status }}"
 outputs:
   cause:

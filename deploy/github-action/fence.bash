@@ -3,27 +3,40 @@
 # of the step. fence.mjs does the same for Node.js, and gives the reasons.
 
 forgeyard_fence() {
-    local scopes=() variable=FORGEYARD_SCOPE shared scope step wrappers=()
+    local prefix=FORGEYARD_ number=1 scope fence shared=() ordinary=() earlier_sets set scopes step wrappers=()
     local run=(forgeyard run --confine --wait="${FORGEYARD_FENCE_WAIT:-1m}")
-    while [ -n "${!variable:-}" ]; do
-        scopes+=("${!variable}")
-        variable=FORGEYARD_$((${#scopes[@]} + 1))_SCOPE
-    done
-    if [ ${#scopes[@]} = 0 ]; then
+    if [ -z "${FORGEYARD_SCOPE:-}" ]; then
         echo "::error::this step cannot be fenced, so it does not run: the job holds no scope. Give the Forgeyard action a scope, and check that its step has succeeded"
         exit 117
     fi
 
-    read -ra shared <<<"${FORGEYARD_FENCE_SHARED_SCOPES:-}"
-    if [ "${FORGEYARD_FENCE:-}" = none ]; then # the last use of the action is shared
-        shared+=("${scopes[@]}")
-        read -ra scopes <<<"${FORGEYARD_FENCE_ORDINARY_SCOPES:-}"
-    fi
-    for scope in "${shared[@]}"; do
-        wrappers+=("${run[@]}" --shared "--scope=$scope" --)
+    while true; do # over the scopes of the last use of the action
+        scope=${prefix}SCOPE
+        fence=${prefix}FENCE
+        if [ -z "${!scope:-}" ]; then
+            break
+        elif [ "${!fence:-}" = none ]; then
+            shared+=("${!scope}")
+        else
+            ordinary+=("${!scope}")
+        fi
+        number=$((number + 1))
+        prefix=FORGEYARD_${number}_
     done
-    if [ ${#scopes[@]} != 0 ]; then
-        wrappers+=("${run[@]}" "${scopes[@]/#/--scope=}" --)
+    if [ ${#ordinary[@]} = 0 ]; then
+        read -ra ordinary <<<"${FORGEYARD_FENCE_ORDINARY_SCOPES:-}"
+    fi
+
+    read -ra earlier_sets <<<"${FORGEYARD_FENCE_SHARED_SCOPES:-}"
+    for set in "${earlier_sets[@]}"; do
+        IFS=, read -ra scopes <<<"$set"
+        wrappers+=("${run[@]}" --shared "${scopes[@]/#/--scope=}" --)
+    done
+    if [ ${#shared[@]} != 0 ]; then
+        wrappers+=("${run[@]}" --shared "${shared[@]/#/--scope=}" --)
+    fi
+    if [ ${#ordinary[@]} != 0 ]; then
+        wrappers+=("${run[@]}" "${ordinary[@]/#/--scope=}" --)
     fi
 
     export FORGEYARD_FENCE_LOADED=true

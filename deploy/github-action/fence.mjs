@@ -20,12 +20,12 @@ function removeFenceFromEnvironment() {
 }
 
 /**
- * Returns the scope flags of each run around the step, from the outside in. A shared scope needs a run of its own.
+ * Returns the scope flags of each run around the step, from the outside in. Each shared set has a run of its own.
  * The ordinary scopes come last, so that the step gets their tokens in its variables.
  */
 function listRuns() {
-  const { shared, ordinary } = listFencedScopes();
-  const runs = shared.map((scope) => ["--shared", `--scope=${scope}`]);
+  const { sharedSets, ordinary } = listFencedScopes();
+  const runs = sharedSets.map((set) => ["--shared", ...set.map((scope) => `--scope=${scope}`)]);
   if (ordinary.length > 0) runs.push(ordinary.map((scope) => `--scope=${scope}`));
   return runs;
 }

@@ -42,34 +42,38 @@ function estimateSeconds(duration) {
 }
 
 /**
- * Returns the scopes of a fenced step: all shared ones, and those of the last ordinary use of the action.
- * The lease decides which kind a use is, and not its input: a shared request inside an ordinary lease stays ordinary.
+ * Returns the scopes of a fenced step: the shared ones of each use of the action, and the ordinary ones of the last use
+ * that has any. The lease decides which kind a scope is, and not the input: a shared request inside an ordinary
+ * lease stays ordinary.
  */
 export function listFencedScopes() {
   const { env } = process;
-  const shared = splitWords(env.FORGEYARD_FENCE_SHARED_SCOPES);
-  const ordinary = splitWords(env.FORGEYARD_FENCE_ORDINARY_SCOPES);
+  const sharedSets = splitWords(env.FORGEYARD_FENCE_SHARED_SCOPES).map((set) => set.split(","));
   const last = listScopesOfLastUse();
-  const isLastShared = env.FORGEYARD_FENCE === "none"; // acquire refuses any other lease without a fence
-  return isLastShared ? { shared: [...shared, ...last], ordinary } : { shared, ordinary: last };
+  if (last.shared.length > 0) sharedSets.push(last.shared);
+  const ordinary = last.ordinary.length > 0 ? last.ordinary : splitWords(env.FORGEYARD_FENCE_ORDINARY_SCOPES);
+  return { sharedSets, ordinary };
 }
 
 /** Saves the scopes of a fenced step, before another use of the action replaces the variables of the last one. */
 export function saveFencedScopes() {
-  const { shared, ordinary } = listFencedScopes();
-  exportVariable("FORGEYARD_FENCE_SHARED_SCOPES", shared.join(" "));
+  const { sharedSets, ordinary } = listFencedScopes();
+  exportVariable("FORGEYARD_FENCE_SHARED_SCOPES", sharedSets.map((set) => set.join(",")).join(" "));
   exportVariable("FORGEYARD_FENCE_ORDINARY_SCOPES", ordinary.join(" "));
 }
 
 /** The order keeps the meaning of the step's variables. */
 function listScopesOfLastUse() {
-  const scopes = [];
-  let scope = process.env.FORGEYARD_SCOPE;
-  while (scope) {
-    scopes.push(scope);
-    scope = process.env[`FORGEYARD_${scopes.length + 1}_SCOPE`];
+  const shared = [];
+  const ordinary = [];
+  for (let number = 1; ; number++) {
+    const prefix = number === 1 ? "FORGEYARD_" : `FORGEYARD_${number}_`;
+    const scope = process.env[`${prefix}SCOPE`];
+    if (!scope) return { shared, ordinary };
+    const isShared = process.env[`${prefix}FENCE`] === "none"; // acquire refuses any other lease without a fence
+    if (isShared) shared.push(scope);
+    else ordinary.push(scope);
   }
-  return scopes;
 }
 
 function splitWords(text = "") {

@@ -26,9 +26,12 @@ export function noteUnknownJobStatus() {
   if (isGiteaOrForgejo() && readJobStatus() === "") exportVariable("FORGEYARD_JOB_STATUS_IS_UNKNOWN", "true");
 }
 
-/** Rejects an ordinal that the post step could never record. */
-export function checkOrdinalHasJobStatus() {
-  if (!readInput("ordinal") || !process.env.FORGEYARD_JOB_STATUS_IS_UNKNOWN) return;
-  const cause = "ordinal: needs job-status on Gitea and Forgejo, because a failed job could otherwise record its ordinal";
+/**
+ * Rejects an option that depends on the result of the job, if the post step cannot know that.
+ * @param {string} option
+ */
+export function checkHasJobStatus(option) {
+  if (!process.env.FORGEYARD_JOB_STATUS_IS_UNKNOWN) return;
+  const cause = `${option}: needs job-status on Gitea and Forgejo, because a failed job could otherwise count as a success`;
   throw new StepError(`${cause}. Nothing is acquired. Add this input to the job's first use of the action:\njob-status: \${{ job.status }}`, 2);
 }

@@ -21,7 +21,7 @@ async function release(lineage, cancel) {
 
   const args = ["release", `--lineage=${lineage}`];
   const hasSucceeded = ["succeeded", "0"].includes(env.FORGEYARD_JOB_RESULT ?? "") && !env.FORGEYARD_CANCELLED_AT;
-  if (hasSucceeded && env.FORGEYARD_JOB_ORDINAL) args.push("--succeeded");
+  if (hasSucceeded && env.FORGEYARD_JOB_REPORTS_SUCCESS) args.push("--succeeded");
   const code = await runForgeyard(args, cancel);
   if (code !== 0) throw new StepError("", code);
 }

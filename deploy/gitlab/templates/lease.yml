@@ -14,7 +14,7 @@ spec:
       description: In place of scope, a selector for any free device, as model=pixel8,os!=13 or os in (14,15). One line for each device
       default: ""
     shared:
-      description: Hold one scope beside other shared jobs, and never beside an ordinary one. For jobs that do not deploy. A forgeyard run of the job then needs --shared too
+      description: Hold the scopes beside other shared jobs, and never beside an ordinary one. For jobs that do not deploy. A forgeyard run of the job then needs --shared too
       type: boolean
       default: false
     wait:
@@ -32,6 +32,9 @@ spec:
     ordinal:
       description: The number of this build, such as $CI_PIPELINE_ID. It is recorded if the job succeeds, and jobs with a lower number are refused from then on
       default: ""
+    flags:
+      description: Further flags of forgeyard acquire, such as --operation=rollback. One on each line, without quotes. A flag that has an input is refused
+      default: ""
 ---
 "$[[ inputs.name ]]":
   # The inputs are variables, so that the shell never reads a branch name in them as code.
@@ -44,7 +47,48 @@ spec:
     FORGEYARD_JOB_SHARED: "is $[[ inputs.shared ]]"
     FORGEYARD_JOB_MODE: "$[[ inputs.mode ]]"
     FORGEYARD_JOB_ORDINAL: "$[[ inputs.ordinal ]]"
+    FORGEYARD_JOB_FLAGS: "$[[ inputs.flags ]]"
   before_script:
+    - | # The input flags. The GitHub Action has the same rules, in flags.mjs and identity.mjs.
+      forgeyard_list_flags() { # prints each as --name or --name=value
+        printf '%s\n' "${FORGEYARD_JOB_FLAGS:-}" | sed -E 's/^[[:space:]]+//; s/[[:space:]]+$//; s/^(--[^=[:space:]]+)[[:space:]]+/\1=/; /^$/d'
+      }
+      forgeyard_find_flag() { # prints the last value of the flag $1
+        forgeyard_list_flags | sed -n "s/^$1=//p" | tail -n 1
+      }
+      forgeyard_refuse_flag() { # $1 never has a value, because a link can have a password
+        echo "forgeyard: flags: $1" >&2
+        exit 2
+      }
+      forgeyard_check_flag() ( # $1 is the flag, and $2 its number
+        name=${1%%=*}
+        case $name in
+          "" | [!-]* | - | -[!-]* | -- | ---* | *[!abcdefghijklmnopqrstuvwxyz-]*)
+            forgeyard_refuse_flag "entry $2 must read --name, --name=value or --name value" ;;
+          --scope | --any | --shared | --wait | --for | --ends-with-job | --mode | --ordinal)
+            forgeyard_refuse_flag "$name is set by the component. Use the input ${name#--} instead" ;;
+          --format | --with-key | --pid | --job-pid | --since | --socket | --config | --site | --output | --help)
+            forgeyard_refuse_flag "$name is reserved for the component. Remove it" ;;
+        esac
+        case $1 in
+          "$name") # a flag that lacks its value would take the next argument for it. As the last argument, it fails
+            forgeyard acquire --help "$name" >/dev/null || forgeyard_refuse_flag "$name lacks its value, or is no flag of forgeyard acquire" ;;
+          "$name=") forgeyard_refuse_flag "$name has an empty value. Give it one, or remove the line" ;;
+          --override-freeze=*) ;; # free text
+          "$name="--* | *[[:space:]]--*) forgeyard_refuse_flag "$name is followed by another flag. Put each flag on a line of its own" ;;
+          --operation=[\"\']* | --lineage=[\"\']*) forgeyard_refuse_flag "$name has quotes, which would be a part of its value. Remove them" ;;
+        esac
+        case $1 in
+          --keep-for=* | --if-kept | --if-kept=[!f]* | --heir | --heir=[!f]*)
+            [ -n "$(forgeyard_find_flag --lineage)" ] || forgeyard_refuse_flag "$name needs --lineage with a name that all jobs of the pipeline share" ;;
+        esac
+      )
+      forgeyard_make_holder() ( # prints a holder such as run:acme/shop/deploy-1912, within 200 bytes
+        export LC_ALL=C
+        project=$(printf %s "${CI_PROJECT_PATH:-gitlab}" | tr -cs 'A-Za-z0-9_./' - | tail -c 100)
+        job=$(printf %s "${CI_JOB_NAME:-job}" | tr -cs 'A-Za-z0-9_./' - | cut -c 1-70)
+        echo "run:$project/${job%-}-$CI_JOB_ID"
+      )
     - |
       forgeyard_find_runner() ( # prints nothing in a container
         pid=$$
@@ -70,12 +114,21 @@ spec:
         if forgeyard_can_stop_steps; then echo "--job-pid=$1"; fi
       }
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
-        set -f --
+        set -f -- "--lineage=gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" "--holder=$(forgeyard_make_holder)" # a later flag replaces these
+        IFS='
+      '
+        number=0
+        for flag in $(forgeyard_list_flags); do # before the scopes, so that a flag such as --units belongs to the first
+          number=$((number + 1))
+          forgeyard_check_flag "$flag" "$number" || exit
+          set -- "$@" "$flag"
+        done
+        unset IFS
         limit=${FORGEYARD_JOB_FOR:-${CI_JOB_TIMEOUT:-21600}s}
         if [ -z "$FORGEYARD_JOB_FOR" ] && [ "${CI_JOB_TIMEOUT:-0}" -gt 86400 ]; then
           limit=24h
         elif [ -z "$FORGEYARD_JOB_FOR" ] && [ -n "${CI_JOB_STARTED_AT:-}" ]; then
-          set -- "--since=$CI_JOB_STARTED_AT" # GitLab counts the timeout from the start of the job
+          set -- "$@" "--since=$CI_JOB_STARTED_AT" # GitLab counts the timeout from the start of the job
         fi
         case "${FORGEYARD_JOB_SHARED:-false}" in *[Tt]rue) set -- "$@" --shared ;; esac
         if [ -n "$FORGEYARD_JOB_MODE" ]; then set -- "$@" "--mode=$FORGEYARD_JOB_MODE"; fi
@@ -90,7 +143,7 @@ spec:
         else
           echo "forgeyard: this job cannot see the process of its runner. If the runner is killed, the lease can last for $limit. The input ends-with-job: true prevents that" >&2
         fi
-        forgeyard acquire --format shell --with-key --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" --wait "$FORGEYARD_JOB_WAIT" --for "$limit" "$@"
+        forgeyard acquire --format shell --with-key --wait "$FORGEYARD_JOB_WAIT" --for "$limit" "$@"
       )
       forgeyard_has_ended() { # kill -0 fails for another user's process, and succeeds for a zombie
         [ ! -d "/proc/$1" ] || grep -q '^State:.Z' "/proc/$1/status"
@@ -123,6 +176,9 @@ spec:
       fi
   after_script:
     - |
+      forgeyard_find_flag() { # as in before_script, whose shell has ended
+        printf '%s\n' "${FORGEYARD_JOB_FLAGS:-}" | sed -En "s/[[:space:]]+\$//; s/^[[:space:]]*$1(=|[[:space:]]+)//p" | tail -n 1
+      }
       forgeyard_release() ( # also tells the sidecar how the job has ended
         cancel=${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID
         trap 'rm -f "$cancel"' EXIT
@@ -135,10 +191,12 @@ spec:
         if [ -e "$cancel" ] && [ "${CI_JOB_STATUS:-}" != success ]; then
           export FORGEYARD_CANCELLED_AT="@$cancel"
         fi
-        if [ -n "$FORGEYARD_JOB_ORDINAL" ] && [ "${CI_JOB_STATUS:-}" = success ]; then
+        keep=$(forgeyard_find_flag --keep-for)
+        if [ -n "$FORGEYARD_JOB_ORDINAL$keep" ] && [ "${CI_JOB_STATUS:-}" = success ]; then
           set -- --succeeded
         fi
-        lineage=gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID
+        lineage=$(forgeyard_find_flag --lineage) # other jobs can have it too, but CI_JOB_ID tells their leases apart
+        lineage=${lineage:-gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID}
         if [ -z "${FORGEYARD_CANCELLED_AT:-}" ]; then # after a cancel, only the renewals of the script may keep the lease
           forgeyard renew --lineage "$lineage" 2>/dev/null || true # the release says what is wrong
         fi

@@ -45,6 +45,8 @@ func newBuild(j job, o options) (*build, error) {
 		"CI":                "true",
 		"GITLAB_CI":         "true",
 		"CI_PROJECT_ID":     "8",
+		"CI_PROJECT_PATH":   "acme/shop",
+		"CI_JOB_NAME":       "deploy",
 		"CI_PROJECT_DIR":    dir,
 		"CI_PIPELINE_ID":    o.jobID,
 		"CI_JOB_ID":         o.jobID,

@@ -55,6 +55,17 @@ func TestGitea_RefusesAnOrdinalWithoutJobStatus(t *testing.T) {
 	}
 }
 
+func TestGitea_RefusesAKeepWithoutJobStatus(t *testing.T) {
+	t.Parallel()
+	j := newSite(t).newJob(t)
+	j.finishWork(0)
+
+	j.startActAs(giteaVariable, inputs{"scope": prod, "flags": joinLines("--lineage=pipeline-77", "--keep-for=1h")})
+
+	require.False(t, j.awaitExit())
+	require.Contains(t, j.readLog(), "--keep-for: needs job-status")
+}
+
 func TestGitea_RecordsAnOrdinalOnlyAfterASuccess(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -7,10 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
@@ -65,10 +63,7 @@ func (s *site) requireShared(t *testing.T, scope string) {
 // readEpoch returns the epoch of the one lease on a scope, which a shared job does not know.
 func (s *site) readEpoch(t *testing.T, scope string) string {
 	t.Helper()
-	var list pb.ListLeasesResponse
-	require.NoError(t, protojson.Unmarshal([]byte(s.MustRun("leases", "--scope", scope, "-o", "json")), &list))
-	require.Len(t, list.GetLeases(), 1)
-	return fmt.Sprint(list.GetLeases()[0].GetLease().GetEpoch())
+	return fmt.Sprint(s.readLease(t, scope).GetEpoch())
 }
 
 func TestShared_AdmitsOnlySharedJobs(t *testing.T) {
@@ -203,8 +198,7 @@ func TestAction_RejectsWhatCannotBeShared(t *testing.T) {
 		uses    []inputs
 		message string
 	}{
-		"two-scopes": {[]inputs{{"scope": staging + " " + prod, "shared": "true"}}, "use the action once for each"},
-		"no-scope":   {[]inputs{{"sidecar-config": "sidecar.yaml", "shared": "true"}}, "needs exactly one scope"},
+		"no-scope":   {[]inputs{{"sidecar-config": "sidecar.yaml", "shared": "true"}}, "need scope or any"},
 		"no-boolean": {[]inputs{{"scope": staging, "shared": "yes"}}, "must be true or false"},
 		"upgrade":    {[]inputs{sharedUse, {"scope": staging}}, "cannot become an ordinary lease"},
 	} {

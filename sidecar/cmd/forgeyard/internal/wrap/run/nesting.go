@@ -15,6 +15,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -55,9 +56,12 @@ func (r *scopeRun) mayBeAfterScript() bool {
 // sidecar is asked by itself, because the acquire may have followed to another site.
 func (r *scopeRun) findKeyOfSameJob(ctx context.Context, c *client.Client) string {
 	holds, _ := wrap.ListHolds(ctx, c) // the request that follows reports a sidecar that is down
+	// An acquire with a --link of its own is found by the id of its job.
+	job := ownership.Job(cijob.ID(r.app.Process))
 	for _, h := range holds {
-		sameJob := h.GetLink() == r.app.Env(gitLabJobVariable, "") && h.GetLineage() == r.request.lineage
-		if sameJob && isAcquiredAndHeld(h) && slices.Contains(r.request.scopeNames(), h.GetScope()) {
+		sameJob := h.GetLink() == r.app.Env(gitLabJobVariable, "") || job.Includes(ownership.Job(h.GetJob()))
+		sameLineage := h.GetLineage() == r.request.lineage
+		if sameJob && sameLineage && isAcquiredAndHeld(h) && slices.Contains(r.request.scopeNames(), h.GetScope()) {
 			return h.GetHoldKey()
 		}
 	}
