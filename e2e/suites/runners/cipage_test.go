@@ -18,6 +18,8 @@ import (
 const (
 	ciPage = "ci.md"
 	prod   = "acme/environment:prod"
+	// pageScope is the scope of the examples on that page.
+	pageScope = "acme/environment:prod-shop"
 )
 
 // writeDeployScript writes a script that knows nothing of the sidecar. Its server is no provider of its own.
@@ -91,9 +93,8 @@ func TestCIPage_RecipesFenceAnUneditedScript(t *testing.T) {
 				j := s.newJob(t)
 				j.writeDeployScript()
 				s.requireDeployed(c.start(j, recipe), fenced)
-				warning := strings.TrimSpace(readRecipe(t, ciPage, "no fence"))
-				require.NotContains(t, j.readLog(), warning)
-				s.requireFree(t, prod)
+				require.NotContains(t, j.readLog(), "had a lock but no fence")
+				s.requireFree(t, pageScope)
 			})
 		}
 	}

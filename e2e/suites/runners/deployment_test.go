@@ -105,7 +105,7 @@ func (d *deployment) measureAfterlife(ended *pb.Lease) time.Duration {
 
 // readPrintedJob returns the block of docs/ci.md that contains a text, with the scope of d.
 func (d *deployment) readPrintedJob(text string) string {
-	return strings.ReplaceAll(readRecipe(d.t, ciPage, text), prod, d.scope)
+	return strings.ReplaceAll(readRecipe(d.t, ciPage, text), pageScope, d.scope)
 }
 
 // startPipeline puts build.sh before the first line of the script.
