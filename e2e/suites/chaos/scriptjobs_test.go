@@ -128,6 +128,7 @@ type runningJob struct {
 	jobSpec
 	machine *runner
 	run     *cluster.Process
+	asked   time.Time
 }
 
 // scriptStart is what a script prints first.
@@ -218,25 +219,38 @@ func (l *scriptLoad) newJobName(prefix string) string {
 }
 
 func (l *scriptLoad) runJob(r *runner, spec jobSpec) (exitCode int, _ error) {
-	result := jobResult{jobSpec: spec, asked: time.Now()}
-	args := append([]string{"FORGEYARD_SOCKET=" + r.socket()}, spec.commandLine(l.team.settings.isConfined())...)
+	j, err := l.startJob(r, spec, spec.commandLine(l.team.settings.isConfined()))
+	if err != nil {
+		return 0, err
+	}
+	return l.awaitJob(j).exitCode, nil
+}
+
+// startJob takes the command line as arguments of env(1).
+func (l *scriptLoad) startJob(r *runner, spec jobSpec, line []string) (*runningJob, error) {
+	asked := time.Now()
+	args := append([]string{"FORGEYARD_SOCKET=" + r.socket()}, line...)
 	r.replacement.Lock()
 	run, err := cluster.Start(l.team.newCommandOn(r, spec.name, args...))
 	r.replacement.Unlock()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	j := &runningJob{jobSpec: spec, machine: r, run: run}
+	j := &runningJob{jobSpec: spec, machine: r, run: run, asked: asked}
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.running = append(l.running, j)
-	l.mu.Unlock()
+	return j, nil
+}
 
-	<-run.Gone()
+func (l *scriptLoad) awaitJob(j *runningJob) jobResult {
+	<-j.run.Gone()
+	result := jobResult{jobSpec: j.jobSpec, asked: j.asked}
 	start, _ := j.readStart()
 	result.started = start.at
 	result.ended = time.Now()
-	result.exitCode = exitCodeOf(run)
-	output := strings.TrimSpace(run.Tail())
+	result.exitCode = exitCodeOf(j.run)
+	output := strings.TrimSpace(j.run.Tail())
 	result.lastLine = output[strings.LastIndexByte(output, '\n')+1:]
 	l.team.events.Printf("%s has ended", result)
 
@@ -244,7 +258,7 @@ func (l *scriptLoad) runJob(r *runner, spec jobSpec) (exitCode int, _ error) {
 	defer l.mu.Unlock()
 	l.running = slices.DeleteFunc(l.running, func(other *runningJob) bool { return other == j })
 	l.ended = append(l.ended, result)
-	return result.exitCode, nil
+	return result
 }
 
 // exitCodeOf returns the code that a shell shows.

@@ -32,6 +32,7 @@ type plannedFault struct {
 // faultPlan deals the kinds like cards, so that none stays away for long. The seed alone decides it.
 type faultPlan struct {
 	kinds []faultKind
+	delay span
 
 	mu   sync.Mutex
 	rng  *rand.Rand
@@ -39,9 +40,13 @@ type faultPlan struct {
 }
 
 // newFaultPlan takes only as selectKinds does.
-func newFaultPlan(seed uint64, only string) *faultPlan {
+func newFaultPlan(kinds []faultKind, seed uint64, only string) *faultPlan {
 	isLeftOut := func(k faultKind) bool { return len(selectKinds([]string{k.name}, only)) == 0 }
-	return &faultPlan{kinds: slices.DeleteFunc(slices.Clone(faultKinds), isLeftOut), rng: rand.New(rand.NewPCG(seed, 1))}
+	return &faultPlan{
+		kinds: slices.DeleteFunc(slices.Clone(kinds), isLeftOut),
+		delay: span{2 * time.Second, 9 * time.Second},
+		rng:   rand.New(rand.NewPCG(seed, 1)),
+	}
 }
 
 func (p *faultPlan) next() plannedFault {
@@ -54,7 +59,7 @@ func (p *faultPlan) next() plannedFault {
 	p.deck = p.deck[1:]
 	return plannedFault{
 		kind:             kind,
-		delay:            p.drawDuration(span{2 * time.Second, 9 * time.Second}),
+		delay:            p.drawDuration(p.delay),
 		duration:         p.drawDuration(kind.lasts),
 		awaitsRemoteWork: kind.reach == oneJob && p.rng.IntN(2) == 0,
 		seed:             p.rng.Uint64(),
@@ -83,11 +88,9 @@ type injector struct {
 }
 
 // injectFaults returns when the last fault is over. After the end of ctx only the first fault of a lane may still
-// begin, so that a short run has its faults on a slow machine too.
-func (tm *team) injectFaults(ctx context.Context, plan *faultPlan, load *scriptLoad) []faultResult {
+// begin, until the end of firstFaults, so that a short run has its faults on a slow machine too.
+func (tm *team) injectFaults(ctx, firstFaults context.Context, plan *faultPlan, load *scriptLoad) []faultResult {
 	i := &injector{team: tm, load: load, busy: map[string]bool{}}
-	firstFaults, cancel := context.WithTimeout(tm.t.Context(), teamTimeout)
-	defer cancel()
 	var lanes sync.WaitGroup
 	for range faultsAtOnce {
 		lanes.Go(func() {
@@ -170,7 +173,7 @@ func (i *injector) inject(in *injection) {
 }
 
 func listPlan(seed uint64, only string, length int) (names []string) {
-	plan := newFaultPlan(seed, only)
+	plan := newFaultPlan(faultKinds, seed, only)
 	for range length {
 		names = append(names, plan.next().kind.name)
 	}
@@ -196,5 +199,5 @@ func TestFaultPlan_HasEachKindInItsFirstFiftyFaults(t *testing.T) {
 func TestFaultPlan_MayBeLimitedToSomeKinds(t *testing.T) {
 	t.Parallel()
 	require.Subset(t, []string{"cancel", "machine-pause", "machine-pause+force"}, listPlan(1, "cancel,machine-pause", 20))
-	require.Empty(t, newFaultPlan(1, "no-such-fault").kinds)
+	require.Empty(t, newFaultPlan(faultKinds, 1, "no-such-fault").kinds)
 }

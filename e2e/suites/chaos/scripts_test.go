@@ -40,6 +40,7 @@ type scriptSettings struct {
 	length      time.Duration
 	reopenAfter time.Duration // 0: the policy has no such key
 	without     string
+	onPostgres  bool
 }
 
 func (s scriptSettings) isConfined() bool { return s.without != withoutConfine }
@@ -73,7 +74,7 @@ func TestTortureOfScripts(t *testing.T) {
 		t.Skip("`make chaos LOAD=scripts SEED=1 FOR=60s` runs it")
 	}
 	settings := readScriptSettings(t)
-	plan := newFaultPlan(settings.seed, os.Getenv("ONLY"))
+	plan := newFaultPlan(faultKinds, settings.seed, os.Getenv("ONLY"))
 	require.NotEmpty(t, plan.kinds, "ONLY=%s names no fault", os.Getenv("ONLY"))
 	prepare := func(t *testing.T) {
 		if !settings.isControl() {
@@ -132,17 +133,24 @@ func (tm *team) runScripts(plan *faultPlan) (h scriptHistory) {
 	load := tm.startLoad(loading)
 	injecting, stopFaults := context.WithTimeout(tm.t.Context(), tm.settings.length)
 	defer stopFaults()
-	h.faults = tm.injectFaults(injecting, plan, load)
+	firstFaults, stopFirstFaults := context.WithTimeout(tm.t.Context(), teamTimeout)
+	defer stopFirstFaults()
+	h.faults = tm.injectFaults(injecting, firstFaults, plan, load)
 	stopLoad()
 	h.jobs = load.finish()
 
-	isQuiet := func() bool { return !tm.web.hasRemoteWork("acme/") && tm.web.isIdle() }
-	assert.True(tm.t, poll.Until(teamTimeout, pollInterval, isQuiet), "web1 still has remote work or a connection")
+	tm.awaitQuiet()
 	h.records = tm.web.listRecords()
-	assert.True(tm.t, poll.Until(teamTimeout, watchInterval, tm.isEveryScopeOpen), "a scope stays blocked")
 	stopWatching()
 	h.blocks = <-blocks
 	return h
+}
+
+// awaitQuiet returns when all remote work and all blocks have ended.
+func (tm *team) awaitQuiet() {
+	isQuiet := func() bool { return !tm.web.hasRemoteWork("acme/") && tm.web.isIdle() }
+	assert.True(tm.t, poll.Until(teamTimeout, pollInterval, isQuiet), "web1 still has remote work or a connection")
+	assert.True(tm.t, poll.Until(teamTimeout, watchInterval, tm.isEveryScopeOpen), "a scope stays blocked")
 }
 
 func (h scriptHistory) countFaults(kind faultKind) (n int) {
@@ -164,13 +172,13 @@ func (h scriptHistory) listMissingKinds(kinds []faultKind) (missing []string) {
 }
 
 func (h scriptHistory) summarize() string {
-	lines := slices.Concat(h.summarizeLoad(), h.summarizeRecords(), h.summarizeTests(), h.summarizeHarm(), h.summarizeBlocks())
+	lines := slices.Concat(h.summarizeLoad(faultKinds), h.summarizeRecords(), h.summarizeTests(), h.summarizeHarm(), h.summarizeBlocks())
 	return strings.Join(lines, "\n")
 }
 
-func (h scriptHistory) summarizeLoad() []string {
+func (h scriptHistory) summarizeLoad(planned []faultKind) []string {
 	var kinds []string
-	for _, kind := range faultKinds {
+	for _, kind := range planned {
 		if n := h.countFaults(kind); n > 0 {
 			kinds = append(kinds, fmt.Sprintf("%s %d", kind.name, n))
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
 // A team's times are shorter than the installed ones. A job still outlasts a machine that freezes for five seconds.
@@ -49,6 +50,7 @@ type team struct {
 	events   *log.Logger
 	web      *recordServer
 
+	database  *pgtest.Server // nil with the embedded store
 	authority *service
 	runners   []*runner
 }
@@ -101,7 +103,12 @@ func (tm *team) startAuthority() {
 	if tm.settings.reopenAfter > 0 {
 		initialize = append(initialize, "--reopen-after", tm.settings.reopenAfter.String())
 	}
-	tm.mustRun(initialize...)
+	if tm.settings.onPostgres {
+		tm.mustRun(append(initialize, "--store", tm.startDatabase())...)
+		tm.mustRun("forgeyard-authority", "migrate", "-c", authorityConfig)
+	} else {
+		tm.mustRun(initialize...)
+	}
 	if tm.settings.isControl() {
 		tm.mustRun("sed", "-i", "s/reopen_covers: interruptions/reopen_covers: connections/", authorityConfig)
 	}
@@ -112,6 +119,15 @@ func (tm *team) startAuthority() {
 		return err == nil
 	}
 	require.True(tm.t, poll.Until(teamTimeout, pollInterval, serves), "the authority does not start")
+}
+
+// startDatabase returns the address of an empty database.
+func (tm *team) startDatabase() string {
+	var err error
+	tm.database, err = pgtest.New(tm.t.Context(), pgtest.Options{})
+	require.NoError(tm.t, err)
+	tm.t.Cleanup(tm.database.Stop)
+	return tm.database.URL("postgres")
 }
 
 // installMachine gives a runner a new network, and the files of a new node.

@@ -1,6 +1,6 @@
 #!/bin/bash
 # deploy.sh JOB WAY COUNT [SCOPE EPOCH]: writes COUNT numbered records to web1. The epoch is only a label, and no
-# server checks it. A shared lease has none, and its records say 0.
+# server checks it. A shared lease has none, and its records say 0. The script then exits with $EXIT_CODE, or 0.
 set -euo pipefail
 
 job=$1
@@ -53,3 +53,4 @@ ssh-command) ssh "$server" "$0 $job one-way $count $scope $epoch >/dev/null" ;;
 rollout) roll_out ;;
 *) exit 2 ;;
 esac
+exit "${EXIT_CODE:-0}"
