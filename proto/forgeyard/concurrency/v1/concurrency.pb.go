@@ -229,6 +229,8 @@ type ListLeasesRequest struct {
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                              // Only this state: granted, live, draining or ended.
 	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                            // Only this holder (kind:id), or all holders of a kind.
 	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, node or id. Case is ignored.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`                             // Only leases that had not ended by this time. It implies ended.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                             // Only leases that were acquired before this time. It implies ended.
 	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -325,6 +327,20 @@ func (x *ListLeasesRequest) GetQ() string {
 		return x.Q
 	}
 	return ""
+}
+
+func (x *ListLeasesRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ListLeasesRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 func (x *ListLeasesRequest) GetSkipTotal() bool {
@@ -1029,11 +1045,14 @@ type ExplainScopeResponse struct {
 	// Of a closed scope: the effects of its unclean leases that have succeeded or failed, the newest first.
 	Finished []*ReportedEffect `protobuf:"bytes,1000,rep,name=finished,proto3" json:"finished,omitempty"`
 	// About how long it takes until the scope reopens by itself, under the policy reopen_after. Absent: it does not.
-	ReopensIn     *durationpb.Duration `protobuf:"bytes,1001,opt,name=reopens_in,json=reopensIn,proto3" json:"reopens_in,omitempty"`
-	Brief         *Brief               `protobuf:"bytes,1002,opt,name=brief,proto3,oneof" json:"brief,omitempty"`                           // The advice for a terminal.
-	Holders       []*Summary           `protobuf:"bytes,1011,rep,name=holders,proto3" json:"holders,omitempty"`                             // The present holders, the oldest first, at most 100.
-	HolderCount   int32                `protobuf:"varint,1012,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"` // The number of all present holders.
-	Shared        bool                 `protobuf:"varint,1013,opt,name=shared,proto3" json:"shared,omitempty"`                              // True if the scope is held in shared mode.
+	ReopensIn   *durationpb.Duration `protobuf:"bytes,1001,opt,name=reopens_in,json=reopensIn,proto3" json:"reopens_in,omitempty"`
+	Brief       *Brief               `protobuf:"bytes,1002,opt,name=brief,proto3,oneof" json:"brief,omitempty"`                           // The advice for a terminal.
+	Holders     []*Summary           `protobuf:"bytes,1011,rep,name=holders,proto3" json:"holders,omitempty"`                             // The present holders, the oldest first, at most 100.
+	HolderCount int32                `protobuf:"varint,1012,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"` // The number of all present holders.
+	Shared      bool                 `protobuf:"varint,1013,opt,name=shared,proto3" json:"shared,omitempty"`                              // True if the scope is held in shared mode.
+	// The last lease that has succeeded with an ordinal or an operation, also a rollback. Shared leases do not count.
+	// Absent if none is among the last 20,000 leases that the scope still has.
+	LastSuccess   *Lease `protobuf:"bytes,1020,opt,name=last_success,json=lastSuccess,proto3,oneof" json:"last_success,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1262,6 +1281,13 @@ func (x *ExplainScopeResponse) GetShared() bool {
 		return x.Shared
 	}
 	return false
+}
+
+func (x *ExplainScopeResponse) GetLastSuccess() *Lease {
+	if x != nil {
+		return x.LastSuccess
+	}
+	return nil
 }
 
 // Brief is the advice about a scope for a reader who also sees its reason and its queue.
@@ -4781,7 +4807,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\bsoftware\x18\f \x01(\tR\bsoftware\x12\x1c\n" +
 	"\tabilities\x18\r \x03(\tR\tabilities\x12-\n" +
 	"\x12idle_scopes_closed\x18\xe8\a \x01(\bR\x10idleScopesClosed\x127\n" +
-	"\x17recovery_needs_operator\x18\xe9\a \x01(\bR\x15recoveryNeedsOperator\"\xfc\x01\n" +
+	"\x17recovery_needs_operator\x18\xe9\a \x01(\bR\x15recoveryNeedsOperator\"\xe0\x02\n" +
 	"\x11ListLeasesRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -4792,7 +4818,10 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06tenant\x18\x06 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
 	"\x06holder\x18\b \x01(\tR\x06holder\x12\f\n" +
-	"\x01q\x18\t \x01(\tR\x01q\x12\x1e\n" +
+	"\x01q\x18\t \x01(\tR\x01q\x120\n" +
+	"\x05since\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1e\n" +
 	"\n" +
 	"skip_total\x18\xe8\a \x01(\bR\tskipTotal\"\x8e\x01\n" +
 	"\x12ListLeasesResponse\x12:\n" +
@@ -4855,8 +4884,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xf6\n" +
-	"\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xd1\v\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4887,8 +4915,10 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05brief\x18\xea\a \x01(\v2\x1f.forgeyard.concurrency.v1.BriefH\x00R\x05brief\x88\x01\x01\x12<\n" +
 	"\aholders\x18\xf3\a \x03(\v2!.forgeyard.concurrency.v1.SummaryR\aholders\x12\"\n" +
 	"\fholder_count\x18\xf4\a \x01(\x05R\vholderCount\x12\x17\n" +
-	"\x06shared\x18\xf5\a \x01(\bR\x06sharedB\b\n" +
-	"\x06_brief\"9\n" +
+	"\x06shared\x18\xf5\a \x01(\bR\x06shared\x12H\n" +
+	"\flast_success\x18\xfc\a \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseH\x01R\vlastSuccess\x88\x01\x01B\b\n" +
+	"\x06_briefB\x0f\n" +
+	"\r_last_success\"9\n" +
 	"\x05Brief\x12\x16\n" +
 	"\x06advice\x18\x01 \x03(\tR\x06advice\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\tR\acommand\"\x84\x02\n" +
@@ -5294,9 +5324,9 @@ var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 	(*ResolveIdempotencyResponse)(nil), // 62: forgeyard.concurrency.v1.ResolveIdempotencyResponse
 	nil,                                // 63: forgeyard.concurrency.v1.Decision.WhyEntry
 	(*durationpb.Duration)(nil),        // 64: google.protobuf.Duration
-	(*Lease)(nil),                      // 65: forgeyard.concurrency.v1.Lease
-	(*SetVersion)(nil),                 // 66: forgeyard.concurrency.v1.SetVersion
-	(*timestamppb.Timestamp)(nil),      // 67: google.protobuf.Timestamp
+	(*timestamppb.Timestamp)(nil),      // 65: google.protobuf.Timestamp
+	(*Lease)(nil),                      // 66: forgeyard.concurrency.v1.Lease
+	(*SetVersion)(nil),                 // 67: forgeyard.concurrency.v1.SetVersion
 	(*NodeHealth)(nil),                 // 68: forgeyard.concurrency.v1.NodeHealth
 	(*Effect)(nil),                     // 69: forgeyard.concurrency.v1.Effect
 	(*Summary)(nil),                    // 70: forgeyard.concurrency.v1.Summary
@@ -5313,140 +5343,143 @@ var file_forgeyard_concurrency_v1_concurrency_proto_goTypes = []any{
 }
 var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	64,  // 0: forgeyard.concurrency.v1.GetStatusResponse.time_pause_remaining:type_name -> google.protobuf.Duration
-	4,   // 1: forgeyard.concurrency.v1.ListLeasesResponse.leases:type_name -> forgeyard.concurrency.v1.LeaseRow
-	65,  // 2: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
-	64,  // 3: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
-	64,  // 4: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
-	7,   // 5: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
-	64,  // 6: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
-	66,  // 7: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	66,  // 8: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	67,  // 9: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	64,  // 10: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
-	67,  // 11: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
-	67,  // 12: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	68,  // 13: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
-	64,  // 14: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
-	69,  // 15: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	70,  // 16: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
-	71,  // 17: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
-	65,  // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
-	20,  // 19: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
-	16,  // 20: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
-	72,  // 21: forgeyard.concurrency.v1.ExplainScopeResponse.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
-	73,  // 22: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
-	74,  // 23: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	13,  // 24: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
-	64,  // 25: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
-	73,  // 26: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
-	75,  // 27: forgeyard.concurrency.v1.ExplainScopeResponse.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	64,  // 28: forgeyard.concurrency.v1.ExplainScopeResponse.reopens_in:type_name -> google.protobuf.Duration
-	12,  // 29: forgeyard.concurrency.v1.ExplainScopeResponse.brief:type_name -> forgeyard.concurrency.v1.Brief
-	70,  // 30: forgeyard.concurrency.v1.ExplainScopeResponse.holders:type_name -> forgeyard.concurrency.v1.Summary
-	67,  // 31: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	67,  // 32: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	73,  // 33: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	64,  // 34: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	64,  // 35: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	64,  // 36: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	64,  // 37: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	64,  // 38: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	64,  // 39: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
-	19,  // 40: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	64,  // 41: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	63,  // 42: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	64,  // 43: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	72,  // 44: forgeyard.concurrency.v1.Decision.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
-	67,  // 45: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	76,  // 46: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	76,  // 47: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	64,  // 48: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	27,  // 49: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
-	30,  // 50: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	67,  // 51: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	67,  // 52: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	64,  // 53: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	67,  // 54: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	67,  // 55: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	20,  // 56: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	64,  // 57: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	77,  // 58: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	78,  // 59: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	64,  // 60: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	76,  // 61: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	78,  // 62: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	79,  // 63: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	76,  // 64: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74,  // 65: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	67,  // 66: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	67,  // 67: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	64,  // 68: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	74,  // 69: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	67,  // 70: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	64,  // 71: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	74,  // 72: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	74,  // 73: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	80,  // 74: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	80,  // 75: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,   // 76: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,   // 77: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,   // 78: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,   // 79: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10,  // 80: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	17,  // 81: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	14,  // 82: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	21,  // 83: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	23,  // 84: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	43,  // 85: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	45,  // 86: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	47,  // 87: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	49,  // 88: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	25,  // 89: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	28,  // 90: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	31,  // 91: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	33,  // 92: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	35,  // 93: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	39,  // 94: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	37,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	51,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	53,  // 97: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	55,  // 98: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	57,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	59,  // 100: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	61,  // 101: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	41,  // 102: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,   // 103: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,   // 104: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,   // 105: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,   // 106: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11,  // 107: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	18,  // 108: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	15,  // 109: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	22,  // 110: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	24,  // 111: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	44,  // 112: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	46,  // 113: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	48,  // 114: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	50,  // 115: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	26,  // 116: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	29,  // 117: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	32,  // 118: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	34,  // 119: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	36,  // 120: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	40,  // 121: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	38,  // 122: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	52,  // 123: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	54,  // 124: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	56,  // 125: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	58,  // 126: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	60,  // 127: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	62,  // 128: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	42,  // 129: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	103, // [103:130] is the sub-list for method output_type
-	76,  // [76:103] is the sub-list for method input_type
-	76,  // [76:76] is the sub-list for extension type_name
-	76,  // [76:76] is the sub-list for extension extendee
-	0,   // [0:76] is the sub-list for field type_name
+	65,  // 1: forgeyard.concurrency.v1.ListLeasesRequest.since:type_name -> google.protobuf.Timestamp
+	65,  // 2: forgeyard.concurrency.v1.ListLeasesRequest.until:type_name -> google.protobuf.Timestamp
+	4,   // 3: forgeyard.concurrency.v1.ListLeasesResponse.leases:type_name -> forgeyard.concurrency.v1.LeaseRow
+	66,  // 4: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
+	64,  // 5: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
+	64,  // 6: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
+	7,   // 7: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
+	64,  // 8: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
+	67,  // 9: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	67,  // 10: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	65,  // 11: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	64,  // 12: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
+	65,  // 13: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
+	65,  // 14: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	68,  // 15: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
+	64,  // 16: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
+	69,  // 17: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	70,  // 18: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
+	71,  // 19: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
+	66,  // 20: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
+	20,  // 21: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
+	16,  // 22: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
+	72,  // 23: forgeyard.concurrency.v1.ExplainScopeResponse.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
+	73,  // 24: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
+	74,  // 25: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	13,  // 26: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
+	64,  // 27: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
+	73,  // 28: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
+	75,  // 29: forgeyard.concurrency.v1.ExplainScopeResponse.finished:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	64,  // 30: forgeyard.concurrency.v1.ExplainScopeResponse.reopens_in:type_name -> google.protobuf.Duration
+	12,  // 31: forgeyard.concurrency.v1.ExplainScopeResponse.brief:type_name -> forgeyard.concurrency.v1.Brief
+	70,  // 32: forgeyard.concurrency.v1.ExplainScopeResponse.holders:type_name -> forgeyard.concurrency.v1.Summary
+	66,  // 33: forgeyard.concurrency.v1.ExplainScopeResponse.last_success:type_name -> forgeyard.concurrency.v1.Lease
+	65,  // 34: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	65,  // 35: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	73,  // 36: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	64,  // 37: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	64,  // 38: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	64,  // 39: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	64,  // 40: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	64,  // 41: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	64,  // 42: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	19,  // 43: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
+	64,  // 44: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	63,  // 45: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	64,  // 46: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	72,  // 47: forgeyard.concurrency.v1.Decision.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
+	65,  // 48: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	76,  // 49: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	76,  // 50: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	64,  // 51: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	27,  // 52: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
+	30,  // 53: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	65,  // 54: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	65,  // 55: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	64,  // 56: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	65,  // 57: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	65,  // 58: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	20,  // 59: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	64,  // 60: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	77,  // 61: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	78,  // 62: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	64,  // 63: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	76,  // 64: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	78,  // 65: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	79,  // 66: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	76,  // 67: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	74,  // 68: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	65,  // 69: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	65,  // 70: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 71: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	74,  // 72: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	65,  // 73: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 74: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	74,  // 75: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	74,  // 76: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	80,  // 77: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	80,  // 78: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,   // 79: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,   // 80: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,   // 81: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,   // 82: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10,  // 83: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	17,  // 84: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	14,  // 85: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	21,  // 86: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	23,  // 87: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	43,  // 88: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	45,  // 89: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	47,  // 90: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	49,  // 91: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	25,  // 92: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	28,  // 93: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	31,  // 94: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	33,  // 95: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	35,  // 96: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	39,  // 97: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	37,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	51,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	53,  // 100: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	55,  // 101: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	57,  // 102: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	59,  // 103: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	61,  // 104: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	41,  // 105: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,   // 106: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,   // 107: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,   // 108: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,   // 109: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11,  // 110: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	18,  // 111: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	15,  // 112: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	22,  // 113: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	24,  // 114: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	44,  // 115: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	46,  // 116: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	48,  // 117: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	50,  // 118: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	26,  // 119: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	29,  // 120: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	32,  // 121: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	34,  // 122: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	36,  // 123: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	40,  // 124: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	38,  // 125: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	52,  // 126: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	54,  // 127: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	56,  // 128: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	58,  // 129: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	60,  // 130: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	62,  // 131: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	42,  // 132: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	106, // [106:133] is the sub-list for method output_type
+	79,  // [79:106] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }

@@ -507,6 +507,9 @@ type HoldRequest struct {
 	// for at most this time. Its answer then has the reason kept, or not-kept with a detail.
 	KeepFor *durationpb.Duration `protobuf:"bytes,40,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
 	IfKept  bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"` // refused as not-kept unless each scope is still kept for the lineage
+	// With keep_for: a release with the result failed or succeeded keeps the scopes too, and records no ordinal. A cancel,
+	// a crash, a timeout or an unknown outcome keeps nothing.
+	KeepDespiteFailure bool `protobuf:"varint,43,opt,name=keep_despite_failure,json=keepDespiteFailure,proto3" json:"keep_despite_failure,omitempty"`
 	// Instead of scope and more: for each entry any free device that has its labels, all or none. An entry
 	// reads model=pixel8,os=14. On a node of several tenants it begins with one: acme/model=pixel8.
 	Any []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
@@ -755,6 +758,13 @@ func (x *HoldRequest) GetKeepFor() *durationpb.Duration {
 func (x *HoldRequest) GetIfKept() bool {
 	if x != nil {
 		return x.IfKept
+	}
+	return false
+}
+
+func (x *HoldRequest) GetKeepDespiteFailure() bool {
+	if x != nil {
+		return x.KeepDespiteFailure
 	}
 	return false
 }
@@ -3536,7 +3546,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\x88\v\n" +
+	"\x13TakeOfflineResponse\"\xba\v\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -3562,7 +3572,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\apatient\x18\x12 \x01(\bR\apatient\x12\x12\n" +
 	"\x04heir\x18\x13 \x01(\bR\x04heir\x124\n" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
-	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
+	"\aif_kept\x18) \x01(\bR\x06ifKept\x120\n" +
+	"\x14keep_despite_failure\x18+ \x01(\bR\x12keepDespiteFailure\x12\x10\n" +
 	"\x03any\x18* \x03(\tR\x03any\x12B\n" +
 	"\tcheck_for\x182 \x01(\v2%.forgeyard.concurrency.v1.HoldRequestR\bcheckFor\x12B\n" +
 	"\aoptions\x18< \x01(\v2(.forgeyard.concurrency.v1.RequestOptionsR\aoptions\x12\x1f\n" +

@@ -162,6 +162,7 @@ type ListedScope struct {
 	// When its newest lease was granted. Absent if that lease is older than retention.ended.
 	LastGrantedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_granted_at,json=lastGrantedAt,proto3" json:"last_granted_at,omitempty"`
 	Shared        bool                   `protobuf:"varint,1000,opt,name=shared,proto3" json:"shared,omitempty"` // True if it is held in shared mode.
+	Keeps         []*Summary             `protobuf:"bytes,1001,rep,name=keeps,proto3" json:"keeps,omitempty"`    // The keeps among its holders, each with who has made it and until when.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +239,13 @@ func (x *ListedScope) GetShared() bool {
 	return false
 }
 
+func (x *ListedScope) GetKeeps() []*Summary {
+	if x != nil {
+		return x.Keeps
+	}
+	return nil
+}
+
 var File_forgeyard_concurrency_v1_scopelist_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
@@ -253,14 +261,15 @@ const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\x12ListScopesResponse\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ListedScopeR\x06scopes\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xec\x01\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xa6\x02\n" +
 	"\vListedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12:\n" +
 	"\aholders\x18\x03 \x03(\v2 .forgeyard.concurrency.v1.HolderR\aholders\x12\x18\n" +
 	"\awaiting\x18\x04 \x01(\x05R\awaiting\x12B\n" +
 	"\x0flast_granted_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastGrantedAt\x12\x17\n" +
-	"\x06shared\x18\xe8\a \x01(\bR\x06shared2w\n" +
+	"\x06shared\x18\xe8\a \x01(\bR\x06shared\x128\n" +
+	"\x05keeps\x18\xe9\a \x03(\v2!.forgeyard.concurrency.v1.SummaryR\x05keeps2w\n" +
 	"\fScopeService\x12g\n" +
 	"\n" +
 	"ListScopes\x12+.forgeyard.concurrency.v1.ListScopesRequest\x1a,.forgeyard.concurrency.v1.ListScopesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
@@ -284,18 +293,20 @@ var file_forgeyard_concurrency_v1_scopelist_proto_goTypes = []any{
 	(*ListedScope)(nil),           // 2: forgeyard.concurrency.v1.ListedScope
 	(*Holder)(nil),                // 3: forgeyard.concurrency.v1.Holder
 	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(*Summary)(nil),               // 5: forgeyard.concurrency.v1.Summary
 }
 var file_forgeyard_concurrency_v1_scopelist_proto_depIdxs = []int32{
 	2, // 0: forgeyard.concurrency.v1.ListScopesResponse.scopes:type_name -> forgeyard.concurrency.v1.ListedScope
 	3, // 1: forgeyard.concurrency.v1.ListedScope.holders:type_name -> forgeyard.concurrency.v1.Holder
 	4, // 2: forgeyard.concurrency.v1.ListedScope.last_granted_at:type_name -> google.protobuf.Timestamp
-	0, // 3: forgeyard.concurrency.v1.ScopeService.ListScopes:input_type -> forgeyard.concurrency.v1.ListScopesRequest
-	1, // 4: forgeyard.concurrency.v1.ScopeService.ListScopes:output_type -> forgeyard.concurrency.v1.ListScopesResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	5, // 3: forgeyard.concurrency.v1.ListedScope.keeps:type_name -> forgeyard.concurrency.v1.Summary
+	0, // 4: forgeyard.concurrency.v1.ScopeService.ListScopes:input_type -> forgeyard.concurrency.v1.ListScopesRequest
+	1, // 5: forgeyard.concurrency.v1.ScopeService.ListScopes:output_type -> forgeyard.concurrency.v1.ListScopesResponse
+	5, // [5:6] is the sub-list for method output_type
+	4, // [4:5] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_scopelist_proto_init() }
