@@ -100,6 +100,14 @@ func (s *Scope) Keep() (keep *lease.Lease) {
 	return keep
 }
 
+// MainLease returns the lease that stands for all holders: the keep, or the only one. Otherwise it returns nil.
+func (s *Scope) MainLease() *lease.Lease {
+	if keep := s.Keep(); keep != nil {
+		return keep
+	}
+	return s.OnlyLease()
+}
+
 // IsDeviceQueue reports whether requests for any device wait here.
 func (s *Scope) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
 
