@@ -45,3 +45,15 @@ func TestDescribeKeep_NamesWhatIsKnownOfItsMaker(t *testing.T) {
 		})
 	}
 }
+
+func TestKeep_AfterAFailureNamesItsMakerAndRecordsNoOrdinal(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.registerNodes("a")
+	job := b.startJob("a", "deploy", pipeline, func(r *lease.AcquireRequest) { r.Ordinal = 43 }).Lease
+	answer := b.releaseAndKeep(job, time.Hour, func(r *lease.ReleaseRequest) { r.Result.Status = lease.JobFailed })
+	require.Equal(t, job.Holder, answer.Holder.KeptBy)
+	require.Len(t, b.c.Leases, 1)
+	require.Zero(t, b.c.Leases[0].Ordinal)
+	require.Zero(t, b.c.Scope.Ordinal)
+}
