@@ -30,7 +30,8 @@ func TestKeep_EveryViewSaysWhoMadeItAndUntilWhen(t *testing.T) {
 	for _, c := range []struct{ command, want string }{
 		{"explain " + prod, `(?s)by run:maker until 2.*The keep was made by run:maker \(started by kim\)`},
 		{"explain " + prod + " -o json", `(?s)"until": "2.*"kept_by": \{.*"maker"`},
-		{"leases", `kept by run:maker .*, at 2.*kim`},
+		{"leases", `kept by run:maker .*, at 2`},
+		{"leases --wide", `kept by run:maker .*, at 2.*kim`},
 		{"leases -o json", `"kept-by": "run:maker"`},
 		{"scopes", `pipeline:p; kept by run:maker until 2`},
 		{"scopes -o json", `(?s)"keeps".*"kim".*"until": "2.*"maker"`},

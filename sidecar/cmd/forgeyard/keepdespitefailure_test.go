@@ -57,7 +57,7 @@ func TestKeepDespiteFailure_KeepsNothingAfterACancel(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	flags := []string{"--lineage", "mine", "--keep-for", "1h", "--keep-despite-failure"}
-	p := startRun(t, s.Socket, flags, "bash", "-c", `trap 'exit 1' TERM; echo $$; while :; do sleep 0.05; done`)
+	p := startRun(t, s.Socket, flags, "bash", "-c", `trap 'exit 1' TERM; echo command $$; while :; do sleep 1000 & wait; done`)
 	p.terminateWhenStarted()
 	code, _ := p.end()
 	require.Equal(t, 1, code)
