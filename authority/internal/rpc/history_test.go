@@ -18,7 +18,8 @@ func workCommand(ordinal uint64, operation string) *pb.Command {
 	c := acquireCommand(live)
 	c.GetAcquire().Ordinal = ordinal
 	c.GetAcquire().Operation = operation
-	c.GetAcquire().Origin = &pb.Origin{By: "ada", Link: "https://ci.example.com/7"}
+	c.GetAcquire().By = "ada"
+	c.GetAcquire().Link = "https://ci.example.com/7"
 	return c
 }
 
@@ -74,6 +75,25 @@ func TestExplain_NamesASuccessThatOnlyTheOrdinalShows(t *testing.T) {
 	require.Equal(t, late, b.lastSuccess().GetId())
 
 	rollback := a.runJob(t, workCommand(0, "rollback"), succeeded())
+	require.Equal(t, rollback, b.lastSuccess().GetId())
+}
+
+func TestExplain_SearchesALongHistoryOnlyWithAnOrdinal(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	a := b.join("node-a", "acme")
+	ageHistory := func() {
+		for range 1000 {
+			a.runJob(t, workCommand(0, ""), succeeded())
+		}
+	}
+	a.runJob(t, workCommand(0, "deploy"), succeeded())
+	ageHistory()
+	require.Nil(t, b.lastSuccess())
+
+	a.runJob(t, workCommand(42, ""), succeeded())
+	rollback := a.runJob(t, workCommand(0, "rollback"), succeeded())
+	ageHistory()
 	require.Equal(t, rollback, b.lastSuccess().GetId())
 }
 

@@ -174,11 +174,11 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 		x.State = string(view.Record.State)
 	}
 	c.explainHolder(ctx, view, &x)
-	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, view.Leases, &x)); err != nil {
+	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, view.Record, view.Leases, &x)); err != nil {
 		return Explanation{}, err
 	}
-	if err := c.explainLastSuccess(ctx, ViewOf(p), view.Record, &x); err != nil {
-		return Explanation{}, err
+	if x.LastSuccess != nil {
+		*x.LastSuccess = ViewOf(p).Lease(*x.LastSuccess)
 	}
 	if x.Silence, err = c.ForecastSilence(ctx, p, view.Leases, view.Sessions); err != nil {
 		return Explanation{}, err
@@ -255,9 +255,12 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 }
 
-func (c *Coordinator) explainHistory(ctx context.Context, held []lease.Lease, x *Explanation) error {
+func (c *Coordinator) explainHistory(ctx context.Context, rec lease.Record, held []lease.Lease, x *Explanation) error {
 	past, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: x.Scope, Ended: true, State: lease.Ended, Limit: lastGranted})
 	if err != nil {
+		return err
+	}
+	if x.LastSuccess, err = c.findLastSuccess(ctx, rec, past); err != nil {
 		return err
 	}
 	slices.SortFunc(past, func(a, b lease.Lease) int { return b.EndedAt.Compare(a.EndedAt) })

@@ -3,40 +3,45 @@ package operator
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// maxSearchedForSuccess is among how many of the last leases of a scope its last success is looked for. No index
-// serves that search, so this bounds its cost.
+// maxSearchedForSuccess bounds the search for the last success, which no index serves.
 const maxSearchedForSuccess = 20000
 
-// explainLastSuccess adds the last lease of the scope that has succeeded with an ordinal or an operation.
-func (c *Coordinator) explainLastSuccess(ctx context.Context, v View, rec lease.Record, x *Explanation) error {
-	last, err := c.findNewestLease(ctx, store.LeaseFilter{Scope: rec.Scope, NamedSuccess: true, AmongLast: maxSearchedForSuccess})
-	if err != nil {
-		return err
+// findLastSuccess returns the last lease of the scope that has succeeded with an ordinal or an operation, or nil.
+// past has its last ended leases, the highest epoch first.
+//
+// Only a scope with an ordinal is searched beyond past. It has had a success, at which the search stops. Most other
+// scopes have nothing to find, so each search would read their whole history.
+func (c *Coordinator) findLastSuccess(ctx context.Context, rec lease.Record, past []lease.Lease) (last *lease.Lease, err error) {
+	hasOlderLeases := len(past) == lastGranted
+	if i := slices.IndexFunc(past, lease.Lease.IsNamedSuccess); i >= 0 {
+		last = new(past[i])
+	} else if hasOlderLeases && rec.Ordinal != 0 {
+		last, err = c.findNewestLease(ctx, store.LeaseFilter{Scope: rec.Scope, NamedSuccess: true, AmongLast: maxSearchedForSuccess})
 	}
-	late, err := c.findLateSuccess(ctx, rec)
-	if err != nil {
-		return err
+	if err == nil && knowsLaterSuccess(rec, last) {
+		return c.findLateSuccess(ctx, rec)
 	}
-	if late != nil && (last == nil || late.Epoch > last.Epoch) {
-		last = late
+	return last, err
+}
+
+// knowsLaterSuccess reports whether the scope has recorded an ordinal after the lease last, which may be nil. That
+// lease is then not what is live, even if the later one was lost or is at another site.
+func knowsLaterSuccess(rec lease.Record, last *lease.Lease) bool {
+	if rec.OrdinalEpoch == 0 || rec.Lowering.TakesBack(rec.OrdinalEpoch) {
+		return false
 	}
-	if last != nil {
-		x.LastSuccess = new(v.Lease(*last))
-	}
-	return nil
+	return last == nil || last.Epoch < rec.OrdinalEpoch
 }
 
 // findLateSuccess returns the last lease whose ordinal was recorded, if that lease lacks the result. Its node or an
 // operator has then reported the success after its end. Otherwise it returns nil.
 func (c *Coordinator) findLateSuccess(ctx context.Context, rec lease.Record) (*lease.Lease, error) {
-	if rec.OrdinalEpoch == 0 || rec.Lowering.TakesBack(rec.OrdinalEpoch) {
-		return nil, nil
-	}
 	l, err := c.findNewestLease(ctx, store.LeaseFilter{Scope: rec.Scope, After: &store.Cursor{Epoch: rec.OrdinalEpoch + 1}})
 	if l == nil || l.Epoch != rec.OrdinalEpoch {
 		return nil, err
@@ -66,7 +71,7 @@ func (c *Coordinator) findNewestLease(ctx context.Context, f store.LeaseFilter) 
 func adviseLastSuccess(x Explanation) []string {
 	l := x.LastSuccess
 	if l == nil && x.Ordinal != 0 {
-		return []string{fmt.Sprintf("The last success is unknown: it is older than the last %d leases, or than retention.ended.", maxSearchedForSuccess)}
+		return []string{"The last success is unknown: its lease is too old, was lost with the data, or is at another site."}
 	}
 	if l == nil {
 		return nil

@@ -1051,7 +1051,7 @@ type ExplainScopeResponse struct {
 	HolderCount int32                `protobuf:"varint,1012,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"` // The number of all present holders.
 	Shared      bool                 `protobuf:"varint,1013,opt,name=shared,proto3" json:"shared,omitempty"`                              // True if the scope is held in shared mode.
 	// The last lease that has succeeded with an ordinal or an operation, also a rollback. Shared leases do not count.
-	// Absent if none is among the last 20,000 leases that the scope still has.
+	// Absent if none is among the last 1,000 leases of the scope, or the last 20,000 once an ordinal has succeeded.
 	LastSuccess   *Lease `protobuf:"bytes,1020,opt,name=last_success,json=lastSuccess,proto3,oneof" json:"last_success,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
