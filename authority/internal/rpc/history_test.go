@@ -79,6 +79,9 @@ func TestExplain_NamesASuccessThatOnlyTheOrdinalShows(t *testing.T) {
 }
 
 func TestExplain_SearchesALongHistoryOnlyWithAnOrdinal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs 2,000 jobs")
+	}
 	t.Parallel()
 	b := setup(t)
 	a := b.join("node-a", "acme")
