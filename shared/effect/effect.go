@@ -141,9 +141,9 @@ const (
 // as that of a refusal is. It only chooses the words of a message.
 const ReasonWriteCut = "http-write-cut"
 
-// ReasonLinkDown is the Reason of the command of a job with --via that has not reported its end. It only chooses the
-// words of a message.
-const ReasonLinkDown = "the ssh link to the job was down until its last permit had run out"
+// ReasonLinkDown is the Reason of the command of a job with --via that has not reported its end. It is a code, like
+// ReasonWriteCut, and only chooses the words of a message.
+const ReasonLinkDown = "ssh-link-down"
 
 // CommandProvider is the provider of the effect that stands for the killed command of a job.
 const CommandProvider = "command"

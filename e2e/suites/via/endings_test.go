@@ -196,7 +196,7 @@ func (m *team) testHistoryOfSilentJob(t *testing.T) {
 
 	s.await("the scope is blocked", func() bool { return strings.Contains(s.MustRun("blocked"), s.scope) })
 	history := s.MustRun("effects", "--scope", s.scope)
-	require.Contains(t, history, "the ssh link to the job was down")
+	require.Contains(t, history, "ssh-link-down")
 	require.Equal(t, 1, strings.Count(history, "bash"), history)
 	require.Contains(t, s.MustRun("explain", s.scope), "lost its ssh link to node")
 }
