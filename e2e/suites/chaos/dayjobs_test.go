@@ -17,6 +17,8 @@ import (
 const (
 	// dayWait is the --wait of a job. It outlasts the longest fault and the timed block after it.
 	dayWait = 90 * time.Second
+	// keeperWait outlasts the waits of all jobs before the keeper, so that the long keep also begins on one full scope.
+	keeperWait = 2 * dayWait
 	// pipelineKeep ends the keep of a pipeline whose deployment has died after its release.
 	pipelineKeep = 20 * time.Second
 	// keeperAttempts limits the deployments that try to begin the long keep, because a fault can end one.
@@ -150,7 +152,7 @@ func (l *dayLoad) run(plan dayJob) dayResult {
 		cancel := time.AfterFunc(plan.cancelAfter, func() { _ = j.run.Signal(syscall.SIGTERM) }) // it may have ended
 		defer cancel.Stop()
 	}
-	limit := time.AfterFunc(dayWait+teamTimeout, func() {
+	limit := time.AfterFunc(plan.longestWait()+teamTimeout, func() {
 		t.Errorf("%s hangs:\n%s", spec.name, j.run.Tail())
 		assert.NoError(t, j.run.Kill())
 	})
@@ -183,7 +185,7 @@ func (s daySettings) listScopes(j dayJob) []string {
 func (s daySettings) formatCommand(name string, j dayJob) []string {
 	line := []string{
 		fmt.Sprint("EXIT_CODE=", j.plannedExitCode()),
-		"forgeyard", "run", "--confine", "--by", name, "--wait", dayWait.String(), "--status-file", formatStatusPath(name),
+		"forgeyard", "run", "--confine", "--by", name, "--wait", j.longestWait().String(), "--status-file", formatStatusPath(name),
 	}
 	for _, scope := range s.listScopes(j) {
 		line = append(line, "--scope", scope)
@@ -209,6 +211,13 @@ var flagsByRole = map[dayRole][]string{
 
 // hasOrdinal is false for the person who keeps a service, because they deploy no build of the pipelines.
 func (j dayJob) hasOrdinal() bool { return !j.isTest() && j.build > 0 }
+
+func (j dayJob) longestWait() time.Duration {
+	if j.role == keepingDeployment {
+		return keeperWait
+	}
+	return dayWait
+}
 
 func (j dayJob) plannedExitCode() int {
 	if j.role == keepingDeployment {

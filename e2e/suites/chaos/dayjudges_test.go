@@ -206,10 +206,12 @@ func (h dayHistory) findLongKeep() (keep longKeep, hasLasted bool) {
 	return keep, false
 }
 
-// findIntruders returns the jobs that have written to the kept service during its keep.
+// findIntruders returns the jobs that have written under the kept scope during its keep.
 func (h dayHistory) findIntruders(keep longKeep) (found []string) {
 	for _, r := range h.records {
-		if keep.contains(r.arrived) && slices.Contains(h.results[r.job].plan.services, keptService) {
+		job := h.results[r.job]
+		needsKeptScope := job.scope == stagingScope || slices.Contains(job.plan.services, keptService)
+		if keep.contains(r.arrived) && needsKeptScope {
 			found = append(found, h.describeJob(r.job))
 		}
 	}
