@@ -80,7 +80,7 @@ func (g *guideReader) keepStaging() {
 	const search = "--scope acme/environment:staging-search"
 	g.startWaitingJob("forgeyard run --shared " + stagingShop + " " + search + " --wait 5m -- ./test.sh checkout")
 	g.requireExit("forgeyard run "+search+" --wait 30s -- ./deploy.sh search 8", 0)
-	g.pasteBlock(g.takeBlock("sh"), "... pipeline:kim ...")
+	g.pasteBlock(g.takeBlock("sh"), "- The pipeline kim has kept the scope ...")
 	g.requireExit("wait $waiting", 0)
 	g.requireDone("shop my-fix", "search 8", "tested")
 }
