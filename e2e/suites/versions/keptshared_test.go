@@ -27,7 +27,7 @@ func TestSharedBesideKeep_LeavesNoQuarantineIfItEndsBeforeGoingBack(t *testing.T
 				test.goesOn("")
 				test.requireExit(0)
 			}
-			require.NotContains(t, m.userWith(m.new).mustRun("leases"), "(shared)")
+			require.NotContains(t, m.userWith(m.new).mustRun("leases"), "shared")
 			m.rollBackSidecars()
 			m.rollBackAllReplicas()
 
@@ -35,7 +35,7 @@ func TestSharedBesideKeep_LeavesNoQuarantineIfItEndsBeforeGoingBack(t *testing.T
 			old.startJob(m.nodes[0], prod, "true", "--wait", "1s").requireExit(exitBusy)
 			old.startJob(m.nodes[1], prod, "true", "--wait", "1m", "--lineage", keepingPipeline, "--if-kept").requireExit(0)
 			old.startJob(m.nodes[0], prod, "true", "--wait", "1m").requireExit(0)
-			require.NotContains(t, old.mustRun("audit"), "quarantine")
+			require.NotContains(t, old.mustRun("audit", prod), "scope-quarantined")
 		})
 	}
 }
@@ -49,7 +49,7 @@ func TestSharedBesideKeep_IsQuarantinedByThePreviousRelease(t *testing.T) {
 
 	old := m.userWith(m.old)
 	old.startJob(m.nodes[0], prod, "true", "--wait", "1m").requireExit(exitQuarantined)
-	require.Contains(t, old.mustRun("audit"), "quarantine")
+	require.Contains(t, old.mustRun("audit", prod), "scope-quarantined")
 }
 
 // upgradeAndTestBesideKeep keeps prod with the old programs, upgrades all of them, and returns two running tests.
@@ -64,7 +64,7 @@ func (m *machine) upgradeAndTestBesideKeep() (tests []*job) {
 		test.waitForLine("began")
 		tests = append(tests, test)
 	}
-	require.Contains(m.t, m.userWith(m.new).mustRun("leases"), "(shared)")
+	require.Contains(m.t, m.userWith(m.new).mustRun("leases"), "shared")
 	return tests
 }
 
