@@ -122,10 +122,9 @@ func (a *generator) testBesideKeep(at time.Duration) {
 	deployment.Each = a.UpTo(2 * time.Second)
 	a.addJob(deployment)
 
-	var tests []job
 	for range 2 + a.IntN(2) {
 		test := a.drawTest(at, oneOf(a, both[:1], deployment.Scopes, deployment.Scopes, both)...)
-		tests = append(tests, a.addLaterJob(deployment, test, "/"+test.Job))
+		a.addLaterJob(deployment, test, "/"+test.Job)
 	}
 	if !a.OneIn(3) {
 		a.addLaterJob(deployment, a.extraJob(at, both[0]), "")
@@ -134,28 +133,31 @@ func (a *generator) testBesideKeep(at time.Duration) {
 	rival := a.extraJob(at+time.Second+a.UpTo(8*time.Second), oneOf(a, both...))
 	rival.Supersede = a.OneIn(4)
 	a.addJob(rival)
-	a.disturbPipeline(deployment, oneOf(a, tests...), min(at+3*time.Second+a.UpTo(8*time.Second), a.busy))
+	a.disturbPipeline(deployment, min(at+3*time.Second+a.UpTo(8*time.Second), a.busy))
 }
 
 // addLaterJob makes j a job that demands the keep of first. part is appended to its lineage.
-func (a *generator) addLaterJob(first, j job, part string) job {
+func (a *generator) addLaterJob(first, j job, part string) {
 	j.Pipeline = first.Pipeline + part
 	j.IfKept = true
 	if !a.OneIn(8) { // otherwise it comes too early
 		j.Needs = first.Job
 		j.Pause = a.UpTo(4 * time.Second)
 	}
-	return a.addJob(j)
+	a.addJob(j)
 }
 
 // disturbPipeline may end the keep of a deployment early, or interrupt one of its tests.
-func (a *generator) disturbPipeline(deployment, test job, at time.Duration) {
+func (a *generator) disturbPipeline(deployment job, at time.Duration) {
 	switch a.IntN(5) {
 	case 0:
 		a.addLine(at, story.GiveBack{Pipeline: deployment.Pipeline, On: deployment.On, Scope: deployment.Scopes[0]})
 	case 1:
 		a.addLine(at, story.ForceRelease{Scope: deployment.Scopes[0]})
-	case 2:
-		a.interruptJob(test, at)
+	case 2: // This test starts at a fixed time. One that needs the deployment may not have started yet.
+		test := a.drawTest(at-time.Second-a.UpTo(time.Second), deployment.Scopes...)
+		test.Pipeline = deployment.Pipeline + "/" + test.Job
+		test.IfKept = true
+		a.interruptJob(a.addJob(test), at)
 	}
 }
