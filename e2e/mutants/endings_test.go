@@ -32,7 +32,7 @@ func endingGuards() []mutant {
 		{"a failure cuts no write", "sidecar/internal/localapi/release.go", "wasToldToEnd || killedAt != nil", "wasToldToEnd || true", command + "TestUnansweredWrite_"},
 
 		{"the exit code of timeout is a cancel", wrap + "cancel.go", "(diedOfStopSignal || hasTimedOut)", "diedOfStopSignal", command + "TestCancel_IsReportedOnly"},
-		{"a release with that code is a cancel", "sidecar/internal/localapi/release.go", "exitTimedOut = 124", "exitTimedOut = -1", "./sidecar/internal/localapi -run=TestRelease_TakesTheExit"},
+		{"a release with that code is a cancel", "sidecar/internal/localapi/release.go", "r.GetExitCode() == lease.ExitTimedOut", "r.GetExitCode() == -1", "./sidecar/internal/localapi -run=TestRelease_TakesTheExit"},
 		{"SIGTERM on GitLab is an abort", wrap + "abort.go", "case cijob.IsGitLabContainer(p):", "case false:", command + "TestAbort_"},
 		{"late bytes save no lost ssh session", forward + "conversation.go", "if c.isSSHLost {", "if false {", forwarder + "TestSSH_ThatItsClient"},
 		{"an outage stalls an ssh session", forward + "outcome.go", "c.markIfStalled()\n", "\n", forwarder + "TestSSH_ThatAnOutage"},
