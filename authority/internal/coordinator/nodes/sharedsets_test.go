@@ -129,3 +129,54 @@ func TestShared_EveryScopeOfATestMustBeKept(t *testing.T) {
 	require.True(t, a.Lease.IsShared())
 	require.True(t, a.More[0].IsShared())
 }
+
+func TestShared_WaiterHearsOfTheKeepOrOfItsOwnTests(t *testing.T) {
+	t.Parallel()
+	b := newLimited(t)
+	b.releaseAndKeep(b.holds("p", "shop"))
+	api := b.acquires(b.testOf("p/api", "shop"), lease.Acquired, lease.NoReason).Lease
+	findHolder := func(lineage string) *lease.Summary {
+		r := b.requestOf(lineage, "shop")
+		b.acquires(r, lease.Queued, lease.NoReason)
+		place, err := b.Waiting(t.Context(), b.caller, b.session, r.ID)
+		require.NoError(t, err)
+		return place.HeldBy
+	}
+
+	require.True(t, findHolder("q").IsKeep(), "another pipeline waits for the keep")
+	require.Equal(t, api.Epoch, findHolder("p").Epoch, "the next job waits for the test")
+}
+
+// All queues have one order. So the next job of q, which goes first for its own keep, also goes first on shop.
+func TestShared_TestBehindTheNextJobOfAnotherKeepIsADeadlock(t *testing.T) {
+	t.Parallel()
+	b := newLimited(t)
+	b.releaseAndKeep(b.holds("p", "shop"))
+	b.releaseAndKeep(b.holds("q", "cart"))
+	next := b.requestOf("q", "cart")
+	next.Asks = append(next.Asks, b.request("shop").Asks...)
+	b.acquires(next, lease.Queued, lease.NoReason)
+
+	b.acquires(b.testOf("p/api", "shop"), lease.Rejected, lease.Deadlock)
+}
+
+func TestShared_MoreParkedSetsThanHeadsAreAllGranted(t *testing.T) {
+	t.Parallel()
+	b := newLimited(t)
+	b.releaseAndKeep(b.holds("p", "shop"))
+	var sets []nodes.Acquisition
+	for i := range 2*store.Heads + 1 {
+		set := b.sharedSetOf(fmt.Sprint("tests", i), fmt.Sprint("service", i), "shop")
+		b.acquires(set, lease.Queued, lease.NoReason)
+		sets = append(sets, set)
+	}
+	later := b.requestOf("later", "shop")
+	b.acquires(later, lease.Queued, lease.NoReason)
+
+	b.giveBack("p", "shop")
+
+	for _, set := range sets {
+		require.Equal(t, waitqueue.Granted, b.waiterOf(set).State, set.Lineage)
+	}
+	require.Equal(t, waitqueue.Waiting, b.waiterOf(later).State)
+}
