@@ -68,7 +68,7 @@ func sharedKeepGuards() []mutant {
 		{"a keep parks a shared set", decide + "waiting.go", "parked = s.parkIfKept(parked)", "", storyBreaks(parked, "order")},
 		{"a new keep parks the sets that wait", decide + "keep.go", "s.lockSetsToPark(release.Scope)", "", nodes + "NewKeepParks"},
 		{"the end of a keep wakes a set", decide + "waiting.go", "return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)", "return true", storyBreaks(parked, "expect")},
-		{"a set that a keep parks goes on waiting", "shared/lease/reasons.go", "ScopeKept: {ReopensItself: true, ", "ScopeKept: {", storyBreaks(parked, "expect")},
+		{"a set that a keep parks goes on waiting", "shared/waitqueue/reopens.go", "[why].ReopensItself", "[why].ReopensItself && why != lease.ScopeKept", storyBreaks(parked, "expect")},
 		{"a set that will be parked closes no cycle by its position", decide + "group.go", "s.parkIfKept(w))", "w)", nodes + "ParkedSetDeadlocks"},
 		{"a parked set can deadlock with a keep", search, " && w.ParkedFor != lease.ScopeKept", "", ring},
 		{"a test does not deadlock with its keep", search, "isOrdinary && !l.KeptFor(w.Lineage)", "isOrdinary", ring},
