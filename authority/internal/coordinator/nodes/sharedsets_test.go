@@ -84,6 +84,8 @@ func TestShared_ParkedSetDeadlocksOnlyThroughWhatItsJobHolds(t *testing.T) {
 	b := newLimited(t)
 	b.releaseAndKeep(b.holds("p", "shop"))
 	b.holds("q", "dns")
+	b.holds("r", "db")
+	b.acquires(b.requestOf("r/dns", "dns"), lease.Queued, lease.NoReason) // without it, no cycle is searched for
 	b.holds("other", "cart")
 	b.acquires(b.requestOf("p/cart", "cart"), lease.Queued, lease.NoReason)
 	urgent := b.sharedSetOf("q/tests", "cart", "shop")
