@@ -11,16 +11,16 @@ import (
 // own pipeline. Their jobs promise not to change the scope. So a shared lease has no fencing token, and its end
 // leaves nothing to check.
 
-// firstSharedSlot is above every capacity. A shared lease takes one slot from here on, so each rule that does not
+// FirstSharedSlot is above every capacity. A shared lease takes one slot from here on, so each rule that does not
 // know such leases counts it as a holder.
 // Data 0.7: that release therefore grants no ordinary lease beside a stored shared one.
-const firstSharedSlot = 1 << 20
+const FirstSharedSlot = 1 << 20
 
 // maxSharedHolders limits the shared leases of a scope, because each decision on the scope reads all of them.
 const maxSharedHolders = 1000
 
 // IsShared reports whether l holds its scope beside other shared leases.
-func (l Lease) IsShared() bool { return len(l.Slots) == 1 && l.Slots[0] >= firstSharedSlot }
+func (l Lease) IsShared() bool { return len(l.Slots) == 1 && l.Slots[0] >= FirstSharedSlot }
 
 // MarkShared adds the mode to the name of a holder, if its lease or request is shared.
 func MarkShared(name string, isShared bool) string {
@@ -75,7 +75,7 @@ func (c Case) pickSharedSlot() (taken []int, ok bool) {
 	if c.IsShort() {
 		return []int{c.slots.highest + 1}, true
 	}
-	slot := firstSharedSlot
+	slot := FirstSharedSlot
 	for i := range c.Leases {
 		if l := &c.Leases[i]; l.IsShared() {
 			slot = max(slot, l.Slots[0]+1)
