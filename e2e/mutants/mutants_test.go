@@ -57,6 +57,7 @@ func everyMutant() []mutant {
 		stepGuards(), successGuards(),
 		lateWriterGuards(),
 		checklistGuards(),
+		keptFailureGuards(),
 	)
 }
 
