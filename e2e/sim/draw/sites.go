@@ -55,6 +55,7 @@ func Sites(seed uint64) story.Story {
 	a.drawAuthorityFeatures()
 	a.drawFeature("unlisted devices", 50, a.varyInventory)
 	a.drawFeature("early end of recoveries", 40, a.endRecoveriesEarly)
+	a.drawFeature("lost runner", 20, a.loseRunner)
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }

@@ -96,6 +96,27 @@ func (a *generator) coverInterruptions() {
 	}
 }
 
+// loseRunner draws a job whose machine stays away for longer than every TTL and grace. The next job comes meanwhile,
+// so only the time can have reopened the scope.
+func (a *generator) loseRunner() {
+	const away = 6 * time.Minute
+	s := story.Scope{Name: "environment:lost", ReopenAfter: time.Second, Interruptions: true}
+	a.addLine(0, s)
+	start := a.begin + a.UpTo(time.Minute)
+	holder := a.extraJob(start, s.Name)
+	holder.Acquire = 2 * time.Minute
+	holder.EndsWithJob = true
+	holder.Raw = true
+	holder.Calls = 1
+	holder.Each = 20 * time.Second
+	a.addJob(holder)
+	a.addLine(start+3*time.Second, story.PowerCut{Node: holder.On, For: away})
+	next := a.extraJob(start+away-time.Minute, s.Name)
+	next.Job += "r"
+	next.Patient = true
+	a.addJob(next)
+}
+
 // fenceJobs gives the default fence to most nodes whose jobs are not confined.
 func (a *generator) fenceJobs() {
 	for i, line := range a.lines {
