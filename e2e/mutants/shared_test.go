@@ -66,6 +66,7 @@ func sharedKeepGuards() []mutant {
 		{"a shared lease promises no keep", "shared/lease/keep.go", "l.hasOrdinarySlot() && PartOf", "l.Units() > 0 && PartOf", unit + "OutlastsItsKeep"},
 		{"the tests of a keep go first", decide + "keep.go", "return w.Continue(s.decider.Aging)", "return w", storyBreaks(beside, "order")},
 		{"a keep parks a shared set", decide + "waiting.go", "parked = s.parkIfKept(parked)", "", storyBreaks(parked, "order")},
+		{"a keep parks the next job of another keep", "shared/waitqueue/keeps.go", " || w.Continues", "", nodes + "TestPassesTheNextJob"},
 		{"a new keep parks the sets that wait", decide + "keep.go", "s.lockSetsToPark(release.Scope)", "", nodes + "NewKeepParks"},
 		{"the end of a keep wakes a set", decide + "waiting.go", "return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)", "return true", storyBreaks(parked, "expect")},
 		{"a set that a keep parks goes on waiting", "shared/waitqueue/reopens.go", "[why].ReopensItself", "[why].ReopensItself && why != lease.ScopeKept", storyBreaks(parked, "expect")},

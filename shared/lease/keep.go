@@ -30,7 +30,7 @@ const (
 // release has made no keep.
 const NotKept Reason = "not-kept"
 
-// ScopeKept is the reason of a shared set that is parked until the keep of another pipeline ends.
+// ScopeKept is the reason of a set that is parked until the keep of another pipeline ends.
 const ScopeKept Reason = "scope-kept"
 
 // DefaultMaxKeep bounds a keep where the policy sets neither MaxKeep nor MaxHold.

@@ -87,7 +87,8 @@ func (j *Judge) checkSharedWaiter(w *waitqueue.Waiter) {
 
 func (j *Judge) checkBeforeOtherPipelines(w *waitqueue.Waiter, keep *Grant) {
 	for _, other := range j.waiting {
-		isRival := !other.Continues && !keep.lease.KeptFor(other.Lineage) && slices.Contains(other.Scopes(), keep.Scope())
+		holdsItsTurn := !other.Continues || other.Parked == "" // the next job of another keep stays ahead, but is parked
+		isRival := holdsItsTurn && !keep.lease.KeptFor(other.Lineage) && slices.Contains(other.Scopes(), keep.Scope())
 		if isRival && other.Key().Compare(w.Key()) < 0 {
 			j.Break("order", "%s waits behind %s, although %s is a keep of its pipeline", w.Holder.ID, other.Holder.ID, keep)
 		}

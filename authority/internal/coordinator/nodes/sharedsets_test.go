@@ -149,8 +149,7 @@ func TestShared_WaiterHearsOfTheKeepOrOfItsOwnTests(t *testing.T) {
 	require.Equal(t, api.Epoch, findHolder("p").Epoch, "the next job waits for the test")
 }
 
-// All queues have one order. So the next job of q, which goes first for its own keep, also goes first on shop.
-func TestShared_TestBehindTheNextJobOfAnotherKeepIsADeadlock(t *testing.T) {
+func TestShared_TestPassesTheNextJobOfAnotherKeep(t *testing.T) {
 	t.Parallel()
 	b := newLimited(t)
 	b.releaseAndKeep(b.holds("p", "shop"))
@@ -159,7 +158,7 @@ func TestShared_TestBehindTheNextJobOfAnotherKeepIsADeadlock(t *testing.T) {
 	next.Asks = append(next.Asks, b.request("shop").Asks...)
 	b.acquires(next, lease.Queued, lease.NoReason)
 
-	b.acquires(b.testOf("p/api", "shop"), lease.Rejected, lease.Deadlock)
+	b.acquires(b.testOf("p/api", "shop"), lease.Acquired, lease.NoReason)
 }
 
 func TestShared_MoreParkedSetsThanHeadsAreAllGranted(t *testing.T) {

@@ -101,7 +101,7 @@ func (s *txState) moveNextJobsAhead(sc scope.Scope) {
 	}
 }
 
-// lockSetsToPark runs the transaction again with the scopes of the shared sets that a new keep of sc parks. Its end
+// lockSetsToPark runs the transaction again with the scopes of the sets that a new keep of sc parks. Its end
 // then parks them, and serves the queues that they have held up. Nothing else may happen in those for hours.
 func (s *txState) lockSetsToPark(sc scope.Scope) {
 	for _, w := range s.waitersFor([]scope.Scope{sc}) {
@@ -114,7 +114,7 @@ func (s *txState) lockSetsToPark(sc scope.Scope) {
 
 // findParkingKeep returns the keep of sc that parks w.
 func (s *txState) findParkingKeep(w waitqueue.Waiter, sc scope.Scope) (lease.Lease, bool) {
-	if !w.IsSharedSet() {
+	if !w.YieldsToKeeps() {
 		return lease.Lease{}, false
 	}
 	held := s.leasesOf(s.scopeID(sc))

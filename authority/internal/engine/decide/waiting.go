@@ -55,7 +55,7 @@ func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answe
 }
 
 // parkOrUnpark checks whether every scope of w would be granted. It parks w when neither time
-// nor a release can help, or when it is a shared set behind a keep, and unparks it afterwards. A parked waiter
+// nor a release can help, or when a keep parks it, and unparks it afterwards. A parked waiter
 // lets others pass. Any other one keeps its place in all of its queues. The refusal is nil if every scope admits w.
 func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Waiter, *lease.Answer) {
 	refusal, closed := s.checkAllScopes(f, w)
