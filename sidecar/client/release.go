@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -217,22 +218,34 @@ func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) e
 		return nil
 	}
 	var first time.Time
+	var kept []string
+	var unkept *pb.HoldEvent
 	for _, m := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
 		if m.GetReason() != string(ownership.Kept) && !wire.HasMadeKeep(m) {
-			return &RefusedError{
-				Reason: string(ownership.NotKept),
-				Scope:  m.GetScope(),
-				Detail: fmt.Sprintf("%s is not kept: %s", m.GetScope(), cmp.Or(m.GetDetail(), m.GetReason())),
-			}
+			unkept = cmp.Or(unkept, m)
+			continue
 		}
+		kept = append(kept, m.GetScope())
 		if until := m.GetHolder().GetUntil().AsTime(); first.IsZero() || until.Before(first) {
 			first = until
 		}
+	}
+	if unkept != nil {
+		return newNotKeptError(unkept, kept)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.kept = first
 	return nil
+}
+
+// newNotKeptError also names the other scopes that are kept, because the authority decides for each scope by itself.
+func newNotKeptError(unkept *pb.HoldEvent, kept []string) *RefusedError {
+	detail := fmt.Sprintf("%s is not kept: %s", unkept.GetScope(), cmp.Or(unkept.GetDetail(), unkept.GetReason()))
+	if len(kept) > 0 {
+		detail += ". Still kept: " + strings.Join(kept, ", ") + ". To end that, use `forgeyard give-back`"
+	}
+	return &RefusedError{Reason: string(ownership.NotKept), Scope: unkept.GetScope(), Detail: detail}
 }
 
 // Detach lets the hold outlive this process, for d and at most 24 hours. Other processes of the same
