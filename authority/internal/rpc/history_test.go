@@ -63,7 +63,7 @@ func TestExplain_NamesARollbackAsTheLastSuccess(t *testing.T) {
 	require.EqualValues(t, 41, last.GetOrdinal())
 	require.Equal(t, "rollback", last.GetOperation())
 	_, advice := b.explainScope(live)
-	require.Regexp(t, `The last success was \S+ \(ordinal 41, operation rollback\), at .*ada.*https://ci.example.com/7`, advice)
+	require.Regexp(t, `The last success with an ordinal or an operation was \S+ \(ordinal 41, operation rollback\), at .*ada.*https://ci.example.com/7`, advice)
 }
 
 func TestExplain_NamesASuccessThatOnlyTheOrdinalShows(t *testing.T) {

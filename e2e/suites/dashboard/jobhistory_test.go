@@ -63,6 +63,6 @@ func TestLease_ShowsOrdinalAndOperationInPagesAndCSV(t *testing.T) {
 	}
 	require.Contains(t, v.open("/leases?state=ended&since=2h+ago&as=csv").HTML, ",false,4141,rollback\n")
 	require.NotContains(t, v.open("/leases?state=ended&until=2h+ago&as=csv").HTML, "rollback")
-	require.Regexp(t, `The last success was \S+ \(ordinal 4141, operation rollback\)`, s.mustRun("explain", prod))
+	require.Regexp(t, `The last success with an ordinal or an operation was \S+ \(ordinal 4141, operation rollback\)`, s.mustRun("explain", prod))
 	require.Regexp(t, ` 4141 +rollback\n`, s.mustRun("leases", "--ended", "--since", "2h ago"))
 }

@@ -64,7 +64,7 @@ func describeOneOfHolders(h *lease.Summary) string {
 func advisePipelineKeep(x Explanation) advice {
 	h := x.Holder
 	kept := fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until))
-	out := plainAdvice(kept + describeKeepMaker(h) + " Nothing runs under the keep.")
+	out := plainAdvice(kept + describeKeepMaker(h) + " The keep itself runs nothing.")
 	result := "frees the scope at once"
 	if x.HolderCount > 1 {
 		result = "ends only the keep"
@@ -72,7 +72,7 @@ func advisePipelineKeep(x Explanation) advice {
 	if slices.ContainsFunc(x.Holders, func(other *lease.Summary) bool { return other.Shared }) {
 		out = out.appendPlain("Shared jobs run beside the keep, and run on when it ends. A request without --shared waits for them too.")
 	}
-	out = out.appendPlain("Wait until the next job of the pipeline has ended, or until the keep has expired.")
+	out = out.appendPlain("Wait until the next job of the pipeline has ended, or until the keep has expired. Its owner can end it with `forgeyard give-back`.")
 	return append(out, sentence{
 		text: "If the pipeline will not continue, a force-release " + result + ". " +
 			"A job of that pipeline with --if-kept is then refused. To end the keep:",

@@ -76,7 +76,7 @@ func adviseLastSuccess(x Explanation) []string {
 	if l == nil {
 		return nil
 	}
-	text := fmt.Sprintf("The last success was %s (%s), at %s", l.Holder, l.DescribeWork(), formatTime(l.EndedAt))
+	text := fmt.Sprintf("The last success with an ordinal or an operation was %s (%s), at %s", l.Holder, l.DescribeWork(), formatTime(l.EndedAt))
 	if origin := l.Origin.String(); origin != "" {
 		return []string{text + "; its job: " + origin} // no full stop, which would become a part of the link
 	}

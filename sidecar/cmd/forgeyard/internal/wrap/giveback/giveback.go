@@ -75,7 +75,7 @@ func giveBackAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage 
 		case given:
 			a.Say("%s was given back", s)
 		default:
-			a.Say("%s is not kept for %s, so there is nothing to give back; a job of it that runs or waits now will not keep it", s, lineage)
+			a.Say("%s is not kept for %s, so there is nothing to give back. Running or waiting jobs of that lineage will not keep the scope", s, lineage)
 		}
 	}
 	return nil
