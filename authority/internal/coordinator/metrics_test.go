@@ -149,8 +149,9 @@ func listUncountedReasons() []lease.Reason {
 	beforeTransaction := []lease.Reason{lease.CommandTooOld, lease.ForeignTenant, lease.RateLimited, lease.UpgradeNeeded}
 	ofRegistration := []lease.Reason{lease.NodeConflict, lease.WrongSite}
 	ofOtherCommands := []lease.Reason{lease.NotWaiting, lease.WrongOrdinal}
+	ofParkedRequests := []lease.Reason{lease.ScopeKept} // it refuses nobody
 	ofOtherPackages := []lease.Reason{lease.NoReason, "keys-unseen", "defect", "denied", "key-missing", "certificate-expired"}
-	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands, ofOtherPackages)
+	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands, ofParkedRequests, ofOtherPackages)
 }
 
 func TestMetrics_EachReasonStartsAtZero(t *testing.T) {

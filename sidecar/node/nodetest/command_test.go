@@ -43,11 +43,9 @@ func unsentFields() map[string]string {
 		".Left.SavedProbe.":                "only the journal reads it",
 		".Left.EngineSocket.":              "only the journal reads it",
 
-		".Answer.Session.":       "only a registration has one, and that has its own message",
-		".Answer.Reservation.":   "only operators read it",
-		".Answer.Taken.":         "only operators read it",
-		".Answer.Lease.Ordinal.": "the node knows it from its request",
-		".Answer.More.Ordinal.":  "the node knows it from its request",
+		".Answer.Session.":     "only a registration has one, and that has its own message",
+		".Answer.Reservation.": "only operators read it",
+		".Answer.Taken.":       "only operators read it",
 	}
 }
 
