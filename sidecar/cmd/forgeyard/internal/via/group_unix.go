@@ -95,7 +95,7 @@ func (g *group) reap(pid int) {
 		case child <= 0:
 			return
 		case status.Stopped():
-			g.handleStop(child, status.StopSignal())
+			g.handleStop(status.StopSignal())
 		case child == g.id:
 			g.state.hasExited = true
 			g.state.code = shell.ExitCode(status)

@@ -23,15 +23,14 @@ type terminal struct {
 }
 
 // handleStop is for a stopped process. The kernel stops a whole group that uses the terminal from the background.
-func (g *group) handleStop(pid int, s syscall.Signal) {
+func (g *group) handleStop(s syscall.Signal) {
 	switch s {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
 		g.terminal.isNeeded = true
 	case syscall.SIGTSTP:
+		// Any process of the group may report first. This also discards the stops of the others, so it is said once.
 		signalGroup(g.id, syscall.SIGCONT)
-		if pid == g.id {
-			g.say(cannotSuspend)
-		}
+		g.say(cannotSuspend)
 	}
 }
 
