@@ -29,7 +29,7 @@ jobs:
     runs-on: ubuntu-24.04
     # Debian, as root and privileged: the tests install packages, and create namespaces and mounts.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     timeout-minutes: ${{ matrix.part == '1/1' && 180 || 360 }}
     steps:
@@ -38,6 +38,9 @@ jobs:
           fetch-depth: 0 # the tests of upgrades build earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - uses: actions/cache@v4
         if: env.CI_LEVEL == 'gate'
         with:
