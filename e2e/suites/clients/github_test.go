@@ -26,7 +26,7 @@ func githubClients() []client {
 			{kind: fenced, name: "api graphql (a mutation)", script: `gh api graphql -f 'query=mutation { closePullRequest(input: {pullRequestId: "PR_1"}) { clientMutationId } }'`},
 		},
 	}, {
-		program: libraryProgram("go-github", "github.com/google/go-github/v93"), nightly: true, server: mock,
+		program: libraryProgram("go-github", "github.com/google/go-github/v94"), nightly: true, server: mock,
 		commands: []command{
 			{kind: unfenced, name: "GetRef", script: "libraries github get-ref", prints: commitSHA},
 			{kind: fenced, name: "CreateRelease", script: "libraries github release", prints: "releases/tag/v1"},

@@ -9,7 +9,7 @@ func TestClientsOfStripeWorkAndAreFenced(t *testing.T) { tryAll(t, stripeClients
 
 func stripeClients() []client {
 	return []client{{
-		program: libraryProgram("stripe-go", "github.com/stripe/stripe-go/v85"),
+		program: libraryProgram("stripe-go", "github.com/stripe/stripe-go/v87"),
 		nightly: true,
 		way:     ownAddress, // the library refuses an address with a path
 		server: server{
