@@ -163,12 +163,12 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 		"no scope is held: run this inside `forgeyard run":             {"effect", "--provider", "git", "--operation", "push", "--", "true"},
 		`"8-6" for "--failed" flag: must be exit codes from 0 to 255`:  {"effect", "--failed", "8-6", "--", "true"},
 		"--failed: must be exit codes from 1 to 127. 0 means":          {"effect", "--provider", "git", "--operation", "push", "--failed", "0-3", "--", "true"},
-		"that a signal ended":                                          {"effect", "--provider", "git", "--operation", "push", "--failed", "137", "--", "true"},
-		`--provider "a\nb": must be one line`:                          {"effect", "--provider", "a\nb", "--operation", "push", "--", "true"},
-		`x": must have at most 200 characters`:                         {"effect", "--provider", "git", "--operation", strings.Repeat("x", 201), "--", "true"},
-		`--retry-safety "maybe": must be one of [`:                     {"effect", "--provider", "git", "--operation", "push", "--retry-safety", "maybe", "--", "true"},
-		`argument "" for "--key" flag: has 0 characters`:               {"effect", "--provider", "git", "--operation", "push", "--key", "", "--", "true"},
-		`--scope "x": must be one that`:                                {"effect", "--provider", "git", "--operation", "push", "--scope", "x", "--", "true"},
+		"that a signal ended":                            {"effect", "--provider", "git", "--operation", "push", "--failed", "137", "--", "true"},
+		`--provider "a\nb": must be one line`:            {"effect", "--provider", "a\nb", "--operation", "push", "--", "true"},
+		`x": must have at most 200 characters`:           {"effect", "--provider", "git", "--operation", strings.Repeat("x", 201), "--", "true"},
+		`--retry-safety "maybe": must be one of [`:       {"effect", "--provider", "git", "--operation", "push", "--retry-safety", "maybe", "--", "true"},
+		`argument "" for "--key" flag: has 0 characters`: {"effect", "--provider", "git", "--operation", "push", "--key", "", "--", "true"},
+		`--scope "x": must be one that`:                  {"effect", "--provider", "git", "--operation", "push", "--scope", "x", "--", "true"},
 	} {
 		err := runCLI(t.Context(), args, cli.Process{})
 		require.ErrorContains(t, err, want)

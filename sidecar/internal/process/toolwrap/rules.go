@@ -118,8 +118,8 @@ func listNamedPorts(args []string) (named []portRange) {
 // findPortsOfLsof reads addresses such as -iTCP@host:80,8000-8100.
 func findPortsOfLsof(args []string) (lists []string) {
 	for _, arg := range args {
-		if i := strings.LastIndexByte(arg, ':'); i >= 0 {
-			lists = append(lists, arg[i+1:])
+		if _, list, found := strings.CutLast(arg, ":"); found {
+			lists = append(lists, list)
 		}
 	}
 	return lists

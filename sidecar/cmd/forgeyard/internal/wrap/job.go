@@ -77,8 +77,8 @@ func parseAcquiredLeases(p cli.Process, endedToo bool) map[string]string {
 	leases := map[string]string{}
 	for _, word := range strings.Fields(p.Env(AcquiredVariable, "")) {
 		word, ended := strings.CutSuffix(word, EndedMark)
-		if at := strings.LastIndexByte(word, '='); at > 0 && (endedToo || !ended) {
-			leases[word[:at]] = word[at+1:]
+		if name, id, found := strings.CutLast(word, "="); found && name != "" && (endedToo || !ended) {
+			leases[name] = id
 		}
 	}
 	return leases
