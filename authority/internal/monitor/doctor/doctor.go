@@ -45,15 +45,17 @@ type Doctor struct {
 	runRequested chan struct{} // of capacity 1: somebody waits for a run
 	stopped      chan struct{} // closed when Run has returned
 
-	mu     sync.Mutex
-	latest *runResult
-	ended  chan struct{} // closed at the end of the next run
+	mu         sync.Mutex
+	latest     *runResult
+	hasCallers bool          // a call of Fresh waits for the next run
+	ended      chan struct{} // closed at the end of the next run
 }
 
 // runResult is the result of one run. It does not change.
 type runResult struct {
 	at             time.Time // zero: there was no run yet
 	endedAt        boottime.Instant
+	wasRequested   bool      // by Fresh
 	records        int       // that it has read
 	isSilent       bool      // the store has committed nothing for longer than an interval
 	isFailing      bool      // the transactions of this replica fail
@@ -126,8 +128,8 @@ func (d *Doctor) Latest(p access.Person) (Report, error) {
 	return d.buildReport(readerForUser(p)), nil
 }
 
-// Fresh is Latest, but first runs the checks unless the latest report is only seconds old. It
-// blocks until that run has ended or ctx is done.
+// Fresh is Latest, but first runs the checks unless another caller has just had them run. A run of the
+// timer is never reused, because it can be older than the caller's last change. Fresh blocks until that run has ended or ctx is done.
 func (d *Doctor) Fresh(ctx context.Context, p access.Person) (Report, error) {
 	if err := p.May(access.Read); err != nil {
 		return Report{}, err
@@ -153,9 +155,10 @@ func (d *Doctor) Fresh(ctx context.Context, p access.Person) (Report, error) {
 func (d *Doctor) requestRun() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.latest.at.IsZero() && d.core.Clock.Boot().Sub(d.latest.endedAt) < reuseFor {
+	if d.latest.wasRequested && d.core.Clock.Boot().Sub(d.latest.endedAt) < reuseFor {
 		return nil
 	}
+	d.hasCallers = true
 	select {
 	case d.runRequested <- struct{}{}:
 	default:
@@ -209,6 +212,8 @@ func (d *Doctor) publishRun(r *runResult) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r.endedAt = d.core.Clock.Boot()
+	r.wasRequested = d.hasCallers
+	d.hasCallers = false
 	d.latest = r
 	close(d.ended)
 	d.ended = make(chan struct{})
@@ -304,7 +309,7 @@ const (
 	// pausePerRecord keeps the runs at a few percent of one core, however much is held.
 	pausePerRecord = 500 * time.Microsecond
 
-	reuseFor     = 3 * time.Second  // Fresh starts no run for so long after the last one
+	reuseFor     = 3 * time.Second  // Fresh starts no run for so long after the last one that it has requested
 	freshTimeout = 45 * time.Second // of Fresh
 	outdatedFrom = time.Minute      // a result is outdated when the next one is so late
 )

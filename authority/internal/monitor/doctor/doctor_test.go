@@ -168,6 +168,7 @@ func TestCallersShareOneRun(t *testing.T) {
 	}}
 	b.clock.Clock = frozenBootClock{clock.System(), clock.System().Boot()}
 	ctx, stop := context.WithCancel(t.Context())
+	b.doctor.requestRun() // the first caller comes before the first run has ended
 	go b.doctor.Run(ctx)
 	targets := func() {
 		var callers sync.WaitGroup
@@ -193,6 +194,16 @@ func TestCallersShareOneRun(t *testing.T) {
 	b.clock.boot.Add(int64(reuseFor))
 	_, err := b.doctor.Fresh(t.Context(), replicatest.Admin())
 	require.Error(t, err)
+}
+
+func TestFresh_DoesNotReuseARunOfTheTimer(t *testing.T) {
+	t.Parallel()
+	b := embedded(t)
+	b.clock.Clock = frozenBootClock{clock.System(), clock.System().Boot()}
+
+	b.doctor.runChecks(t.Context())
+
+	require.NotNil(t, b.doctor.requestRun())
 }
 
 func TestEveryNodeAndScopeGetsItsTurn(t *testing.T) {
