@@ -35,6 +35,7 @@ func recoveryRules() []mutant {
 		{"a stop waits after any absence if failovers are lossless", dir + "recovery/wait.go", "if c.Lossless || s.IsSealed() {", "if s.IsSealed() {", storyBreaks("stop-during-a-long-lossless-failover", "expect")},
 		{"a closed engine takes part in a recovery", dir + "membership.go", "if errors.Is(err, ErrRecovering) {", "if false {", engine + " -run=TestStop_Recovers"},
 		{"a check-in counts on its own timeline only", dir + "recovery/checkin.go", "if in.Identity != r.Identity {", "if false {", storyBreaks("failover-during-a-recovery", "I11")},
+		{"a failover hides no restore that a replica has seen", dir + "failover.go", "if step == recovery.Recover && m.restoredIn == known.Generation {", "if false {", storyBreaks("failover-before-a-restore-is-recorded", "I6")},
 		{"a declaration does not outweigh a lost commit", dir + "recovery/checkin.go", "c.Lossless && !short", "c.Lossless && (short || !short)", storyBreaks("failover-declared-but-lossy", "I11")},
 		// The hidden replica merges what it has stored, so no story shows the harm.
 		{"a data loss may hide a replica", dir + "recovery/membership.go", "if p.lostAt != 0 &&", "if false &&", engine + "/recovery -run=TestJudge_CompletesNoRecovery"},

@@ -30,7 +30,15 @@ func (e *Engine) followHistoryChange(ctx context.Context, why *dataLossError, wi
 			return fmt.Errorf("read the replicas: %w", err)
 		}
 		known := e.History()
-		switch recovery.ChooseStep(m.cfg, r, known.Identity, known.Generation) {
+		step := recovery.ChooseStep(m.cfg, r, known.Identity, known.Generation)
+		if step == recovery.DeclareOwnLoss && r.Generation == known.Generation {
+			m.restoredIn = known.Generation
+		}
+		// After a failover, a restored copy looks like a standby that has lagged.
+		if step == recovery.Recover && m.restoredIn == known.Generation {
+			step = recovery.DeclareOwnLoss
+		}
+		switch step {
 		case recovery.Recover:
 			return e.advanceRecovery(ctx, r)
 		case recovery.DeclareLoss:

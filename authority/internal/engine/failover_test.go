@@ -332,3 +332,24 @@ func TestRecovery_RetriesTheReplayAfterALateCheckIn(t *testing.T) {
 	first.hook, second.hook = nil, nil
 	require.False(t, c.awaitDecision())
 }
+
+func TestRestore_OutlastsAFailoverBeforeItIsRecorded(t *testing.T) {
+	c := newCluster(t)
+	only := c.startReplica(&memory.Outside{})
+	c.advanceTime(time.Second)
+	backup := c.db.Snapshot()
+	registerNode(t, only.Engine, "node-a")
+
+	c.db.Restore(backup, memory.FileCopy)
+	only.hook = func(p memory.Point) error {
+		if p.Call == "Enlist" {
+			return errors.New("connection reset")
+		}
+		return nil
+	}
+	require.Error(t, only.Renew(t.Context()))
+	only.hook = nil
+
+	require.True(t, c.failOver(c.db.Snapshot()), "it is a data loss")
+	require.True(t, only.DataLoss().IsManual())
+}
