@@ -334,7 +334,7 @@ func (c *Coordinator) setStateAndEndSession(ctx context.Context, p access.Person
 
 // setNodeState stores a decision. If the node's state has changed since it was read, as it does
 // when the node first connects, it retries: the last decision wins. The engine also gets a decision
-// that changes nothing, so that it keeps the stored one.
+// that repeats the stored one, because a data loss must not undo it.
 func (c *Coordinator) setNodeState(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (store.Node, error) {
 	const attempts = 3
 	for tried := 1; ; tried++ {

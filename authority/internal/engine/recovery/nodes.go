@@ -16,6 +16,12 @@ type NodeDecision struct {
 
 func (d NodeDecision) key() string { return store.NodeKey(d.Name, d.Tenants) }
 
+// NeedsWrite reports whether a decision must be stored. A revocation or removal must be, even if the node has
+// that state: a replica may know a lost readmission that undoes the stored decision, and merge it later.
+func NeedsWrite(c store.NodeChange) bool {
+	return c.From != c.To || c.To != store.NodeAdmitted
+}
+
 // ListDecisions returns the last decision about each node that the replicas have checked in.
 func ListDecisions(lost []Lost) (all []NodeDecision) {
 	for _, l := range lost {
@@ -35,7 +41,7 @@ func (d NodeDecision) FindLoss(named []store.Node) (store.NodeChange, bool) {
 		return d.NodeChange, len(named) == 0
 	}
 	d.From = named[i].State
-	return d.NodeChange, d.From != d.To && named[i].ChangedAt.Before(d.At)
+	return d.NodeChange, NeedsWrite(d.NodeChange) && named[i].ChangedAt.Before(d.At)
 }
 
 // ListRemovals returns every removal that the replicas have checked in. A later decision does not undo one.

@@ -128,7 +128,7 @@ type ConcurrencyServiceClient interface {
 	// It needs the role concurrency.admin.
 	RevokeJoinToken(ctx context.Context, in *RevokeJoinTokenRequest, opts ...grpc.CallOption) (*RevokeJoinTokenResponse, error)
 	// RevokeNode ends the session of a node and refuses the node from now on. Its leases drain until
-	// they expire. A repeat changes nothing.
+	// they expire. A repeat is safe, and is recorded as a new decision.
 	//
 	// It needs the role concurrency.admin.
 	RevokeNode(ctx context.Context, in *RevokeNodeRequest, opts ...grpc.CallOption) (*RevokeNodeResponse, error)
@@ -138,7 +138,7 @@ type ConcurrencyServiceClient interface {
 	// It needs the role concurrency.admin.
 	RestoreNode(ctx context.Context, in *RestoreNodeRequest, opts ...grpc.CallOption) (*RestoreNodeResponse, error)
 	// RemoveNode removes a node and refuses its certificates for good. A node of that name must enrol
-	// anew. A repeat changes nothing.
+	// anew. A repeat is safe, and is recorded as a new decision.
 	//
 	// It needs the role concurrency.admin.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
@@ -527,7 +527,7 @@ type ConcurrencyServiceServer interface {
 	// It needs the role concurrency.admin.
 	RevokeJoinToken(context.Context, *RevokeJoinTokenRequest) (*RevokeJoinTokenResponse, error)
 	// RevokeNode ends the session of a node and refuses the node from now on. Its leases drain until
-	// they expire. A repeat changes nothing.
+	// they expire. A repeat is safe, and is recorded as a new decision.
 	//
 	// It needs the role concurrency.admin.
 	RevokeNode(context.Context, *RevokeNodeRequest) (*RevokeNodeResponse, error)
@@ -537,7 +537,7 @@ type ConcurrencyServiceServer interface {
 	// It needs the role concurrency.admin.
 	RestoreNode(context.Context, *RestoreNodeRequest) (*RestoreNodeResponse, error)
 	// RemoveNode removes a node and refuses its certificates for good. A node of that name must enrol
-	// anew. A repeat changes nothing.
+	// anew. A repeat is safe, and is recorded as a new decision.
 	//
 	// It needs the role concurrency.admin.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
