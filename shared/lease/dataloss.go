@@ -60,7 +60,7 @@ func (f Facts) restoreInterruptedLease(p Policy, c Case, r LostLease) (Change, A
 	isKnown := slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame)
 	mayBeErased := f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch}) || f.isOfFormerDomainGeneration(l)
 	// A later epoch from before the data loss shows that the scope had been granted again.
-	hasSuccessor := c.Scope.Epoch > l.Epoch && f.predatesDataLoss(c.Scope)
+	hasSuccessor := p.RunsOneJobAtATime() && c.Scope.Epoch > l.Epoch && f.predatesDataLoss(c.Scope)
 	if isKnown || !mayBeErased || hasSuccessor || !f.blocksAsInterrupted(p, c.Scope, l) {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the interruption of lease " + l.ID + " changes nothing"}
 	}

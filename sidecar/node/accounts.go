@@ -27,6 +27,7 @@ type accounts struct {
 // startCover records that this journal covers a grant. It must precede the first effect.
 func (n *accounts) startCover(h *hold) Cover {
 	c := Cover{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, Journal: n.cfg.Journal, At: n.now.Wall}
+	c.SetGeneration = n.versions.Applied.Generation
 	n.covers[c.Lease] = c
 	return c
 }

@@ -63,7 +63,9 @@ func (n *results) storeReset(h *hold) {
 func (n *results) storeInterruption(id string) {
 	c := n.accounts.covers[id]
 	areGenerationsKnown := n.generation != 0 && c.Epoch.Generation() != 0
-	mayBeErased := areGenerationsKnown && c.Epoch.Generation() != n.generation
+	// At a site, a data loss can raise the generation of the authority to just that of the epoch.
+	isOfOtherGeneration := c.Epoch.Generation() != n.generation || c.SetGeneration != n.generation
+	mayBeErased := areGenerationsKnown && isOfOtherGeneration
 	if !c.Interrupted || !mayBeErased {
 		return
 	}
