@@ -227,7 +227,9 @@ func TestConfineDeliversWhatTheJobSentLast(t *testing.T) {
 			send, `$run acme/migration:a ` + send,
 			`eval "$($self acquire --scope acme/migration:b --for 1h)"; ` + send + `; $self release`,
 		} {
-			s, accept := withConsole(t)
+			opts := neverBlocked()
+			opts.SettleTimeout = patience // the provider reads nothing for a second
+			s, accept := startWithConsole(t, opts)
 			p := r.startConfined(s, job)
 			console, sent := accept(), p.hear(p.lines)
 			select {

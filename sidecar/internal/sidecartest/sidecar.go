@@ -39,6 +39,8 @@ type Options struct {
 	Cleaning    []sidecar.CleaningConfig
 	ProxyListen string        // empty: the default of proxy.listen
 	Patience    time.Duration // of callers with an idempotency key; 0: the default of package once
+	// SettleTimeout is one second if it is zero.
+	SettleTimeout time.Duration
 	// WrapLocal changes the listener of the local API, to imitate an older sidecar. It may be nil.
 	WrapLocal func(net.Listener) net.Listener
 	// IsGuest gives the sidecar a witness: see Sidecar.Hardware.
@@ -127,7 +129,7 @@ func (s *Sidecar) buildConfig() sidecar.Config {
 	cfg.DataDir = s.dir
 	cfg.Local.Socket = s.Socket
 	cfg.Proxy.Listen = cmp.Or(s.opts.ProxyListen, cfg.Proxy.Listen)
-	cfg.SettleTimeout = time.Second
+	cfg.SettleTimeout = cmp.Or(s.opts.SettleTimeout, time.Second)
 	cfg.Cleaning = s.opts.Cleaning
 	cfg.Session = sidecar.SessionConfig{
 		TTL:            budget.TTL,
