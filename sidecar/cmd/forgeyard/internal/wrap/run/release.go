@@ -56,7 +56,7 @@ func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, sign
 	defer cancelWait()
 	timeout := r.clock.NewTimer(wrap.OutcomeTimeout + grace)
 	defer timeout.Stop()
-	delivery := wrap.WatchDelivery(ctx, r.sidecar, h.Key(), r.app.Say)
+	delivery := wrap.WatchDelivery(ctx, h.Client(), h.Key(), r.app.Say)
 	released := make(chan error, 1)
 	go func() {
 		unknown, err := r.releaseOrKeep(ctx, h, end.WasCancelled, append(how, r.withEndOfCommand(end)))
@@ -64,7 +64,7 @@ func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, sign
 		released <- err
 	}()
 	endAfterSignal := sync.OnceFunc(func() {
-		go wrap.CutDeliveryAfterSignal(ctx, r.sidecar, h.Key())
+		go wrap.CutDeliveryAfterSignal(ctx, h.Client(), h.Key())
 		go func() {
 			_ = clock.Wait(ctx, r.clock, wrap.ReleaseTimeAfterSignal) // an error says that the wait has ended already
 			cancelWait()

@@ -3,6 +3,7 @@
 package run
 
 import (
+	"context"
 	"os"
 	"syscall"
 	"testing"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -18,23 +21,42 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-func TestReleaseHold_ReachesTheSidecarAfterALateSignal(t *testing.T) {
-	t.Parallel()
+func holdProd(t *testing.T) (*sidecartest.Sidecar, *client.Hold) {
 	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Lasting()})
 	c, err := client.Dial(s.Socket)
 	require.NoError(t, err)
-	defer c.Close()
+	t.Cleanup(func() { c.Close() })
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	h, err := c.Acquire(t.Context(), prod)
 	require.NoError(t, err)
+	return s, h
+}
 
-	r := &scopeRun{app: &cli.App{}, clock: clocktest.New(time.Now())}
+// releaseAfterSignal uses a run that has nothing but the hold, as a check and `forgeyard acquire` do.
+func releaseAfterSignal(t *testing.T, h *client.Hold, c clock.Clock) error {
+	r := &scopeRun{app: &cli.App{}, clock: c}
 	r.app.Err = t.Output()
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGTERM
 	r.releaseHold(t.Context(), h, signals)
+	return r.releaseErr
+}
 
-	require.NoError(t, r.releaseErr)
+func TestReleaseHold_ReachesTheSidecarAfterALateSignal(t *testing.T) {
+	t.Parallel()
+	s, h := holdProd(t)
+
+	require.NoError(t, releaseAfterSignal(t, h, clocktest.New(time.Now())))
 	require.Equal(t, lease.Released, (<-s.Authority.Releases()).Why)
+}
+
+// A slow release asks the sidecar whether it waits for a provider, and cuts that wait after a signal.
+func TestReleaseHold_GivesUpOnASilentAuthorityAfterASignal(t *testing.T) {
+	t.Parallel()
+	exectest.SkipIfShort(t)
+	s, h := holdProd(t)
+	s.Authority.SetSilent(true)
+
+	require.ErrorIs(t, releaseAfterSignal(t, h, clock.System()), context.Canceled)
 }
