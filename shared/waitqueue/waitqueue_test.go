@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -301,4 +303,10 @@ func TestRing_SharedRequestWaitsOnlyForOrdinaryLeases(t *testing.T) {
 
 	waiting[0].Options.Shared = false
 	expectCycle(t, waiting, held, capacityOfOne, "two", "one")
+}
+
+func TestDescribeDeadlock_NamesTheCauseOfACycleOfOne(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, waitqueue.DescribeDeadlock([]string{"m"}), "would wait for its own lineage m")
+	require.Contains(t, waitqueue.DescribeDeadlock([]string{"a", "b"}), ": a -> b -> a")
 }

@@ -199,7 +199,7 @@ func TestFC33_AJobWithTheSameLineageWaitsInTheQueue(t *testing.T) {
 			},
 		})
 	}
-	parked("waits until run:1 hands acme/environment:prod over")
+	parked("waits until run:1 of the same lineage releases acme/environment:prod or hands it over")
 	b.requireOwners(1, first, second)
 	require.Equal(t, l.ID, b.notices[b.startWith(withLineage("p"), withoutWait)].Successor.Lease, "without a wait it is busy")
 	parked("frozen: by person:ann")

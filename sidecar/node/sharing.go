@@ -259,7 +259,11 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 	case want.Ordinal != 0 && want.Ordinal != has.Ordinal:
 		return reject("ordinal", want.Ordinal, "was not acquired with this ordinal")
 	case want.Ordinal != 0 && has.Operation.RollsBack() && !want.Operation.RollsBack():
-		return reject("ordinal", want.Ordinal, "is a rollback, so a higher ordinal may have succeeded")
+		return &optionConflict{
+			reason:  ownership.Refused,
+			option:  fmt.Sprint("ordinal ", want.Ordinal),
+			problem: "is a rollback, so a higher ordinal may have succeeded; add --operation rollback, or leave out the ordinal",
+		}
 	case want.Operation.Final() && !has.Operation.Final() && !has.Protected:
 		return reject("operation", want.Operation, "may be superseded")
 	case want.Reservation != "" && want.Reservation != has.Reservation:

@@ -3,7 +3,6 @@ package decide
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -232,7 +231,7 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 	return &lease.Answer{
 		Code:   lease.Rejected,
 		Reason: lease.Deadlock,
-		Detail: "each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
+		Detail: waitqueue.DescribeDeadlock(cycle),
 	}
 }
 

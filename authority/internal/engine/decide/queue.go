@@ -3,7 +3,6 @@ package decide
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -438,7 +437,7 @@ func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 		return lease.Answer{
 			Code:   lease.Rejected,
 			Reason: lease.Deadlock,
-			Detail: "with this priority each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
+			Detail: "with this priority " + waitqueue.DescribeDeadlock(cycle),
 		}
 	}
 	s.putWaiter(moved)

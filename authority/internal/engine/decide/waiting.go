@@ -179,7 +179,7 @@ func (s *txState) findInheritedScope(w waitqueue.Waiter) (scope.Scope, string) {
 	for _, a := range w.Asks {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if l.Lineage != "" && l.Lineage == w.Lineage && !l.IsKeep() {
-				return a.Scope, fmt.Sprintf("waits until %s hands %s over", l.Holder, a.Scope)
+				return a.Scope, fmt.Sprintf("waits until %s of the same lineage releases %s or hands it over", l.Holder, a.Scope)
 			}
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
 
@@ -51,7 +50,7 @@ func (c *Maintenance) breakDeadlock(ctx context.Context) error {
 		return nil
 	}
 	youngest := slices.MaxFunc(inCycle, func(a, b waitqueue.Waiter) int { return a.EnqueuedAt.Compare(b.EnqueuedAt) })
-	detail := "each of these waits for the next: " + strings.Join(append(cycle, cycle[0]), " -> ")
+	detail := waitqueue.DescribeDeadlock(cycle)
 	c.cfg.Log.Warn("deadlock between waiters: the youngest request is refused", zap.String("request", youngest.ID),
 		zap.String("node", youngest.Node), zap.Strings("ring", cycle))
 	_, err = c.cfg.Engine.Do(ctx, decide.Command{Action: decide.Refuse(youngest, lease.Deadlock, detail)})
