@@ -88,6 +88,17 @@ func TestKeepDespiteFailure_OfAnAcquireOutlastsARestartOfTheSidecar(t *testing.T
 	}
 }
 
+func TestRelease_ReportsNoSuccessAfterACancel(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	j := newSteps(t, s)
+	j.acquire("--scope $S --for 1h --ordinal 42 " + keepsFailures)
+
+	j.step(0, `FORGEYARD_JOB_RESULT=0 FORGEYARD_CANCELLED_AT=now "$FY" release`)
+
+	require.Empty(t, released(t, s).Result.Status)
+}
+
 func TestKeepDespiteFailure_IsRefusedWithWrongFlags(t *testing.T) {
 	t.Parallel()
 	for flags, says := range map[string]string{
