@@ -50,6 +50,8 @@ function checkFlag({ name, value }) {
   if (!isFreeText && /\s--/.test(` ${value}`)) throw refuse("is followed by another flag. Put each flag on a line of its own");
   const decidesByExactText = name === "operation" || name === "lineage";
   if (decidesByExactText && /^["']/.test(value ?? "")) throw refuse("has quotes, which would be a part of its value. Remove them");
+  if (decidesByExactText && /^[=\s]/.test(value ?? "")) throw refuse("has a space beside =, which would change its value. Remove the space");
+  if (name === "operation" && /\s#/.test(value ?? "")) throw refuse("has a comment, which would be a part of its value. Remove it");
 }
 
 /**

@@ -77,6 +77,8 @@ spec:
           --override-freeze=*) ;; # free text
           "$name="--* | *[[:space:]]--*) forgeyard_refuse_flag "$name is followed by another flag. Put each flag on a line of its own" ;;
           --operation=[\"\']* | --lineage=[\"\']*) forgeyard_refuse_flag "$name has quotes, which would be a part of its value. Remove them" ;;
+          --operation=[=[:space:]]* | --lineage=[=[:space:]]*) forgeyard_refuse_flag "$name has a space beside =, which would change its value. Remove the space" ;;
+          --operation=*[[:space:]]"#"*) forgeyard_refuse_flag "$name has a comment, which would be a part of its value. Remove it" ;;
         esac
         case $1 in
           --keep-for=* | --if-kept | --if-kept=[!f]* | --heir | --heir=[!f]*)

@@ -107,6 +107,9 @@ func TestFlags_RejectsALineThatIsNotOneFlag(t *testing.T) {
 		"empty value":      {"--lineage=", "--lineage has an empty value"},
 		"two flags":        {"--operation rollback --link https://ci:secret@example.com", "--operation is followed by another flag"},
 		"quotes":           {`--operation "rollback"`, "--operation has quotes"},
+		"comment":          {"--operation rollback # to 41", "--operation has a comment"},
+		"space before =":   {"--operation = rollback", "--operation has a space beside ="},
+		"space after =":    {"--operation= rollback", "--operation has a space beside ="},
 		"keep":             {"--keep-for 1h", "--keep-for needs --lineage"},
 		"if kept":          {"--if-kept", "--if-kept needs --lineage"},
 	}
