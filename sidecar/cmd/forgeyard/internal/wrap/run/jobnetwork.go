@@ -173,7 +173,7 @@ func (r *scopeRun) drainNetwork(c *client.Client, h *client.Hold, signals <-chan
 			holdEnded = nil
 			cut()
 		case <-signals:
-			r.wasSignalledInDrain = true
+			r.wasSignalledAfterCommand = true
 			go func() {
 				_ = clock.Wait(ctx, r.clock, wrap.CutDelay) // an error says that the wait has ended already
 				cut()

@@ -70,7 +70,7 @@ func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, sign
 			cancelWait()
 		}()
 	})
-	if r.wasSignalledInDrain {
+	if r.wasSignalledAfterCommand {
 		endAfterSignal()
 	}
 	least := r.clock.Boot().Add(wrap.MinOutcomeTimeout)
@@ -98,6 +98,7 @@ func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, sign
 			r.reportUnknownOutcomes(ctx, h)
 			return
 		case <-signals:
+			r.wasSignalledAfterCommand = true
 			endAfterSignal()
 		case <-timeout.C():
 			hasTimedOut = true

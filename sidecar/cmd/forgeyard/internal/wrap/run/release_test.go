@@ -60,3 +60,19 @@ func TestReleaseHold_GivesUpOnASilentAuthorityAfterASignal(t *testing.T) {
 
 	require.ErrorIs(t, releaseAfterSignal(t, h, clock.System()), context.Canceled)
 }
+
+// The release takes the signal from the channel, so the job would otherwise start its command after a cancel.
+func TestReconcileScope_ReportsASignalDuringItsRelease(t *testing.T) {
+	t.Parallel()
+	exectest.SkipIfShort(t)
+	s, h := holdProd(t)
+	s.Authority.SetSilent(true)
+	r := &scopeRun{app: &cli.App{}, clock: clock.System()}
+	r.app.Err = t.Output()
+	signals := make(chan os.Signal, 1)
+	signals <- syscall.SIGTERM
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // skips the check, but not the release
+
+	require.ErrorIs(t, r.reconcileScope(ctx, &sidecarConn{Client: h.Client()}, h, signals), errInterrupted)
+}
