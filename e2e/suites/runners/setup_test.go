@@ -339,6 +339,6 @@ func (j *job) startGitLab(with inputs, keys map[string]any) *job {
 func (j *job) runGitLab(args ...string) *job {
 	j.t.Helper()
 	local := findProgram(j.t, "gitlab-ci-local")
-	require.NoError(j.t, os.Symlink(findProgram(j.t, "node"), j.path("gitlab-runner")))
-	return j.start(j.path("gitlab-runner"), append([]string{local, "--force-shell-executor"}, args...)...)
+	const setName = `--import=data:text/javascript,process.title="gitlab-runner"` // Node.js replaces an earlier name
+	return j.start(findProgram(j.t, "node"), append([]string{setName, local, "--force-shell-executor"}, args...)...)
 }
