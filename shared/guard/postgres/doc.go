@@ -18,7 +18,11 @@
 // # Guarantees
 //
 //   - A write of an older lease never commits after a write of a newer one, because the row of the
-//     mark is locked until the transaction ends (TestConformance).
+//     mark is locked until the transaction ends (TestConformance, TestHandovers_KeepTheOrderOfCommits).
+//   - Once a transaction with a token has committed, those with the same token run side by side
+//     (TestFence_AdmitsOneHolderSideBySide).
+//   - A newer holder waits only for the transactions that were open when it came. Later ones of the
+//     older holder are refused at once (TestFence_RefusesTheOlderHolderWhileANewerOneWaits).
 //   - A fenced table is fenced whatever table a statement names: its partitions, its children, and
 //     itself as one of them (TestAPartOfAnotherTableIsFencedWhateverTableIsNamed).
 //   - A write that is rolled back leaves no mark. A token from a savepoint that is rolled back does
@@ -40,6 +44,10 @@
 //   - Protection against anything that disables triggers: session_replication_role, a superuser.
 //   - Speed for bulk writes to a fenced table. They take about twice as long, because each row is
 //     checked (a million copied rows: 1.3 s instead of 600 ms).
+//   - That the first transactions of a holder run side by side. One of them raises the mark, and the
+//     others wait for its end. Above READ COMMITTED they then fail with SQLSTATE 40001, because they
+//     cannot read the new mark, and so cannot tell it from that of a newer holder.
+//   - That a call of fence outlasts a RESET ALL in its transaction.
 //   - That a newer holder never waits. It waits for an open transaction of the older holder, even of
 //     a paused one. Set idle_in_transaction_session_timeout.
 package postgres

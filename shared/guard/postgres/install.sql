@@ -25,7 +25,7 @@ DO $$ BEGIN
 			slot integer NOT NULL CHECK (slot >= 0),
 			epoch bigint NOT NULL CHECK (epoch > 0),
 			lease text COLLATE "C" NOT NULL CHECK (lease <> ''),
-			-- Who showed the token last. A restored dump counts its transactions
+			-- Who has raised the mark. A restored dump counts its transactions
 			-- anew, so that the number alone could mean another one.
 			transaction xid8 NOT NULL,
 			began timestamptz NOT NULL,
@@ -39,10 +39,14 @@ GRANT USAGE ON SCHEMA forgeyard TO PUBLIC;
 CREATE OR REPLACE FUNCTION forgeyard.canonical(scope text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	part text[] := regexp_match(scope, '^([a-z][a-z0-9-]{0,62})/([a-z-]+):([A-Za-z0-9._/@+:-]{1,200})$');
+	-- Bounds such as {1,200} would make the match several times slower.
+	part text[] := regexp_match(scope, '^([a-z][a-z0-9-]*)/([a-z-]+):([A-Za-z0-9._/@+:-]+)$');
+	is_tenant boolean := length(part[1]) <= 63 AND part[1] <> 'system';
+	is_kind boolean := part[2] IN ('environment', 'infra-env', 'merge-target', 'release-channel', 'device', 'runner-fleet',
+		'workflow-group', 'migration', 'test-account', 'signing-slot', 'custom');
+	is_name boolean := length(part[3]) <= 200 AND part[3] !~ '^/|/$|//|[.][.]';
 BEGIN
-	IF part IS NULL OR part[1] = 'system' OR part[3] ~ '^/|/$|//|[.][.]' OR part[2] NOT IN ('environment', 'infra-env', 'merge-target',
-		'release-channel', 'device', 'runner-fleet', 'workflow-group', 'migration', 'test-account', 'signing-slot', 'custom') THEN
+	IF (is_tenant AND is_kind AND is_name) IS NOT TRUE THEN
 		RAISE EXCEPTION 'scope %: must read tenant/kind:name, for example acme/migration:orders', coalesce(quote_literal(left(scope, 300)), 'NULL')
 			USING ERRCODE = 'invalid_parameter_value';
 	END IF;
@@ -52,15 +56,153 @@ BEGIN
 	RETURN part[1] || '/' || part[2] || ':' || lower(part[3] COLLATE "C");
 END $$;
 
--- fence refuses this transaction if its token is stale. Until it ends, nobody
--- else is admitted under the scope: an older write cannot land after a newer one.
+-- shown is the setting of this connection if it is about the scope: scope, token, lease.
+CREATE OR REPLACE FUNCTION forgeyard.shown(scope text) RETURNS text[]
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	own text[] := string_to_array(current_setting('forgeyard.fence', true), ',');
+BEGIN
+	IF cardinality(own) IS DISTINCT FROM 3 THEN
+		RETURN NULL;
+	END IF;
+	IF own[1] <> scope AND forgeyard.canonical(own[1]) <> forgeyard.canonical(scope) THEN
+		RETURN NULL;
+	END IF;
+	RETURN own;
+END $$;
+
+-- The lock on the row of a mark keeps the order of holders. Each transaction has it until its end: shared if
+-- its token is that of the mark, and exclusive if it has raised the mark.
+--
+-- Shared row locks pass a waiting exclusive one, and could starve a newer holder. So each token also has an
+-- advisory lock, with this key. Its holder shares that lock, and a newer one takes it to replace the token.
+CREATE OR REPLACE FUNCTION forgeyard.token_lock(name text, slot integer, token bigint) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$ SELECT pg_catalog.hashtextextended(name || '#' || slot::text, token) $$;
+
+-- token_note says in the setting forgeyard.noted that this transaction has shown a token. Anybody can set
+-- that, so check_fence compares it with the mark again.
+CREATE OR REPLACE FUNCTION forgeyard.token_note(name text, token bigint) RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT '|' || name || ',' || token::text || ',' || pg_catalog.pg_current_xact_id()::text || '|' $$;
+
+-- refuse_token raises the error for a token that the mark seen does not admit.
+CREATE OR REPLACE FUNCTION forgeyard.refuse_token(seen forgeyard.fence_mark, token bigint, lease text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	lost text := 'The holder was paused or cut off and lost the scope. Nothing of this transaction is kept. '
+		'Acquire the scope again and start over with its new token.';
+	-- A restored backup of production must refuse old writers, so only a person can tell it from a copy.
+	copied text := format(' If this database is a copy with an authority of its own, such as a dump of production in staging, the owner of the schema '
+		'forgeyard can delete the copied tokens. Never do that in production, not even after a restore: it lets old writers in. '
+		'DELETE FROM forgeyard.fence_mark WHERE scope = %L;', seen.scope);
+BEGIN
+	IF seen.epoch > token THEN
+		RAISE EXCEPTION '% was given to somebody else: token % of lease % came after token % of lease %', seen.scope, token, lease, seen.epoch, seen.lease
+			USING ERRCODE = 'YF001', HINT = lost || copied;
+	END IF;
+	IF seen.lease <> lease THEN
+		RAISE EXCEPTION 'two leases show token % of %: % came after %', token, seen.scope, lease, seen.lease
+			USING ERRCODE = 'YF002', HINT = 'A sound authority never gives one token to two. Tell its operators: its history was cut, or somebody forges tokens.' || copied;
+	END IF;
+	RAISE EXCEPTION '% was given to somebody else: token % of lease % came after a higher one, whose transaction is still open', seen.scope, token, lease
+		USING ERRCODE = 'YF001', HINT = lost;
+END $$;
+
+-- raise_mark replaces the token former, or NULL, when its open transactions have ended. If another transaction
+-- has changed the mark meanwhile, it does nothing and keeps no lock, for which further ones would wait.
+CREATE OR REPLACE FUNCTION forgeyard.raise_mark(name text, n integer, former bigint, token bigint, lease text) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF former IS NULL THEN
+		INSERT INTO forgeyard.fence_mark VALUES (name, n, token, raise_mark.lease, pg_current_xact_id(), transaction_timestamp())
+		ON CONFLICT DO NOTHING;
+		RETURN FOUND;
+	END IF;
+	PERFORM pg_advisory_xact_lock(forgeyard.token_lock(name, n, former));
+	UPDATE forgeyard.fence_mark m
+	SET epoch = token, lease = raise_mark.lease, transaction = pg_current_xact_id(), began = transaction_timestamp()
+	WHERE m.scope = name AND m.slot = n AND m.epoch = former;
+	IF NOT FOUND THEN
+		RAISE no_data_found; -- only a rollback releases the advisory lock
+	END IF;
+	RETURN true;
+EXCEPTION
+	WHEN no_data_found THEN
+		RETURN false;
+	WHEN serialization_failure THEN
+		RAISE serialization_failure USING MESSAGE = SQLERRM, DETAIL = format('Another transaction has used %s since this one began.', name),
+			HINT = 'Retry this transaction. To prevent that, commit one call of forgeyard.fence before you start parallel writers.';
+END $$;
+
+-- lock_mark admits a token under one slot, or raises an error. A refusal waits for no lock.
+CREATE OR REPLACE FUNCTION forgeyard.lock_mark(name text, n integer, token bigint, lease text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	seen forgeyard.fence_mark;
+	is_current boolean;
+BEGIN
+	LOOP -- again if the mark changes between the read and the lock
+		SELECT * INTO seen FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n;
+		IF NOT FOUND OR seen.epoch < token THEN
+			EXIT WHEN forgeyard.raise_mark(name, n, seen.epoch, token, lease);
+			CONTINUE;
+		END IF;
+		is_current := seen.epoch = token AND seen.lease = lease;
+		IF NOT is_current OR NOT pg_try_advisory_xact_lock_shared(forgeyard.token_lock(name, n, token)) THEN
+			PERFORM forgeyard.refuse_token(seen, token, lease);
+		END IF;
+		PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND m.epoch = token AND m.lease = lock_mark.lease FOR SHARE;
+		EXIT WHEN FOUND;
+	END LOOP;
+END $$;
+
+-- has_fenced says whether this transaction has shown the token of a mark.
+CREATE OR REPLACE FUNCTION forgeyard.has_fenced(name text, n integer) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND (
+		strpos(current_setting('forgeyard.noted', true), forgeyard.token_note(name, m.epoch)) > 0
+		-- Data 0.8: its fence leaves no note, and its transaction can be open during the installation.
+		OR (m.transaction = pg_current_xact_id() AND m.began = transaction_timestamp())
+	) FOR SHARE;
+	RETURN FOUND;
+END $$;
+
+-- check_fence is the trigger of a fenced table: before each statement that names it, and
+-- before the first row that comes by way of another table, of which it is a part. What it
+-- lets in is noted until the end of the transaction or savepoint, so that rows are cheap.
+CREATE OR REPLACE FUNCTION forgeyard.check_fence() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	name text := TG_ARGV[0];
+	n integer := TG_ARGV[1];
+	own text[];
+BEGIN
+	-- A transaction without an id has locked no mark.
+	IF pg_current_xact_id_if_assigned() IS NULL OR NOT forgeyard.has_fenced(name, n) THEN
+		own := forgeyard.shown(name);
+		IF own IS NULL THEN
+			RAISE EXCEPTION 'table %.% is fenced by %, and this transaction has shown no token of it', TG_TABLE_SCHEMA, TG_TABLE_NAME, name
+				USING ERRCODE = 'YF003', HINT = format('Begin it with SELECT forgeyard.fence(%L, <token>, ''<lease>''): '
+					'`forgeyard run` gives them to its command as FORGEYARD_EPOCH and FORGEYARD_LEASE.', name);
+		END IF;
+		PERFORM forgeyard.fence(name, own[2]::bigint, own[3], ARRAY[n]);
+	END IF;
+	IF TG_LEVEL = 'ROW' THEN
+		PERFORM set_config('forgeyard.admitted', concat(current_setting('forgeyard.admitted', true), TG_ARGV[2]), true);
+	END IF;
+	RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END; -- of a statement: NULL
+END $$;
+
+-- fence refuses this transaction if its token is stale. Until it ends, no other holder
+-- is admitted under the scope: an older write cannot land after a newer one.
+-- It is installed after check_fence, because that of 0.8 would not read its note.
 CREATE OR REPLACE FUNCTION forgeyard.fence(scope text, token bigint, lease text, slots integer[] DEFAULT '{0}') RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	name text := forgeyard.canonical(scope);
 	n integer;
-	seen forgeyard.fence_mark;
-	copied text;
+	noted text := coalesce(current_setting('forgeyard.noted', true), '');
+	note text;
 BEGIN
 	IF token IS NULL OR token <= 0 OR coalesce(lease, '') = '' OR coalesce(cardinality(slots), 0) = 0 THEN
 		RAISE EXCEPTION 'fence %: token % and lease % under slots %: all are needed, and the token is a number from 1', name,
@@ -68,42 +210,19 @@ BEGIN
 			USING ERRCODE = 'invalid_parameter_value';
 	END IF;
 	-- The version before stored longer ones: their holders can continue.
-	IF octet_length(lease) > 200 AND NOT EXISTS (SELECT FROM forgeyard.fence_mark m WHERE m.scope = name AND m.epoch = token AND m.lease = fence.lease) THEN
-		RAISE EXCEPTION 'fence %: lease %...: has % bytes, must have at most 200', name, quote_literal(left(lease, 30)), octet_length(lease)
-			USING ERRCODE = 'invalid_parameter_value';
+	IF octet_length(lease) > 200 THEN
+		IF NOT EXISTS (SELECT FROM forgeyard.fence_mark m WHERE m.scope = name AND m.epoch = token AND m.lease = fence.lease) THEN
+			RAISE EXCEPTION 'fence %: lease %...: has % bytes, must have at most 200', name, quote_literal(left(lease, 30)), octet_length(lease)
+				USING ERRCODE = 'invalid_parameter_value';
+		END IF;
 	END IF;
 	FOR n IN SELECT DISTINCT s FROM unnest(slots) s ORDER BY s LOOP
-		-- The row is locked whether or not it is changed.
-		INSERT INTO forgeyard.fence_mark AS m VALUES (name, n, token, fence.lease, pg_current_xact_id(), transaction_timestamp())
-		ON CONFLICT ON CONSTRAINT fence_mark_pkey DO UPDATE
-			SET epoch = excluded.epoch, lease = excluded.lease, transaction = excluded.transaction, began = excluded.began
-			WHERE excluded.epoch > m.epoch OR (excluded.epoch = m.epoch AND excluded.lease = m.lease);
-		CONTINUE WHEN FOUND;
-		SELECT * INTO STRICT seen FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n;
-		-- A restored backup of production must refuse old writers, so only a person can tell it from a copy.
-		copied := format(' If this database is a copy with an authority of its own, such as a dump of production in staging, the owner of the schema '
-			'forgeyard can delete the copied tokens. Never do that in production, not even after a restore: it lets old writers in. '
-			'DELETE FROM forgeyard.fence_mark WHERE scope = %L;', name);
-		IF seen.epoch > token THEN
-			RAISE EXCEPTION '% was given to somebody else: token % of lease % came after token % of lease %', name, token, lease, seen.epoch, seen.lease
-				USING ERRCODE = 'YF001', HINT = 'The holder was paused or cut off and lost the scope. Nothing of this transaction is kept. '
-					'Acquire the scope again and start over with its new token.' || copied;
-		END IF;
-		RAISE EXCEPTION 'two leases show token % of %: % came after %', token, name, lease, seen.lease
-			USING ERRCODE = 'YF002', HINT = 'A sound authority never gives one token to two. Tell its operators: its history was cut, or somebody forges tokens.' || copied;
+		PERFORM forgeyard.lock_mark(name, n, token, lease);
 	END LOOP;
-END $$;
-
--- shown is the setting of this connection if it is about the scope: scope, token, lease.
-CREATE OR REPLACE FUNCTION forgeyard.shown(scope text) RETURNS text[]
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	own text[] := string_to_array(current_setting('forgeyard.fence', true), ',');
-BEGIN
-	IF cardinality(own) IS DISTINCT FROM 3 OR forgeyard.canonical(own[1]) <> forgeyard.canonical(scope) THEN
-		RETURN NULL;
+	note := forgeyard.token_note(name, token);
+	IF strpos(noted, note) = 0 THEN
+		PERFORM set_config('forgeyard.noted', noted || note, true);
 	END IF;
-	RETURN own;
 END $$;
 
 CREATE OR REPLACE FUNCTION forgeyard.fence(scope text, slots integer[] DEFAULT '{0}') RETURNS void
@@ -117,30 +236,6 @@ BEGIN
 				'A pooler such as PgBouncer does not pass that on: there call forgeyard.fence(scope, token, lease) in each transaction.';
 	END IF;
 	PERFORM forgeyard.fence(scope, own[2]::bigint, own[3], slots);
-END $$;
-
--- check_fence is the trigger of a fenced table: before each statement that names it, and
--- before the first row that comes by way of another table, of which it is a part. What it
--- lets in is noted until the end of the transaction or savepoint, so that rows are cheap.
-CREATE OR REPLACE FUNCTION forgeyard.check_fence() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	name text := TG_ARGV[0];
-	n integer := TG_ARGV[1];
-BEGIN
-	IF NOT EXISTS (SELECT FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n
-		AND m.transaction = pg_current_xact_id() AND m.began = transaction_timestamp()) THEN
-		IF forgeyard.shown(name) IS NULL THEN
-			RAISE EXCEPTION 'table %.% is fenced by %, and this transaction has shown no token of it', TG_TABLE_SCHEMA, TG_TABLE_NAME, name
-				USING ERRCODE = 'YF003', HINT = format('Begin it with SELECT forgeyard.fence(%L, <token>, ''<lease>''): '
-					'`forgeyard run` gives them to its command as FORGEYARD_EPOCH and FORGEYARD_LEASE.', name);
-		END IF;
-		PERFORM forgeyard.fence(name, ARRAY[n]);
-	END IF;
-	IF TG_LEVEL = 'ROW' THEN
-		PERFORM set_config('forgeyard.admitted', concat(current_setting('forgeyard.admitted', true), TG_ARGV[2]), true);
-	END IF;
-	RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END; -- of a statement: NULL
 END $$;
 
 -- parts are a table and what is a part of it now: partitions, and tables that inherit.

@@ -41,7 +41,7 @@ const (
 )
 
 // Fence compares the mark under the slots of one lease, as guard.FromHeader
-// returns them, and raises it as part of tx. Until tx ends nobody else is
+// returns them, and raises it as part of tx. Until tx ends no other holder is
 // admitted under them. It fails like Refusal; tx must be rolled back then.
 func Fence(ctx context.Context, tx *sql.Tx, keys []guard.Key, m guard.Mark) error {
 	if len(keys) == 0 {

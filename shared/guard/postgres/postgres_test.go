@@ -127,7 +127,8 @@ func TestAFencedTableTakesNoWriteWithoutAToken(t *testing.T) {
 	require.ErrorIs(t, err, guard.ErrStale)
 	require.ErrorContains(t, err, "acme/migration:orders was given to somebody else: token 7 of lease A came after token 9 of lease B (SQLSTATE YF001)")
 	// A restored dump counts its transactions anew: the number alone proves nothing.
-	require.ErrorIs(t, run(t, db, fence("9", "B"), `UPDATE forgeyard.fence_mark SET began = began - interval '1 day'`, writes[0]), guard.ErrNoToken)
+	const sameNumber = `UPDATE forgeyard.fence_mark SET transaction = pg_current_xact_id(), began = now() - interval '1 day'`
+	require.ErrorIs(t, run(t, db, sameNumber, writes[0]), guard.ErrNoToken)
 	require.NoError(t, run(t, db, `SELECT forgeyard.unfence_table('orders')`, writes[0], writes[4]))
 }
 
@@ -247,7 +248,8 @@ func TestAnyRoleCanFenceAndNoneCanLowerAMark(t *testing.T) {
 	db, _ := installed(t)
 	require.NoError(t, run(t, db, `DO $$ BEGIN CREATE ROLE fence_service; EXCEPTION WHEN duplicate_object THEN END $$`))
 	require.NoError(t, run(t, db, `SET LOCAL ROLE fence_service`, fence("9", "B")))
-	for _, s := range []string{`DELETE FROM forgeyard.fence_mark`, `UPDATE forgeyard.fence_mark SET epoch = 1`} {
+	const callHelper = `SELECT forgeyard.raise_mark('` + orders + `', 0, 9, 1, 'A')`
+	for _, s := range []string{`DELETE FROM forgeyard.fence_mark`, `UPDATE forgeyard.fence_mark SET epoch = 1`, callHelper} {
 		require.ErrorContains(t, run(t, db, `SET LOCAL ROLE fence_service`, s), "permission denied")
 	}
 }
@@ -297,6 +299,10 @@ func TestFC17_SQLSpellsScopesAsWeDo(t *testing.T) {
 	}
 	for _, k := range append(scope.Kinds(), "nonsense") {
 		same(t, "acme/"+string(k)+":Prod/Eu.1")
+	}
+	for beyondLimit := range 2 {
+		same(t, strings.Repeat("a", 63+beyondLimit)+"/custom:x")
+		same(t, "acme/custom:"+strings.Repeat("a", 200+beyondLimit))
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		tenant := rapid.SampledFrom([]string{"acme", "system", "Acme", "", "a-1", "1a"}).Draw(t, "tenant")
