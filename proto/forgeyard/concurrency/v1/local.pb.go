@@ -3114,10 +3114,12 @@ func (x *CompleteKeyResponse) GetAnswer() *IdempotencyAnswer {
 }
 
 type InspectKeyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          *IdempotencyKey        `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
-	Content       string                 `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    *IdempotencyKey        `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Digest  string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	Content string                 `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
+	// While the request is running, the response is held back for up to this time. At most 168h.
+	Wait          *durationpb.Duration `protobuf:"bytes,1000,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3171,6 +3173,13 @@ func (x *InspectKeyRequest) GetContent() string {
 		return x.Content
 	}
 	return ""
+}
+
+func (x *InspectKeyRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
 }
 
 type InspectKeyResponse struct {
@@ -3800,11 +3809,12 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\b \x01(\tR\aholdKey\x12\x1c\n" +
 	"\texit_code\x18\xe8\a \x01(\x05R\bexitCode\"Z\n" +
 	"\x13CompleteKeyResponse\x12C\n" +
-	"\x06answer\x18\x01 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerR\x06answer\"\x83\x01\n" +
+	"\x06answer\x18\x01 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerR\x06answer\"\xb3\x01\n" +
 	"\x11InspectKeyRequest\x12<\n" +
 	"\x04name\x18\x01 \x01(\v2(.forgeyard.concurrency.v1.IdempotencyKeyR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x18\n" +
-	"\acontent\x18\x03 \x01(\tR\acontent\"Y\n" +
+	"\acontent\x18\x03 \x01(\tR\acontent\x12.\n" +
+	"\x04wait\x18\xe8\a \x01(\v2\x19.google.protobuf.DurationR\x04wait\"Y\n" +
 	"\x12InspectKeyResponse\x12C\n" +
 	"\x06answer\x18\x01 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerR\x06answer\"'\n" +
 	"\x0fEvidenceRequest\x12\x14\n" +
@@ -3971,63 +3981,64 @@ var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	54, // 36: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
 	55, // 37: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
 	54, // 38: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	55, // 39: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	56, // 40: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	57, // 41: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	58, // 42: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	10, // 43: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	10, // 44: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	13, // 45: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	16, // 46: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	23, // 47: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	25, // 48: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	26, // 49: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	28, // 50: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	30, // 51: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	32, // 52: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	34, // 53: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	36, // 54: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	38, // 55: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	40, // 56: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	42, // 57: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	14, // 58: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	17, // 59: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	21, // 60: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	19, // 61: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	8,  // 62: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
-	6,  // 63: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
-	0,  // 64: forgeyard.concurrency.v1.DeliveryService.GetDelivery:input_type -> forgeyard.concurrency.v1.GetDeliveryRequest
-	2,  // 65: forgeyard.concurrency.v1.DeliveryService.CutDelivery:input_type -> forgeyard.concurrency.v1.CutDeliveryRequest
-	4,  // 66: forgeyard.concurrency.v1.KeepAliveService.KeepAlive:input_type -> forgeyard.concurrency.v1.KeepAliveRequest
-	12, // 67: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	12, // 68: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	12, // 69: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	12, // 70: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	24, // 71: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	12, // 72: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	27, // 73: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	29, // 74: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	31, // 75: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	33, // 76: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	35, // 77: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	37, // 78: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	39, // 79: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	41, // 80: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	43, // 81: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	15, // 82: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	18, // 83: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	22, // 84: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	20, // 85: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	9,  // 86: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
-	7,  // 87: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
-	1,  // 88: forgeyard.concurrency.v1.DeliveryService.GetDelivery:output_type -> forgeyard.concurrency.v1.GetDeliveryResponse
-	3,  // 89: forgeyard.concurrency.v1.DeliveryService.CutDelivery:output_type -> forgeyard.concurrency.v1.CutDeliveryResponse
-	5,  // 90: forgeyard.concurrency.v1.KeepAliveService.KeepAlive:output_type -> forgeyard.concurrency.v1.KeepAliveResponse
-	67, // [67:91] is the sub-list for method output_type
-	43, // [43:67] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	49, // 39: forgeyard.concurrency.v1.InspectKeyRequest.wait:type_name -> google.protobuf.Duration
+	55, // 40: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	56, // 41: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	57, // 42: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	58, // 43: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	10, // 44: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	10, // 45: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	13, // 46: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	16, // 47: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	23, // 48: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	25, // 49: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	26, // 50: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	28, // 51: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	30, // 52: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	32, // 53: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	34, // 54: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	36, // 55: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	38, // 56: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	40, // 57: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	42, // 58: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	14, // 59: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	17, // 60: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	21, // 61: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	19, // 62: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	8,  // 63: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	6,  // 64: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
+	0,  // 65: forgeyard.concurrency.v1.DeliveryService.GetDelivery:input_type -> forgeyard.concurrency.v1.GetDeliveryRequest
+	2,  // 66: forgeyard.concurrency.v1.DeliveryService.CutDelivery:input_type -> forgeyard.concurrency.v1.CutDeliveryRequest
+	4,  // 67: forgeyard.concurrency.v1.KeepAliveService.KeepAlive:input_type -> forgeyard.concurrency.v1.KeepAliveRequest
+	12, // 68: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	12, // 69: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	12, // 70: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	12, // 71: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	24, // 72: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	12, // 73: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	27, // 74: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	29, // 75: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	31, // 76: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	33, // 77: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	35, // 78: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	37, // 79: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	39, // 80: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	41, // 81: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	43, // 82: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	15, // 83: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	18, // 84: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	22, // 85: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	20, // 86: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	9,  // 87: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	7,  // 88: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
+	1,  // 89: forgeyard.concurrency.v1.DeliveryService.GetDelivery:output_type -> forgeyard.concurrency.v1.GetDeliveryResponse
+	3,  // 90: forgeyard.concurrency.v1.DeliveryService.CutDelivery:output_type -> forgeyard.concurrency.v1.CutDeliveryResponse
+	5,  // 91: forgeyard.concurrency.v1.KeepAliveService.KeepAlive:output_type -> forgeyard.concurrency.v1.KeepAliveResponse
+	68, // [68:92] is the sub-list for method output_type
+	44, // [44:68] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }
