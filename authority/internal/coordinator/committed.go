@@ -32,6 +32,9 @@ func (c *Core) HandleCommit(commands []decide.Command, out decide.Outcome) {
 	c.refusals.Note(out.Refused)
 	c.auditLog.ExtendSoon()
 	c.cfg.NotifyMoved(out.Moved)
+	if len(out.EndedKeys) > 0 {
+		c.cfg.NotifyKeysEnded(out.EndedKeys)
+	}
 }
 
 // RecordEvents counts and logs the events of a transaction. The engine calls it after each commit.

@@ -10,7 +10,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 // deployRequest is a request of some tenant; body is what it says.
@@ -194,4 +196,24 @@ func TestOutcomesAreForgottenAfterTheirRetention(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, all.GetRecords(), 1)
 	require.Equal(t, running.GetAttempt(), all.GetRecords()[0].GetAttempt())
+}
+
+func TestWatchKey_SendsNewsWhenTheExecutionEnds(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	executor := b.join("node-a", "acme")
+	waiter := b.connect("node-b", "acme")
+	register := waiter.registerFrame()
+	register.Abilities = ability.List()
+	waiter.session = waiter.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: register}}).GetRegistered().GetSession()
+	first := executor.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
+
+	watch := deployRequest("acme", "k", "plan 1")
+	watch.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{Watch: true}}
+	require.Equal(t, "running", waiter.sendIdempotency(watch).GetIdempotency().GetCode())
+	executor.completeAttempt(deployRequest("acme", "k", "plan 1"), first.GetAttempt(), idempotency.Succeeded, "web-42")
+
+	id := wire.FromKey(watch.GetName()).ID()
+	require.Equal(t, id[:], waiter.awaitResponse(0).GetNews().GetEndedKey()) // news has no seq
+	require.Equal(t, "replayed", waiter.sendIdempotency(watch).GetIdempotency().GetCode())
 }

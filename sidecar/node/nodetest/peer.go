@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -21,6 +22,8 @@ type Peer struct {
 	News    func(node.News)        // the same with grants; nil: Nudged is called
 	Woken   func()                 // scopes wait for a reconciler or a reset hook
 	Dropped func()                 // the replica has ended the connection
+	// KeyEnded takes the hint that the execution of a watched key has ended.
+	KeyEnded func(idempotency.ID)
 	// Inspect reports holds and effects. After a restore, blocked scopes wait for that report.
 	Inspect func(inmemory.Question) (inmemory.Report, error)
 }
@@ -40,6 +43,12 @@ func (r remote) Push(m inmemory.Moved) bool {
 		r.peer.News(node.News{Session: m.Session, Version: m.Version, Grants: m.Grants})
 	}
 	return r.peer.News != nil
+}
+
+func (r remote) PushEndedKey(id idempotency.ID) {
+	if r.peer.KeyEnded != nil {
+		r.peer.KeyEnded(id)
+	}
 }
 
 func (r remote) Wake(context.Context, []string) error {

@@ -81,3 +81,9 @@ func (c *Conn) InspectKey(ctx context.Context, r idempotency.Caller) (idempotenc
 	r.Session, r.Nonce = c.session, c.nonce
 	return callIfOpen(ctx, c, c.replica.Nodes.InspectKey, r)
 }
+
+// WatchKey is InspectKey, and asks for a hint when a running execution ends.
+func (c *Conn) WatchKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
+	r.Session, r.Nonce = c.session, c.nonce
+	return callIfOpen(ctx, c, c.replica.Nodes.WatchKey, r)
+}

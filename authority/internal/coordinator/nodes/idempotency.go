@@ -30,6 +30,16 @@ func (c *Coordinator) InspectKey(ctx context.Context, caller Caller, r idempoten
 	return c.runKeyAction(ctx, caller, r.Name, decide.InspectKey(r))
 }
 
+// WatchKey is InspectKey. If the request is running, the node also gets a hint when it ends.
+func (c *Coordinator) WatchKey(ctx context.Context, caller Caller, r idempotency.Caller) (idempotency.Answer, error) {
+	answer, err := c.InspectKey(ctx, caller, r)
+	if err != nil || answer.Code != idempotency.Running {
+		return answer, err
+	}
+	c.cfg.Connections.WatchKey(r.Name.ID(), caller.Node, r.Session)
+	return c.InspectKey(ctx, caller, r) // it may have ended before the watch began
+}
+
 // runKeyAction runs an action of a node within its tenants (I10).
 func (c *Coordinator) runKeyAction(ctx context.Context, caller Caller, n idempotency.Name, action decide.Action) (idempotency.Answer, error) {
 	if err := n.Check(); err != nil {

@@ -74,8 +74,9 @@ type Outcome struct {
 	Again   [][]scope.Scope         // sets of scopes whose queues a follow-up transaction must lock and serve together
 	Devices []inventory.Observation // of those that were locked
 
-	DeviceLine   *inventory.Line // of the last queue of devices that was served; nil: none
-	EndedAliases []scope.Scope   // see Devices.RecordEndedAliases
+	DeviceLine   *inventory.Line  // of the last queue of devices that was served; nil: none
+	EndedAliases []scope.Scope    // see Devices.RecordEndedAliases
+	EndedKeys    []idempotency.ID // whose execution is no longer in progress
 
 	wantsWholeQueue map[scope.Scope]bool // see FollowUp
 }
@@ -149,6 +150,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	out.Again = st.queues.followUps
 	out.wantsWholeQueue = st.batches.wantsWholeQueue
 	out.Lost = st.lostKeys
+	out.EndedKeys = st.endedKeys
 	out.Passed = st.queues.passed
 	out.Devices = st.observeDevices(f)
 	out.DeviceLine = st.devices.lastLine

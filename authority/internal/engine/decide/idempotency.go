@@ -100,6 +100,9 @@ func (s *txState) runKeyRule(f lease.Facts, a Action) Result {
 		if ch.Record.State == idempotency.Unknown && rec.State == idempotency.InProgress {
 			s.lostKeys = append(s.lostKeys, *ch.Record)
 		}
+		if ch.Record.State != idempotency.InProgress && rec.State == idempotency.InProgress {
+			s.endedKeys = append(s.endedKeys, id)
+		}
 	}
 	s.audit = append(s.audit, ch.Audit...)
 	return Result{Key: answer}

@@ -40,6 +40,8 @@ type txState struct {
 	keys         overlay[idempotency.ID, idempotency.Record]
 	// lostKeys has the keys whose outcome became unknown.
 	lostKeys []idempotency.Record
+	// endedKeys has the keys whose execution is no longer in progress.
+	endedKeys []idempotency.ID
 	// remnants has entries only for the scopes that have changed.
 	remnants map[scope.ID]leaseRemnants
 	audit    []lease.Audit

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -19,6 +20,8 @@ type Remote interface {
 	Nudge(ctx context.Context, session string, v lease.SetVersion) error
 	// Push sends grants with the hint, and must not block. If it returns false, the sidecar is nudged.
 	Push(decide.Moved) bool
+	// PushEndedKey sends the hint that the execution of a watched key has ended. It must not block.
+	PushEndedKey(idempotency.ID)
 	Inspect(ctx context.Context, q Question) (Report, error)
 	// Wake notifies it that scopes wait for a reconciler.
 	Wake(ctx context.Context, scopes []string) error
@@ -73,6 +76,7 @@ type Registry struct {
 	withTimeout func(context.Context) (context.Context, context.CancelFunc) // bounds it
 	timeout     time.Duration
 	count       prometheus.Gauge
+	watches     keyWatches
 
 	mu    sync.Mutex
 	nodes map[string][]*connection // by name, newest last

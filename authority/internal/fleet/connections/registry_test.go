@@ -11,14 +11,16 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 type remote struct {
-	dropped chan struct{}
-	nudged  chan lease.SetVersion
-	woken   chan []string
-	inspect func(context.Context) (connections.Report, error)
+	dropped   chan struct{}
+	nudged    chan lease.SetVersion
+	woken     chan []string
+	endedKeys chan idempotency.ID
+	inspect   func(context.Context) (connections.Report, error)
 }
 
 func (r remote) Nudge(_ context.Context, _ string, v lease.SetVersion) error {
@@ -115,3 +117,5 @@ func TestWakeReachesTheNewestConnectionAndNobodyElse(t *testing.T) {
 }
 
 func (remote) Push(decide.Moved) bool { return false }
+
+func (r remote) PushEndedKey(id idempotency.ID) { r.endedKeys <- id }

@@ -3,55 +3,57 @@ package notify
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// maxSessionsPerNotice of one text: a notice of Postgres has at most 8000 bytes, and a
+// maxLinesPerNotice of one text: a notice of Postgres has at most 8000 bytes, and a
 // node's name at most 63 characters.
-const maxSessionsPerNotice = 40
+const maxLinesPerNotice = 40
 
-// line is one session in a text. Replicas of the version before and after must
+// line is one session or one ended key in a text. Replicas of the version before and after must
 // understand it: fields are only added.
+//
+// Peer 0.8: it takes the line of a key for a session that is not connected to it.
 type line struct {
 	Session    string           `json:"s"`
 	Node       string           `json:"n"`
 	Generation epoch.Generation `json:"g"`
 	Version    uint64           `json:"v"`
+	EndedKey   []byte           `json:"k,omitempty"` // an idempotency.ID
 }
 
-func encodeNotices(moved map[string]decide.Moved) []string {
-	var texts []string
-	lines := make([]line, 0, maxSessionsPerNotice)
-	flush := func() {
-		text, err := json.Marshal(lines)
-		if err != nil {
-			return // cannot happen: strings and numbers always encode
-		}
-		texts, lines = append(texts, string(text)), lines[:0]
-	}
+func encodeNotices(moved map[string]decide.Moved, endedKeys []idempotency.ID) []string {
+	var lines []line
 	for _, m := range moved {
-		lines = append(lines, line{m.Session, m.Node, m.Version.Generation, m.Version.Version})
-		if len(lines) == maxSessionsPerNotice {
-			flush()
-		}
+		lines = append(lines, line{Session: m.Session, Node: m.Node, Generation: m.Version.Generation, Version: m.Version.Version})
 	}
-	if len(lines) > 0 {
-		flush()
+	for _, id := range endedKeys {
+		lines = append(lines, line{EndedKey: id[:]})
+	}
+	var texts []string
+	for part := range slices.Chunk(lines, maxLinesPerNotice) {
+		text, _ := json.Marshal(part) // strings and numbers always encode
+		texts = append(texts, string(text))
 	}
 	return texts
 }
 
-func decodeNotice(text string) ([]decide.Moved, error) {
+func decodeNotice(text string) (moved []decide.Moved, endedKeys []idempotency.ID, _ error) {
 	var lines []line
 	if err := json.Unmarshal([]byte(text), &lines); err != nil {
-		return nil, fmt.Errorf("decode notice: %w", err)
+		return nil, nil, fmt.Errorf("decode notice: %w", err)
 	}
-	moved := make([]decide.Moved, len(lines))
-	for i, l := range lines {
-		moved[i] = decide.Moved{Session: l.Session, Node: l.Node, Version: lease.SetVersion{Generation: l.Generation, Version: l.Version}}
+	for _, l := range lines {
+		if len(l.EndedKey) == len(idempotency.ID{}) {
+			endedKeys = append(endedKeys, idempotency.ID(l.EndedKey))
+			continue
+		}
+		moved = append(moved, decide.Moved{Session: l.Session, Node: l.Node, Version: lease.SetVersion{Generation: l.Generation, Version: l.Version}})
 	}
-	return moved, nil
+	return moved, endedKeys, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
 // Notices carries short texts between the replicas of one store.
@@ -25,6 +26,8 @@ type Notices interface {
 type Nudger interface {
 	// Nudge returns those whose session is not connected to this replica.
 	Nudge([]decide.Moved) (elsewhere []decide.Moved)
+	// WakeKeyWatchers notifies those that wait for one of these keys.
+	WakeKeyWatchers(ended []idempotency.ID)
 }
 
 // Config of a Notifier.
@@ -39,7 +42,7 @@ type Config struct {
 const (
 	minSendInterval = 20 * time.Millisecond
 	sendTimeout     = 2 * time.Second
-	maxPending      = 16384 // sessions; the others learn of the change with a heartbeat
+	maxPending      = 16384 // sessions, and as many keys; the others learn of the change when they next ask
 	firstBackoff    = 100 * time.Millisecond
 	maxBackoff      = 5 * time.Second
 )
@@ -52,9 +55,10 @@ type Notifier struct {
 	// storeResponds has the capacity 1. It ends the pause before the next attempt to listen.
 	storeResponds chan struct{}
 
-	mu      sync.Mutex
-	pending map[string]decide.Moved // by session
-	due     chan struct{}           // of capacity 1: something is pending
+	mu          sync.Mutex
+	pending     map[string]decide.Moved // by session
+	pendingKeys []idempotency.ID
+	due         chan struct{} // of capacity 1: something is pending
 }
 
 // New returns a Notifier. It does nothing until Run is called.
@@ -87,10 +91,21 @@ func (f *Notifier) Moved(moved []decide.Moved) {
 		}
 	}
 	f.mu.Unlock()
-	select {
-	case f.due <- struct{}{}:
-	default:
+	signalOnce(f.due)
+}
+
+// KeysEnded notifies the nodes here that wait for these keys, and queues a notice to the other replicas.
+func (f *Notifier) KeysEnded(ended []idempotency.ID) {
+	f.cfg.Nudger.WakeKeyWatchers(ended)
+	if f.cfg.Notices == nil {
+		return
 	}
+	f.mu.Lock()
+	if len(f.pendingKeys) < maxPending {
+		f.pendingKeys = append(f.pendingKeys, ended...)
+	}
+	f.mu.Unlock()
+	signalOnce(f.due)
 }
 
 // Run sends and listens until ctx is done.
@@ -116,15 +131,17 @@ func (f *Notifier) sendPending(ctx context.Context) {
 	f.mu.Lock()
 	moved := f.pending
 	f.pending = map[string]decide.Moved{}
+	keys := f.pendingKeys
+	f.pendingKeys = nil
 	f.mu.Unlock()
-	if len(moved) == 0 {
+	if len(moved) == 0 && len(keys) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	if err := f.cfg.Notices.Notify(ctx, encodeNotices(moved)); err != nil {
+	if err := f.cfg.Notices.Notify(ctx, encodeNotices(moved, keys)); err != nil {
 		f.metrics.sent.WithLabelValues("failed").Add(float64(len(moved)))
-		f.cfg.Log.Info("notice not sent: nodes learn of the change with their next heartbeat", zap.Int("sessions", len(moved)), zap.Error(err))
+		f.cfg.Log.Info("notice not sent: nodes learn of the change with their next heartbeat", zap.Int("sessions", len(moved)), zap.Int("keys", len(keys)), zap.Error(err))
 		return
 	}
 	f.metrics.sent.WithLabelValues("sent").Add(float64(len(moved)))
@@ -159,12 +176,13 @@ func (f *Notifier) handleNotice(text string) {
 		signalOnce(f.echoes)
 		return
 	}
-	moved, err := decodeNotice(text)
+	moved, keys, err := decodeNotice(text)
 	if err != nil {
 		f.metrics.heard.WithLabelValues("malformed").Inc()
 		f.cfg.Log.Warn("notice not understood", zap.Error(err))
 		return
 	}
+	f.cfg.Nudger.WakeKeyWatchers(keys)
 	elsewhere := f.cfg.Nudger.Nudge(moved)
 	f.metrics.heard.WithLabelValues("elsewhere").Add(float64(len(elsewhere)))
 	f.metrics.heard.WithLabelValues("here").Add(float64(len(moved) - len(elsewhere)))

@@ -16,18 +16,20 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
 // nodes are those that are connected to one replica.
 type nodes struct {
-	here map[string]bool // by session
-	told chan decide.Moved
+	here      map[string]bool // by session
+	told      chan decide.Moved
+	endedKeys chan idempotency.ID
 }
 
 func newNodes(here ...string) nodes {
-	n := nodes{here: map[string]bool{}, told: make(chan decide.Moved, 4096)}
+	n := nodes{here: map[string]bool{}, told: make(chan decide.Moved, 4096), endedKeys: make(chan idempotency.ID, 4096)}
 	for _, s := range here {
 		n.here[s] = true
 	}
@@ -44,6 +46,13 @@ func (n nodes) Nudge(moved []decide.Moved) (elsewhere []decide.Moved) {
 		elsewhere = append(elsewhere, m)
 	}
 	return elsewhere
+}
+
+// WakeKeyWatchers implements notify.Nudger.
+func (n nodes) WakeKeyWatchers(ended []idempotency.ID) {
+	for _, id := range ended {
+		n.endedKeys <- id
+	}
 }
 
 func moved(session string, version uint64) decide.Moved {
@@ -122,6 +131,26 @@ func TestAHintReachesTheNodeOfAnotherReplica(t *testing.T) {
 	require.Equal(t, moved("s1", 4), receive(t, first.told))
 	require.Equal(t, moved("s2", 7), receive(t, second.told))
 	require.Empty(t, first.told, "what is connected here is told once")
+}
+
+func TestKeysEnded_ReachesEveryReplica(t *testing.T) {
+	t.Parallel()
+	url := migrated(t)
+	first := newNodes()
+	second := newNodes()
+	f, _ := replica(t, url, "", first)
+	_, ready := replica(t, url, "", second)
+	receive(t, ready)
+	ended := make([]idempotency.ID, 500) // more than fit into one notice
+	for i := range ended {
+		ended[i] = idempotency.Name{Key: fmt.Sprint(i)}.ID()
+	}
+
+	f.KeysEnded(ended)
+	for _, id := range ended {
+		require.Equal(t, id, receive(t, first.endedKeys))
+		require.Equal(t, id, receive(t, second.endedKeys))
+	}
 }
 
 // Many sessions make few texts, each within what a notice may have; of one

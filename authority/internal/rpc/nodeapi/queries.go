@@ -199,6 +199,9 @@ func (s *stream) runKeyAction(ctx context.Context, r *pb.IdempotencyRequest) (id
 			Outcome: idempotency.Outcome{State: idempotency.State(a.Complete.GetState()), Ref: a.Complete.GetRef(), ExitCode: int(a.Complete.GetExitCode())},
 		})
 	case *pb.IdempotencyRequest_Inspect:
+		if a.Inspect.GetWatch() {
+			return coord.WatchKey(ctx, s.caller(), keyCaller)
+		}
 		return coord.InspectKey(ctx, s.caller(), keyCaller)
 	}
 	return idempotency.Answer{}, &input.Error{Field: "action", Problem: "must be given"}

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -123,3 +124,6 @@ func (r *remote) Inspect(ctx context.Context, q connections.Question) (connectio
 
 // Push implements connections.Remote. Only a pushRemote has a stream for grants.
 func (*remote) Push(decide.Moved) bool { return false }
+
+// PushEndedKey implements connections.Remote. Only a pushRemote has a stream for it.
+func (*remote) PushEndedKey(idempotency.ID) {}

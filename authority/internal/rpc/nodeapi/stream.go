@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/outbox"
 	"github.com/forgeyard/concurrency/shared/tracing"
@@ -157,6 +158,11 @@ func (p pushRemote) Push(m decide.Moved) bool {
 		news.Grants = append(news.Grants, wire.ToAnswer(a, false, now))
 	}
 	return p.stream.pushNews(news)
+}
+
+// PushEndedKey implements connections.Remote.
+func (p pushRemote) PushEndedKey(id idempotency.ID) {
+	p.stream.pushNews(&pb.News{EndedKey: id[:]})
 }
 
 // pushNews does not block. It reports false if the stream has ended, or its sidecar does not read.
