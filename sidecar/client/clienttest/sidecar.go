@@ -57,7 +57,7 @@ type parts struct {
 func (n *Node) startSidecar(name string, c *Cluster) {
 	p := n.openParts(name, c)
 	api := n.newLocalAPI(p, c.cfg)
-	peer := nodetest.Peer{Node: name, Tenants: c.cfg.Tenants, Nudged: p.keeper.Nudged, Woken: api.Wake}
+	peer := nodetest.Peer{Node: name, Tenants: c.cfg.Tenants, Nudged: p.keeper.Nudged, Woken: api.Wake, KeyEnded: p.attempts.WakeWaiters}
 
 	runUntilCleanup(n.t, func(ctx context.Context) error { return p.keeper.Run(ctx, n.link) })
 	runUntilCleanup(n.t, func(ctx context.Context) error {

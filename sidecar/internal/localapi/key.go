@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/oklog/ulid/v2"
 	"go.uber.org/zap"
@@ -24,6 +25,7 @@ type Keys interface {
 	Begin(ctx context.Context, a once.Request) (idempotency.Answer, error)
 	Complete(ctx context.Context, f once.Finding) (idempotency.Answer, error)
 	Inspect(ctx context.Context, n idempotency.Name, d idempotency.Digest) (idempotency.Answer, error)
+	Await(ctx context.Context, n idempotency.Name, d idempotency.Digest, wait time.Duration) (idempotency.Answer, error)
 	Abandon(attempt, why string)
 	Find(attempt string) (once.Bound, bool)
 	Running() []once.Bound
@@ -204,7 +206,14 @@ func (v *service) InspectKey(ctx context.Context, r *pb.InspectKeyRequest) (*pb.
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	wait := r.GetWait().AsDuration()
+	if wait < 0 || wait > maxWait {
+		return nil, toStatus(&inputError{"wait", wait.String(), "must be between 0 and 168h"})
+	}
 	a, err := v.traceKeyCall(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) {
+		if wait > 0 {
+			return v.s.cfg.Keys.Await(ctx, name, digest, wait)
+		}
 		return v.s.cfg.Keys.Inspect(ctx, name, digest)
 	})
 	if err != nil {

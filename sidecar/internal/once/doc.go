@@ -32,6 +32,9 @@
 //     outcomes that the authority has lost (TestFC51_AnOutcomeThatTheAuthorityHadIsReportedAgain).
 //   - A repeated outcome gets the same response as the first one
 //     (TestI7_ARepeatedOutcomeIsAnsweredLikeTheFirst).
+//   - A caller that waits for an execution is woken when it ends, also if the hint overtakes the
+//     response (TestAwait_KeepsAHintThatOvertakesTheResponse). Without a hint it asks again after
+//     some seconds (TestAwait_AsksAgainWithoutAHint).
 //
 // Not guaranteed: that an execution stops when the session has ended and its outcome counts as
 // unknown for others; use a hold for that. Nor that a process reports the truth, nor that a

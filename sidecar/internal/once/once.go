@@ -27,6 +27,9 @@ type Authority interface {
 	BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error)
 	CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error)
 	InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error)
+	// WatchKey is InspectKey. If the request is running, the authority also sends a hint when it ends,
+	// for Attempts.WakeWaiters.
+	WatchKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error)
 	// Raised returns the generation of the authority once it is above this one, or ctx's error.
 	// Each data loss at the authority raises it.
 	Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error)
@@ -52,6 +55,7 @@ type Attempts struct {
 	due       chan *attempt // whose outcome has to be reported
 	recovered []*attempt    // the same, of the process before this one
 	stopped   chan struct{}
+	waiters   waiters
 
 	// mu is held while an attempt is written, because all its users need the disk too.
 	mu   sync.Mutex

@@ -71,3 +71,8 @@ func (a *Authority) CompleteKey(ctx context.Context, r idempotency.CompleteReque
 func (a *Authority) InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
 	return sendKeyRequest(ctx, a, (*nodetest.Conn).InspectKey, r)
 }
+
+// WatchKey implements once.Authority.
+func (a *Authority) WatchKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
+	return sendKeyRequest(ctx, a, (*nodetest.Conn).WatchKey, r)
+}

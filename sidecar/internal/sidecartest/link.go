@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
@@ -56,6 +57,9 @@ func (l *Link) Run(ctx context.Context, k Registrar, p nodetest.Peer) {
 	nudged, woken := p.Nudged, p.Woken
 	p.Nudged = func(v lease.SetVersion) { l.deliverHint(func() { nudged(v) }) }
 	p.Woken = func() { l.deliverHint(woken) }
+	if keyEnded := p.KeyEnded; keyEnded != nil {
+		p.KeyEnded = func(id idempotency.ID) { l.deliverHint(func() { keyEnded(id) }) }
+	}
 	p.Dropped = l.changed.Broadcast
 	for l.await(ctx, func() bool { return !l.silent }) == nil {
 		if err := l.register(ctx, k, p); err != nil {

@@ -145,6 +145,11 @@ func (l *Link) InspectKey(ctx context.Context, r idempotency.Caller) (idempotenc
 	return retryKey(ctx, l, (*nodetest.Conn).InspectKey, r)
 }
 
+// WatchKey implements once.Authority.
+func (l *Link) WatchKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
+	return retryKey(ctx, l, (*nodetest.Conn).WatchKey, r)
+}
+
 // ListIdleDevices lists none, so a sidecar of this package runs no health check.
 func (*Link) ListIdleDevices(context.Context, string) (idle []lease.Record, mayCheck int, _ error) {
 	return nil, 0, nil

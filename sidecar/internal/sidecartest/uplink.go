@@ -33,7 +33,7 @@ type memoryUplink struct {
 
 func (u *memoryUplink) Run(ctx context.Context) error {
 	k := u.parts.Keeper
-	u.Link.Run(ctx, k, nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: k.Nudged, Woken: u.parts.Wake})
+	u.Link.Run(ctx, k, nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: k.Nudged, Woken: u.parts.Wake, KeyEnded: u.parts.KeyEnded})
 	return nil
 }
 

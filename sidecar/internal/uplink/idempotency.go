@@ -72,6 +72,15 @@ func (u *Uplink) InspectKey(ctx context.Context, r idempotency.Caller) (idempote
 	})
 }
 
+// WatchKey implements once.Authority.
+//
+// Peer 0.8: it ignores the watch, and sends no hint.
+func (u *Uplink) WatchKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
+	return u.sendKeyRequestWithRetry(ctx, r, func(m *pb.IdempotencyRequest) {
+		m.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{Watch: true}}
+	})
+}
+
 // sendKeyRequestWithRetry retries until it gets a response. A retry names the same attempt, so
 // nothing happens twice. The session is that of the connection which carries the request.
 func (u *Uplink) sendKeyRequestWithRetry(ctx context.Context, r idempotency.Caller, action func(*pb.IdempotencyRequest)) (idempotency.Answer, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -113,4 +114,27 @@ func TestFC51_ARaisedGenerationIsNoticed(t *testing.T) {
 		}},
 	})
 	require.Equal(t, epoch.Generation(9), receive(t, waits).got)
+}
+
+func TestWatchKey_AsksForAHintAndPassesItOn(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	r := serveReplica(t, pki)
+	hints := make(chan idempotency.ID, 1)
+	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) {
+		c.Addresses = []string{r.addr}
+		c.KeyEnded = func(id idempotency.ID) { hints <- id }
+	})
+	s := r.register(t, "s1")
+	f.connected(s)
+
+	answer := call(func() (idempotency.Answer, error) { return f.WatchKey(t.Context(), deploys) })
+	frame := s.frame()
+	require.True(t, frame.GetIdempotency().GetInspect().GetWatch())
+	s.answer(told(frame.GetSeq(), idempotency.Running, ""))
+	require.NoError(t, receive(t, answer).err)
+
+	id := deploys.Name.ID()
+	s.answer(&pb.DownFrame{Body: &pb.DownFrame_News{News: &pb.News{EndedKey: id[:]}}})
+	require.Equal(t, id, receive(t, hints))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -19,8 +20,8 @@ import (
 
 var errInterruptedOnce = errors.New("interrupted; the command was not started")
 
-// pollInterval is the time between two polls of a request that another process executes.
-const pollInterval = time.Second
+// retryInterval is the pause after a request that has failed, or was rejected for the moment.
+const retryInterval = time.Second
 
 // beginOrInterrupt asks for the right to execute the request. It blocks while another process
 // executes it, up to --wait. A signal ends the wait.
@@ -90,23 +91,23 @@ func mayBeRunningElsewhere(err error) bool {
 
 // waitForOtherExecution returns when no process is known to execute the request, or at until.
 func (o *onceRun) waitForOtherExecution(ctx context.Context, c *client.Client, running error, until boottime.Instant) error {
-	timer := o.clock.NewTimer(pollInterval)
-	defer timer.Stop()
+	needsPause := !errors.As(running, new(*client.RunningError)) // no hint says that keys are accepted again
 	for repeatAt := o.clock.Boot().Add(wrap.MaxSilence); ; {
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			return ctx.Err()
+		if needsPause {
+			if err := clock.Wait(ctx, o.clock, retryInterval); err != nil {
+				return err
+			}
 		}
-		if now := o.clock.Boot(); !now.Before(repeatAt) {
+		now := o.clock.Boot()
+		if !now.Before(repeatAt) {
 			o.app.Say("still waiting, for %s more: %v", show.ShortDuration(until.Sub(now)), running)
 			repeatAt = now.Add(wrap.MaxSilence)
 		}
-		a, err := c.InspectKey(ctx, o.flags.key, o.request)
+		a, err := c.AwaitKey(ctx, o.flags.key, o.request, min(until, repeatAt).Sub(now))
 		if !o.clock.Boot().Before(until) || (err == nil && a.Code != idempotency.Running) {
 			return nil
 		}
-		timer.Reset(pollInterval)
+		needsPause = err != nil
 	}
 }
 
