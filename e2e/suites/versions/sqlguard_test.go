@@ -42,6 +42,12 @@ func installGuardOver(t *testing.T, oldScript string) {
 		asNewer  = `SELECT forgeyard.fence('acme/migration:orders', 9, 'B');`
 		// neverWait makes a transaction fail if it has to wait for a lock.
 		neverWait = `SET LOCAL lock_timeout = 1;`
+		asOwner   = `SET LOCAL ROLE guard_owner;`
+
+		createOwner = `DO $$ BEGIN
+			IF to_regrole('guard_owner') IS NULL THEN CREATE ROLE guard_owner; END IF;
+			EXECUTE format('GRANT CREATE ON DATABASE %I TO guard_owner', current_database());
+		END $$`
 	)
 	db, err := sql.Open("pgx", pgtest.Database(t))
 	require.NoError(t, err)
@@ -50,13 +56,15 @@ func installGuardOver(t *testing.T, oldScript string) {
 		_, err := on.ExecContext(t.Context(), statements)
 		return postgres.Refusal(err)
 	}
-	require.NoError(t, run(db, oldScript))
+	require.NoError(t, run(db, createOwner))
+	require.NoError(t, run(db, asOwner+oldScript))
 	require.NoError(t, run(db, `CREATE TABLE orders (id int); SELECT forgeyard.fence_table('orders', 'acme/migration:orders');`+asHolder))
 	open, err := db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	require.NoError(t, run(open, asHolder))
 
-	require.NoError(t, run(db, neverWait+postgres.Script()))
+	require.NoError(t, run(db, neverWait+postgres.Script()), "as a superuser")
+	require.NoError(t, run(db, neverWait+asOwner+postgres.Script()))
 
 	require.ErrorIs(t, run(db, insert), guard.ErrNoToken)
 	require.ErrorIs(t, run(db, neverWait+asStale), guard.ErrStale)

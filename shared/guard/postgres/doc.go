@@ -48,6 +48,9 @@
 //     others wait for its end. Above READ COMMITTED they then fail with SQLSTATE 40001, because they
 //     cannot read the new mark, and so cannot tell it from that of a newer holder.
 //   - That a call of fence outlasts a RESET ALL in its transaction.
+//   - That transactions which show two tokens of one slot never deadlock.
+//   - That one transaction can fence much more than 10,000 slots under the default
+//     max_locks_per_transaction. Each takes an advisory lock (TestFence_TakesAllUnitsOfTheLargestScope).
 //   - That a newer holder never waits. It waits for an open transaction of the older holder, even of
 //     a paused one. Set idle_in_transaction_session_timeout.
 package postgres

@@ -25,8 +25,8 @@ DO $$ BEGIN
 			slot integer NOT NULL CHECK (slot >= 0),
 			epoch bigint NOT NULL CHECK (epoch > 0),
 			lease text COLLATE "C" NOT NULL CHECK (lease <> ''),
-			-- Who has raised the mark. A restored dump counts its transactions
-			-- anew, so that the number alone could mean another one.
+			-- Data 0.8: its fence writes here who has shown the token last, and this one writes 0
+			-- and -infinity. A restored dump counts its transactions anew, so the number needs the time.
 			transaction xid8 NOT NULL,
 			began timestamptz NOT NULL,
 			PRIMARY KEY (scope, slot)
@@ -81,8 +81,11 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT pg_catalog.hashtextextended(name || '#' || s
 
 -- token_note says in the setting forgeyard.noted that this transaction has shown a token. Anybody can set
 -- that, so check_fence compares it with the mark again.
-CREATE OR REPLACE FUNCTION forgeyard.token_note(name text, token bigint) RETURNS text
-LANGUAGE sql STABLE AS $$ SELECT '|' || name || ',' || token::text || ',' || pg_catalog.pg_current_xact_id()::text || '|' $$;
+CREATE OR REPLACE FUNCTION forgeyard.token_note(name text, slot integer, token bigint, lease text) RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT pg_catalog.format('|%s#%s,%s,%s,%s|', name, slot, token, lease, pg_catalog.pg_current_xact_id()) $$;
+
+CREATE OR REPLACE FUNCTION forgeyard.is_noted(note text) RETURNS boolean
+LANGUAGE sql STABLE AS $$ SELECT pg_catalog.strpos(coalesce(pg_catalog.current_setting('forgeyard.noted', true), ''), note) > 0 $$;
 
 -- refuse_token raises the error for a token that the mark seen does not admit.
 CREATE OR REPLACE FUNCTION forgeyard.refuse_token(seen forgeyard.fence_mark, token bigint, lease text) RETURNS void
@@ -113,13 +116,12 @@ CREATE OR REPLACE FUNCTION forgeyard.raise_mark(name text, n integer, former big
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF former IS NULL THEN
-		INSERT INTO forgeyard.fence_mark VALUES (name, n, token, raise_mark.lease, pg_current_xact_id(), transaction_timestamp())
-		ON CONFLICT DO NOTHING;
+		INSERT INTO forgeyard.fence_mark VALUES (name, n, token, raise_mark.lease, '0', '-infinity') ON CONFLICT DO NOTHING;
 		RETURN FOUND;
 	END IF;
 	PERFORM pg_advisory_xact_lock(forgeyard.token_lock(name, n, former));
 	UPDATE forgeyard.fence_mark m
-	SET epoch = token, lease = raise_mark.lease, transaction = pg_current_xact_id(), began = transaction_timestamp()
+	SET epoch = token, lease = raise_mark.lease, transaction = '0', began = '-infinity'
 	WHERE m.scope = name AND m.slot = n AND m.epoch = former;
 	IF NOT FOUND THEN
 		RAISE no_data_found; -- only a rollback releases the advisory lock
@@ -133,7 +135,23 @@ EXCEPTION
 			HINT = 'Retry this transaction. To prevent that, commit one call of forgeyard.fence before you start parallel writers.';
 END $$;
 
--- lock_mark admits a token under one slot, or raises an error. A refusal waits for no lock.
+-- Data 0.8: callers of its fence can wait for a mark during the installation, and take no advisory lock.
+-- queue_behind_old_fence keeps shared locks from passing them.
+CREATE OR REPLACE FUNCTION forgeyard.queue_behind_old_fence(mark forgeyard.fence_mark) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF forgeyard.is_noted(forgeyard.token_note(mark.scope, mark.slot, mark.epoch, mark.lease)) THEN
+		RETURN; -- they wait for this transaction
+	END IF;
+	PERFORM FROM pg_locks l JOIN pg_database d ON d.oid = l.database
+	WHERE d.datname = current_database() AND l.relation = 'forgeyard.fence_mark'::regclass AND l.mode = 'RowExclusiveLock';
+	IF FOUND THEN
+		PERFORM FROM forgeyard.fence_mark m WHERE m.scope = mark.scope AND m.slot = mark.slot FOR NO KEY UPDATE;
+	END IF;
+END $$;
+
+-- lock_mark admits a token under one slot, or raises an error. A token that is below the mark, or is being
+-- replaced, waits for no lock.
 CREATE OR REPLACE FUNCTION forgeyard.lock_mark(name text, n integer, token bigint, lease text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -150,6 +168,9 @@ BEGIN
 		IF NOT is_current OR NOT pg_try_advisory_xact_lock_shared(forgeyard.token_lock(name, n, token)) THEN
 			PERFORM forgeyard.refuse_token(seen, token, lease);
 		END IF;
+		IF seen.transaction <> '0' THEN
+			PERFORM forgeyard.queue_behind_old_fence(seen);
+		END IF;
 		PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND m.epoch = token AND m.lease = lock_mark.lease FOR SHARE;
 		EXIT WHEN FOUND;
 	END LOOP;
@@ -160,11 +181,24 @@ CREATE OR REPLACE FUNCTION forgeyard.has_fenced(name text, n integer) RETURNS bo
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND (
-		strpos(current_setting('forgeyard.noted', true), forgeyard.token_note(name, m.epoch)) > 0
+		forgeyard.is_noted(forgeyard.token_note(name, n, m.epoch, m.lease))
 		-- Data 0.8: its fence leaves no note, and its transaction can be open during the installation.
 		OR (m.transaction = pg_current_xact_id() AND m.began = transaction_timestamp())
 	) FOR SHARE;
 	RETURN FOUND;
+END $$;
+
+-- If a superuser upgrades the guard, the owner of the older functions must be able to call and replace the new ones.
+DO $$
+DECLARE
+	owner regrole := (SELECT proowner FROM pg_catalog.pg_proc WHERE oid = 'forgeyard.canonical(text)'::regprocedure);
+	added regprocedure;
+BEGIN
+	FOR added IN SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = 'forgeyard'::regnamespace AND proowner <> owner
+		AND proname IN ('token_lock', 'token_note', 'is_noted', 'refuse_token', 'raise_mark', 'queue_behind_old_fence', 'lock_mark', 'has_fenced')
+	LOOP
+		EXECUTE pg_catalog.format('ALTER FUNCTION %s OWNER TO %s', added, owner);
+	END LOOP;
 END $$;
 
 -- check_fence is the trigger of a fenced table: before each statement that names it, and
@@ -201,7 +235,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	name text := forgeyard.canonical(scope);
 	n integer;
-	noted text := coalesce(current_setting('forgeyard.noted', true), '');
+	notes text[];
 	note text;
 BEGIN
 	IF token IS NULL OR token <= 0 OR coalesce(lease, '') = '' OR coalesce(cardinality(slots), 0) = 0 THEN
@@ -218,10 +252,11 @@ BEGIN
 	END IF;
 	FOR n IN SELECT DISTINCT s FROM unnest(slots) s ORDER BY s LOOP
 		PERFORM forgeyard.lock_mark(name, n, token, lease);
+		notes := array_append(notes, forgeyard.token_note(name, n, token, lease));
 	END LOOP;
-	note := forgeyard.token_note(name, token);
-	IF strpos(noted, note) = 0 THEN
-		PERFORM set_config('forgeyard.noted', noted || note, true);
+	note := array_to_string(notes, '');
+	IF NOT forgeyard.is_noted(note) THEN
+		PERFORM set_config('forgeyard.noted', concat(current_setting('forgeyard.noted', true), note), true);
 	END IF;
 END $$;
 

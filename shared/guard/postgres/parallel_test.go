@@ -159,8 +159,34 @@ func TestCheckFence_TakesNoSettingForAToken(t *testing.T) {
 	require.NoError(t, run(t, db, fence("7", "A"), keepNote))
 	require.ErrorIs(t, run(t, db, `SELECT pg_current_xact_id()`, insertOrder), guard.ErrNoToken, "the note of another transaction")
 
-	const forgeNote = `SELECT set_config('forgeyard.noted', forgeyard.token_note('` + orders + `', 6), true)`
-	require.ErrorIs(t, run(t, db, forgeNote, insertOrder), guard.ErrNoToken, "the note of a stale token")
+	const forgeNote = `SELECT set_config('forgeyard.noted', forgeyard.token_note('` + orders + `', 0, %d, '%s'), true)`
+	require.ErrorIs(t, run(t, db, fmt.Sprintf(forgeNote, 6, "A"), insertOrder), guard.ErrNoToken, "the note of a stale token")
+	require.ErrorIs(t, run(t, db, fmt.Sprintf(forgeNote, 7, "B"), insertOrder), guard.ErrNoToken, "the note of another lease")
+}
+
+func TestCheckFence_NeedsTheSlotOfItsTable(t *testing.T) {
+	t.Parallel()
+	db := withFencedOrders(t)
+	const otherSlot = `SELECT forgeyard.fence('` + orders + `', 7, 'A', '{1}')`
+
+	require.ErrorIs(t, run(t, db, otherSlot, insertOrder), guard.ErrNoToken)
+}
+
+// The fence of 0.8 writes its transaction into the mark, and waits for the row like this update.
+func TestFence_DoesNotPassAWaiterOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	db := withFencedOrders(t)
+	const oldFence = `UPDATE forgeyard.fence_mark SET transaction = pg_current_xact_id(), began = now()`
+	require.NoError(t, run(t, db, oldFence))
+	first := begin(t, db, fence("7", "A"))
+	require.NoError(t, run(t, db, neverWait, fence("7", "A")), "nobody waits yet")
+	admitted := startWaiting(t, db, begin(t, db), oldFence, 1)
+
+	require.ErrorContains(t, run(t, db, neverWait, fence("7", "A")), "lock timeout")
+	_, err := first.Exec(neverWait + ";" + fence("7", "A"))
+	require.NoError(t, err, "an admitted transaction goes on")
+	require.NoError(t, first.Commit())
+	require.NoError(t, <-admitted)
 }
 
 func TestFence_TakesAllUnitsOfTheLargestScope(t *testing.T) {
