@@ -180,6 +180,7 @@ func (s *session) acceptGrant(g Grant) {
 
 func (s *session) acceptPermit(p Permit) {
 	times := countPermit(p)
+	s.link.pacer.setPermit(times.timeLeft(readClock()))
 	switch {
 	case s.command != nil:
 		s.command.setPermit(times)

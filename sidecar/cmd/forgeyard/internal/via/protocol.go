@@ -115,6 +115,7 @@ type pipes struct {
 // newSessionConfig has no timeouts that matter, because only the permits decide how long silence may last.
 func newSessionConfig() *yamux.Config {
 	cfg := yamux.DefaultConfig()
+	cfg.MaxStreamWindowSize = maxStreamWindow
 	cfg.EnableKeepAlive = false
 	cfg.ConnectionWriteTimeout = time.Hour
 	cfg.StreamOpenTimeout = 0

@@ -191,7 +191,13 @@ func (s *Server) SendGrant(g Grant) {
 }
 
 // SendPermit lets the command start, or go on.
-func (s *Server) SendPermit(p Permit) { s.link.send(message{Permit: &p}) }
+func (s *Server) SendPermit(p Permit) {
+	state := s.State()
+	// This reading lags by the delay of the ping. A long delay also slows the confirmations that the pacer measures.
+	jobClock := state.LastPing + s.clock.Boot().Sub(state.LastPingAt)
+	s.link.send(message{Permit: &p})
+	s.link.pacer.setPermit(countPermit(p).timeLeft(jobClock))
+}
 
 // Finish sends the result, and waits until the job has it.
 func (s *Server) Finish(r Result) {
