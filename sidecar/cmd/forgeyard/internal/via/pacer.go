@@ -12,10 +12,10 @@ const (
 	batchSize = 128 << 10
 	// maxBatches bounds the memory of a connection whose reader stalls: see maxStreamWindow.
 	maxBatches = 8
-	// slowestBatchTime is how long a batch takes on the slowest link that must not cost a job its permit, at 22 KB/s.
-	// With the installed times, a permit has about this much left when the next one is due. So on a slower link,
-	// even a single batch ends such a job.
-	slowestBatchTime = 6 * time.Second
+	// slowestBatchTime is how long a batch takes on the slowest link that must not cost a job its permit, at 26 KB/s.
+	// With the installed times, a permit has 6 s left when the next one is due, and a late heartbeat or ping can take
+	// one of them. So on a slower link, even a single batch can end such a job.
+	slowestBatchTime = 5 * time.Second
 	// maxBatchDelay is how long a confirmation may take on a link that is not yet full.
 	maxBatchDelay = 500 * time.Millisecond
 )

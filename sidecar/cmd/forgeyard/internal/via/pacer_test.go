@@ -30,9 +30,9 @@ func TestLimitBatches_FollowsThePermit(t *testing.T) {
 		{"expired", -time.Minute, 1},
 		{"no permit", 0, 1},
 		{"installed times", installedPermit, 1},
-		{"just too short for two", 12*time.Second - 1, 1},
-		{"just enough for two", 12 * time.Second, 2},
-		{"times of the guide", guidePermit, 7},
+		{"just too short for two", 10*time.Second - 1, 1},
+		{"just enough for two", 10 * time.Second, 2},
+		{"times of the guide", guidePermit, 8},
 		{"times of the guide, in an outage of 30 s", guidePermit - 30*time.Second, 2},
 		{"longer than the memory allows", time.Hour, 8},
 	} {
@@ -82,13 +82,13 @@ func TestPacer_FillsADistantLink(t *testing.T) {
 		defer l.drain()
 		start := time.Now()
 		l.send(40<<20/batchSize, guidePermit)
-		require.Less(t, time.Since(start), 1600*time.Millisecond)
+		require.Less(t, time.Since(start), 1400*time.Millisecond)
 	})
 }
 
 func TestPacer_KeepsThePermitWhenTheLinkBecomesSlow(t *testing.T) {
 	t.Parallel()
-	for _, permit := range []time.Duration{installedPermit, 20 * time.Second, guidePermit, time.Hour} {
+	for _, permit := range []time.Duration{installedPermit, 22 * time.Second, guidePermit, time.Hour} {
 		t.Run(permit.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := &fakeLink{roundTrip: 30 * time.Millisecond, batchTime: time.Millisecond}
@@ -117,7 +117,7 @@ func TestPacer_ShrinksWhileThePermitIsNotRenewed(t *testing.T) {
 		p := &pacer{fastBatches: maxBatches}
 		require.Equal(t, 1, p.countAllowedBatchesLocked(), "before the first permit")
 		p.setPermit(guidePermit)
-		require.Equal(t, 7, p.countAllowedBatchesLocked())
+		require.Equal(t, 8, p.countAllowedBatchesLocked())
 		<-time.After(30 * time.Second)
 		require.Equal(t, 2, p.countAllowedBatchesLocked())
 	})
