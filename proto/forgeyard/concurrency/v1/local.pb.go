@@ -2141,8 +2141,17 @@ func (*DetachResponse) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
+// An empty request lists every hold that the caller may see. Each field but omit_holds is a filter. With filters, the
+// response lists the caller's own holds that match any of them, and those that share a lease with such a hold.
+// An older sidecar ignores all fields and lists every hold, so check each hold of the response.
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	OmitHolds     bool                   `protobuf:"varint,1000,opt,name=omit_holds,json=omitHolds,proto3" json:"omit_holds,omitempty"` // list no holds, whatever the filters say
+	Leases        []string               `protobuf:"bytes,1001,rep,name=leases,proto3" json:"leases,omitempty"`                         // filter: the hold has one of these leases
+	Scopes        []string               `protobuf:"bytes,1002,rep,name=scopes,proto3" json:"scopes,omitempty"`                         // filter: the hold is on one of these scopes
+	Lineage       string                 `protobuf:"bytes,1003,opt,name=lineage,proto3" json:"lineage,omitempty"`                       // filter: the hold has this lineage, or a part of it
+	JobSuffix     string                 `protobuf:"bytes,1004,opt,name=job_suffix,json=jobSuffix,proto3" json:"job_suffix,omitempty"`  // filter: the id of the hold's job ends with this
+	HoldKey       string                 `protobuf:"bytes,1005,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`        // filter: the hold has this key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2175,6 +2184,48 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *StatusRequest) GetOmitHolds() bool {
+	if x != nil {
+		return x.OmitHolds
+	}
+	return false
+}
+
+func (x *StatusRequest) GetLeases() []string {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+func (x *StatusRequest) GetScopes() []string {
+	if x != nil {
+		return x.Scopes
+	}
+	return nil
+}
+
+func (x *StatusRequest) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
+}
+
+func (x *StatusRequest) GetJobSuffix() string {
+	if x != nil {
+		return x.JobSuffix
+	}
+	return ""
+}
+
+func (x *StatusRequest) GetHoldKey() string {
+	if x != nil {
+		return x.HoldKey
+	}
+	return ""
 }
 
 type StatusResponse struct {
@@ -3732,8 +3783,16 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\x12\x10\n" +
 	"\x03pid\x18\x03 \x01(\x05R\x03pid\x12\x18\n" +
 	"\ajob_pid\x18\xe8\a \x01(\x05R\x06jobPid\"\x10\n" +
-	"\x0eDetachResponse\"\x0f\n" +
-	"\rStatusRequest\"\xdb\x03\n" +
+	"\x0eDetachResponse\"\xb8\x01\n" +
+	"\rStatusRequest\x12\x1e\n" +
+	"\n" +
+	"omit_holds\x18\xe8\a \x01(\bR\tomitHolds\x12\x17\n" +
+	"\x06leases\x18\xe9\a \x03(\tR\x06leases\x12\x17\n" +
+	"\x06scopes\x18\xea\a \x03(\tR\x06scopes\x12\x19\n" +
+	"\alineage\x18\xeb\a \x01(\tR\alineage\x12\x1e\n" +
+	"\n" +
+	"job_suffix\x18\xec\a \x01(\tR\tjobSuffix\x12\x1a\n" +
+	"\bhold_key\x18\xed\a \x01(\tR\aholdKey\"\xdb\x03\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x1c\n" +
