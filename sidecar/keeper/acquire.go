@@ -156,9 +156,24 @@ func (k *Keeper) HeldWithFreshPolicy(ctx context.Context, key ownership.Key) (h 
 }
 
 // Holds returns every hold, the oldest first.
-func (k *Keeper) Holds(ctx context.Context) (all []node.Held, err error) {
+func (k *Keeper) Holds(ctx context.Context) ([]node.Held, error) {
+	return k.listHolds(ctx, func() []ownership.Key { return k.core.Keys() })
+}
+
+// FindHolds returns the holds of node.Node.FindKeys.
+func (k *Keeper) FindHolds(ctx context.Context, f node.Filter) ([]node.Held, error) {
+	return k.listHolds(ctx, func() []ownership.Key { return k.core.FindKeys(f) })
+}
+
+// Sync blocks until the loop has handled what is due. Errors: ErrStopped, ctx's.
+func (k *Keeper) Sync(ctx context.Context) error {
+	return k.tickAndRun(ctx, func() error { return nil })
+}
+
+// listHolds calls listKeys in the loop.
+func (k *Keeper) listHolds(ctx context.Context, listKeys func() []ownership.Key) (all []node.Held, err error) {
 	err = k.tickAndRun(ctx, func() error {
-		for _, key := range k.core.Keys() {
+		for _, key := range listKeys() {
 			h, _ := k.findHeld(key)
 			all = append(all, h)
 		}
