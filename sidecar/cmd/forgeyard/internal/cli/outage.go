@@ -57,7 +57,7 @@ func probeSidecar(socket string) (*pb.StatusResponse, error) {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	return pb.NewLocalServiceClient(conn).Status(ctx, &pb.StatusRequest{})
+	return pb.NewLocalServiceClient(conn).Status(ctx, &pb.StatusRequest{OmitHolds: true})
 }
 
 // respondedError is an Unavailable that the authority itself has sent, as it does without its store.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -121,7 +122,7 @@ func (s *stack) listHeldScopes(ctx context.Context) []string {
 		return nil
 	}
 	defer c.Close()
-	holds, _ := wrap.ListHoldsOnce(ctx, c) // the stop goes on without the warning
+	holds, _ := wrap.ListHoldsOnce(ctx, c, &pb.StatusRequest{}) // the stop goes on without the warning
 	var scopes []string
 	for _, h := range holds {
 		if wrap.IsHeld(h) {

@@ -58,7 +58,7 @@ func checkSessionConfirmed(ctx context.Context, a *cli.App) error {
 	a.FindSocketAgain()
 	var r *pb.StatusResponse
 	err := a.Local(func(c pb.LocalServiceClient) (err error) {
-		r, err = c.Status(ctx, &pb.StatusRequest{})
+		r, err = c.Status(ctx, &pb.StatusRequest{OmitHolds: true})
 		return err
 	})
 	if err != nil || r.GetState() == "confirmed" {

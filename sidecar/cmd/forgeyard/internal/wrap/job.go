@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -107,13 +108,16 @@ func RetryDuringRestart(ctx context.Context, call func(context.Context) error) e
 	}
 }
 
-// ListHolds returns the holds of this user on this machine. Errors: as for RetryDuringRestart.
-func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+// ListHolds returns the holds of this user on this machine that the filter selects, and maybe others. An empty
+// filter selects all, which is slow on a node with many. Errors: as for RetryDuringRestart.
+//
+// Peer 0.8: it ignores the filter, so the caller must check each hold.
+func ListHolds(ctx context.Context, c *client.Client, filter *pb.StatusRequest) ([]*pb.HoldEvent, error) {
 	ctx, giveUp := context.WithTimeout(ctx, OutcomeTimeout)
 	defer giveUp()
 	var r *pb.StatusResponse
 	err := RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
-		r, err = c.API().Status(ctx, &pb.StatusRequest{})
+		r, err = c.API().Status(ctx, withValidText(filter))
 		return err
 	})
 	return selectUsableHolds(r), err
@@ -123,11 +127,22 @@ func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
 const listOnceTimeout = 10 * time.Second
 
 // ListHoldsOnce is ListHolds without a retry, for a sidecar that the command can do without.
-func ListHoldsOnce(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+func ListHoldsOnce(ctx context.Context, c *client.Client, filter *pb.StatusRequest) ([]*pb.HoldEvent, error) {
 	ctx, cancel := context.WithTimeout(ctx, listOnceTimeout)
 	defer cancel()
-	r, err := c.API().Status(ctx, &pb.StatusRequest{})
+	r, err := c.API().Status(ctx, withValidText(filter))
 	return selectUsableHolds(r), err
+}
+
+// withValidText returns a filter that can be encoded. Leases and a lineage may come from variables with any bytes.
+func withValidText(filter *pb.StatusRequest) *pb.StatusRequest {
+	const replacement = string(utf8.RuneError)
+	valid := proto.CloneOf(filter)
+	valid.Lineage = strings.ToValidUTF8(valid.Lineage, replacement)
+	for i, id := range valid.Leases {
+		valid.Leases[i] = strings.ToValidUTF8(id, replacement)
+	}
+	return valid
 }
 
 // selectUsableHolds returns the holds whose key the caller has got.
@@ -172,7 +187,7 @@ func StillAcquired(holds []*pb.HoldEvent, lease string) bool {
 // AcquiredKey returns the key of the hold that `forgeyard acquire` has left with this lease. Its error
 // is a *cli.ExitError.
 func AcquiredKey(ctx context.Context, a *cli.App, c *client.Client, scope, lease string) (string, error) {
-	holds, err := ListHolds(ctx, c)
+	holds, err := ListHolds(ctx, c, &pb.StatusRequest{Leases: []string{lease}})
 	if err != nil {
 		return "", HoldsNotListed(a, err)
 	}

@@ -134,7 +134,7 @@ func (w *GraceWait) Call(ctx context.Context, call GraceCall) error {
 	tick := hold.clock.NewTimer(graceCallInterval)
 	defer tick.Stop()
 	obstacle := WatchObstacle(ctx, func(ctx context.Context) (*pb.StatusResponse, error) {
-		return call.Client.API().Status(ctx, &pb.StatusRequest{})
+		return call.Client.API().Status(ctx, &pb.StatusRequest{OmitHolds: true})
 	})
 	var undecided error // of the last attempt; nil while one is pending
 	for left := call.Timeout; ; {

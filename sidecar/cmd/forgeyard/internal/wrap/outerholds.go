@@ -5,8 +5,11 @@ package wrap
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strconv"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -40,7 +43,8 @@ func (w *Watcher) reportCancelToOuterHolds(ctx context.Context, a *cli.App, oute
 		return err
 	}
 	defer c.Close()
-	holds, err := ListHolds(ctx, c)
+	filter := &pb.StatusRequest{Leases: slices.Collect(maps.Values(acquired)), OmitHolds: len(acquired) == 0}
+	holds, err := ListHolds(ctx, c, filter)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (r *renewal) findHolds(ctx context.Context) ([]hold, error) {
 	return holds, err
 }
 
-type listFunc func(context.Context, *client.Client) ([]*pb.HoldEvent, error)
+type listFunc func(context.Context, *client.Client, *pb.StatusRequest) ([]*pb.HoldEvent, error)
 
 func (r *renewal) findHoldsAt(ctx context.Context, socket string, list listFunc) ([]hold, error) {
 	c, err := client.Dial(socket)
@@ -69,7 +69,7 @@ func (r *renewal) findHoldsAt(ctx context.Context, socket string, list listFunc)
 		return nil, err
 	}
 	defer c.Close()
-	all, err := list(ctx, c)
+	all, err := list(ctx, c, &pb.StatusRequest{Lineage: r.lineage})
 	own, foreign := wrap.SplitAcquiredByJob(r.app.Process, all, r.lineage)
 	if len(own) == 0 && !wrap.HasJobIdentity(r.app.Process) { // as for a release, the lineage alone names the job
 		own = foreign

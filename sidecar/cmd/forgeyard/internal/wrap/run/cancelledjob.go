@@ -41,7 +41,7 @@ func (r *scopeRun) shareLeasesOfJob(ctx context.Context, c *client.Client, paren
 	if neverShares || hasNoJob {
 		return nil, refusal
 	}
-	holds, err := wrap.ListHolds(ctx, c)
+	holds, err := wrap.ListHolds(ctx, c, &pb.StatusRequest{Scopes: r.request.scopeNames(), HoldKey: parent})
 	if err != nil {
 		return nil, err
 	}

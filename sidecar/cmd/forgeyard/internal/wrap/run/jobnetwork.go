@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -215,7 +216,7 @@ func listHoldAddresses(ctx context.Context, socket string) ([]netip.AddrPort, er
 		return nil, err
 	}
 	defer c.Close()
-	holds, err := wrap.ListHolds(ctx, c)
+	holds, err := wrap.ListHolds(ctx, c, &pb.StatusRequest{}) // the relay also drops the addresses that no hold has any more
 	var values []string
 	for _, h := range holds {
 		values = appendAddresses(values, h.GetBaseUrls(), h.GetAddresses())

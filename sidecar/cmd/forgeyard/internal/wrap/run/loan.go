@@ -158,7 +158,7 @@ func (r *scopeRun) findLoan(ctx context.Context) (foundLoan, error) {
 }
 
 // holdLister is wrap.ListHolds or wrap.ListHoldsOnce.
-type holdLister func(context.Context, *client.Client) ([]*pb.HoldEvent, error)
+type holdLister func(context.Context, *client.Client, *pb.StatusRequest) ([]*pb.HoldEvent, error)
 
 func (r *scopeRun) findLoanAt(ctx context.Context, socket string, listHolds holdLister) (foundLoan, error) {
 	c, err := client.Dial(socket)
@@ -166,11 +166,11 @@ func (r *scopeRun) findLoanAt(ctx context.Context, socket string, listHolds hold
 		return foundLoan{}, err
 	}
 	defer c.Close()
-	holds, err := listHolds(ctx, c)
+	suffix := r.loanSuffix()
+	holds, err := listHolds(ctx, c, &pb.StatusRequest{JobSuffix: suffix})
 	if err != nil {
 		return foundLoan{}, err
 	}
-	suffix := r.loanSuffix()
 	holds = slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return !strings.HasSuffix(h.GetJob(), suffix) })
 	for _, h := range holds {
 		if !isAcquiredAndHeld(h) {
@@ -218,7 +218,8 @@ func isAcquiredAndHeld(h *pb.HoldEvent) bool { return h.GetDetachedFor() != nil 
 
 // sayOtherDevicesOfBorrower tells a user who may have meant to extend a loan that the request does not.
 func (r *scopeRun) sayOtherDevicesOfBorrower(ctx context.Context, c *client.Client) {
-	holds, _ := wrap.ListHoldsOnce(ctx, c) // the request that follows reports a sidecar that is down
+	filter := &pb.StatusRequest{Lineage: r.request.lineage}
+	holds, _ := wrap.ListHoldsOnce(ctx, c, filter) // the request that follows reports a sidecar that is down
 	for _, h := range holds {
 		isOfBorrower := h.GetLineage() == r.request.lineage && wire.FromHolder(h.GetOwner()) == r.request.holder
 		if isOfBorrower && isAcquiredAndHeld(h) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 
@@ -55,7 +56,8 @@ func (r *scopeRun) mayBeAfterScript() bool {
 // findKeyOfSameJob returns the key of what `forgeyard acquire` has left in this job, for this lineage. Each
 // sidecar is asked by itself, because the acquire may have followed to another site.
 func (r *scopeRun) findKeyOfSameJob(ctx context.Context, c *client.Client) string {
-	holds, _ := wrap.ListHolds(ctx, c) // the request that follows reports a sidecar that is down
+	filter := &pb.StatusRequest{Lineage: r.request.lineage}
+	holds, _ := wrap.ListHolds(ctx, c, filter) // the request that follows reports a sidecar that is down
 	// An acquire with a --link of its own is found by the id of its job.
 	job := ownership.Job(cijob.ID(r.app.Process))
 	for _, h := range holds {
@@ -122,7 +124,7 @@ func (r *scopeRun) checkMayHandOn(ctx context.Context, c *client.Client, own *cl
 	if r.flags.handOnTo == "" {
 		return nil
 	}
-	holds, err := wrap.ListHolds(ctx, c)
+	holds, err := wrap.ListHolds(ctx, c, &pb.StatusRequest{Leases: []string{own.Lease()}})
 	if err != nil {
 		return wrap.HoldsNotListed(r.app, err)
 	}
@@ -143,11 +145,17 @@ func (r *scopeRun) inheritedLeases() map[string]string {
 	return wrap.AcquiredLeases(r.app.Process)
 }
 
-// listHoldsOfEarlierSteps returns the holds of this user if a step before has acquired anything, and finds
+// newEarlierStepsFilter selects the holds of the leases that the variables of earlier steps name.
+func (r *scopeRun) newEarlierStepsFilter() *pb.StatusRequest {
+	leases := slices.Collect(maps.Values(r.inheritedLeases()))
+	return &pb.StatusRequest{Leases: append(leases, r.app.Env(cli.OwnPrefix+"LEASE", ""))}
+}
+
+// listHoldsOfEarlierSteps returns the holds that the steps before have acquired, and finds
 // the parent of the run. Errors: errInterrupted, client.ErrUnreachable.
 func (r *scopeRun) listHoldsOfEarlierSteps(ctx context.Context, c *client.Client, signals <-chan os.Signal) (holds []*pb.HoldEvent, err error) {
 	if len(r.inheritedLeases()) > 0 {
-		holds, err = wrap.ListHolds(ctx, c)
+		holds, err = wrap.ListHolds(ctx, c, r.newEarlierStepsFilter())
 	}
 	if h := r.findUnconfirmedHold(holds); h != nil {
 		holds, err = r.listHoldsAfterVerdict(ctx, c, h, signals)
@@ -185,7 +193,7 @@ func (r *scopeRun) listHoldsAfterVerdict(ctx context.Context, c *client.Client, 
 		if err != nil {
 			return nil, err
 		}
-		return wrap.ListHolds(ctx, c)
+		return wrap.ListHolds(ctx, c, r.newEarlierStepsFilter())
 	}
 }
 

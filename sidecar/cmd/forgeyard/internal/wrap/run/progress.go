@@ -304,13 +304,13 @@ const countTimeout = 10 * time.Second
 type fencedCounts map[string]int64
 
 // countFencedRequests asks the sidecar, if -v is given. It returns no counts if that fails.
-func (r *scopeRun) countFencedRequests(ctx context.Context, c *client.Client) fencedCounts {
+func (r *scopeRun) countFencedRequests(ctx context.Context, c *client.Client, parts []client.Part) fencedCounts {
 	if !r.flags.verbose {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	status, _ := c.API().Status(ctx, &pb.StatusRequest{}) // the counts are then reported as unknown
+	status, _ := c.API().Status(ctx, newLeaseFilter(parts)) // the counts are then reported as unknown
 	counts := fencedCounts{}
 	for _, h := range status.GetHolds() {
 		if h.FencedRequests != nil {
@@ -318,6 +318,15 @@ func (r *scopeRun) countFencedRequests(ctx context.Context, c *client.Client) fe
 		}
 	}
 	return counts
+}
+
+// newLeaseFilter selects the holds that have the leases of parts.
+func newLeaseFilter(parts []client.Part) *pb.StatusRequest {
+	filter := &pb.StatusRequest{}
+	for _, p := range parts {
+		filter.Leases = append(filter.Leases, p.Lease())
+	}
+	return filter
 }
 
 // reportScopes prints the providers of each scope, and warns of a scope that may be misspelt.

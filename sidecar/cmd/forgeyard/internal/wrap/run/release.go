@@ -122,7 +122,7 @@ func (r *scopeRun) finishUndelivered(code int) error {
 
 func (r *scopeRun) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse, err error) {
 	err = r.app.Local(func(c pb.LocalServiceClient) (callErr error) {
-		s, callErr = c.Status(ctx, &pb.StatusRequest{})
+		s, callErr = c.Status(ctx, &pb.StatusRequest{OmitHolds: true})
 		return callErr
 	})
 	return s, err
@@ -273,7 +273,7 @@ func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, p
 
 // hasSentNothing reports whether the sidecar knows that it has admitted no request under the leases of h.
 func hasSentNothing(c *client.Client, h *client.Hold) bool {
-	status, _ := c.API().Status(h.Context(), &pb.StatusRequest{}) // after an error no lease is known
+	status, _ := c.API().Status(h.Context(), newLeaseFilter(h.Parts())) // after an error no lease is known
 	unused := map[string]bool{}
 	for _, listed := range status.GetHolds() {
 		unused[listed.GetLease()] = listed.FencedRequests != nil && listed.GetFencedRequests() == 0
