@@ -40,14 +40,12 @@ function findOuterProcess() {
 }
 
 /**
- * Peer 0.8: its command lacks the flag, and its sidecar would not end such a lease. A sidecar that is down may be of
- * that release.
+ * Peer 0.8: its command lacks both --job-pid and this subcommand, and its sidecar would not end such a lease. A sidecar
+ * that is down may be of that release.
  */
 async function canStopSteps() {
-  const help = await readForgeyardOutput(["acquire", "--help"]);
-  if (!help.includes("--job-pid")) return false;
-  const status = await readForgeyardOutput(["sidecar", "status", "--output=json"]);
-  return status.includes('"job-steps"');
+  const abilities = await readForgeyardOutput(["sidecar", "abilities"]);
+  return abilities.split("\n").includes("job-steps");
 }
 
 /**

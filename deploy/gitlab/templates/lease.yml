@@ -100,8 +100,7 @@ spec:
         if [ -r "/proc/$pid/comm" ]; then echo "$pid"; fi
       )
       forgeyard_can_stop_steps() { # false beside a forgeyard or a sidecar of 0.8. A sidecar that is down may be of that release
-        case $(forgeyard acquire --help) in *--job-pid*) ;; *) return 1 ;; esac
-        case $(forgeyard sidecar status -o json 2>/dev/null) in *'"job-steps"'*) ;; *) return 1 ;; esac
+        case $(forgeyard sidecar abilities 2>/dev/null) in *job-steps*) ;; *) return 1 ;; esac
       }
       forgeyard_choose_tie() { # prints the flags with which the lease ends with the job. $1 is the shell of this script
         case "${FORGEYARD_JOB_ENDS_WITH_JOB:-is }" in

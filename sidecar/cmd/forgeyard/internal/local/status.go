@@ -55,7 +55,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 	shown.Flags().Var(&wait, "wait", "how long to wait for a sidecar that starts, until the authority has confirmed its session (default: not at all)")
 	shown.Flags().IntVar(&pid, "pid", 0, "process `id` of the sidecar; --wait ends at once if that process exits")
 	redact.AddFlag(shown.Flags())
-	cmd.AddCommand(shown, newPathsCommand(a))
+	cmd.AddCommand(shown, newPathsCommand(a), newAbilitiesCommand(a))
 	return cmd
 }
 
