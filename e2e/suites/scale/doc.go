@@ -2,6 +2,9 @@
 // waiters, effects and history. `make bench-scale` runs its benchmarks. At their end they print
 // each figure beside its target, as Markdown for docs/internals/benchmarks.md.
 //
+// The benchmarks named Way time each way to use the product at two sizes, beside a plain baseline. They print a
+// table of their own, for docs/reference/performance.md. A new command, client or guard gets a row there.
+//
 // A benchmark fails when a result is wrong, for example when a lease is lost. It does not fail when a
 // figure misses its target, because figures depend on the machine.
 //

@@ -18,6 +18,10 @@ func TestMain(m *testing.M) {
 		fmt.Println()
 		measure.Table(os.Stdout, []string{"figure", "measured", "target", "met"}, table)
 	}
+	if len(wayTable) > 0 {
+		fmt.Println()
+		measure.Table(os.Stdout, []string{"row", "n", "ms", "baseline", "its ms", "ratio", "target", "met"}, wayTable)
+	}
 }
 
 // reportFigure adds a row to the table.
