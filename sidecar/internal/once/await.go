@@ -2,6 +2,8 @@ package once
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -53,6 +55,14 @@ func (a *Attempts) awaitHint(ctx context.Context, woken <-chan struct{}, timeout
 // WakeWaiters makes each Await for a key ask the authority now. It never blocks.
 func (a *Attempts) WakeWaiters(id idempotency.ID) { a.waiters.wake(id) }
 
+// WakeAllWaiters makes each Await ask the authority now. It never blocks. Call it for each new connection,
+// because a watch exists only in the memory of one replica, and a hint to a closed connection is lost.
+func (a *Attempts) WakeAllWaiters() {
+	for _, id := range a.waiters.listKeys() {
+		a.waiters.wake(id)
+	}
+}
+
 // waiters has one channel for each running Await. A channel keeps one hint.
 type waiters struct {
 	mu    sync.Mutex
@@ -80,6 +90,12 @@ func (w *waiters) remove(id idempotency.ID, hints chan struct{}) {
 	if len(w.byKey[id]) == 0 {
 		delete(w.byKey, id)
 	}
+}
+
+func (w *waiters) listKeys() []idempotency.ID {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Keys(w.byKey))
 }
 
 func (w *waiters) wake(id idempotency.ID) {

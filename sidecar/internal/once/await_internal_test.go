@@ -71,6 +71,17 @@ func TestAwait_AsksAgainWithoutAHint(t *testing.T) {
 	})
 }
 
+func TestWakeAllWaiters_MakesAWaiterAskAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := startAwait(t.Context(), time.Hour)
+		b.respond(idempotency.Running)
+		b.WakeAllWaiters()
+		b.respond(idempotency.Replayed)
+		require.Equal(t, idempotency.Replayed, <-b.result)
+	})
+}
+
 func TestAwait_OutlastsAFalseHintAndEndsWithItsWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

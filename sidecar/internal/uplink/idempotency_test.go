@@ -138,3 +138,22 @@ func TestWatchKey_AsksForAHintAndPassesItOn(t *testing.T) {
 	s.answer(&pb.DownFrame{Body: &pb.DownFrame_News{News: &pb.News{EndedKey: id[:]}}})
 	require.Equal(t, id, receive(t, hints))
 }
+
+func TestRun_ReportsEachNewConnection(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	r := serveReplica(t, pki)
+	connections := make(chan struct{}, 2)
+	f := runWith(t, pki, newRegistrar(), func(c *uplink.Config) {
+		c.Addresses = []string{r.addr}
+		c.Connected = func() { connections <- struct{}{} }
+	})
+	first := r.register(t, "s1")
+	f.connected(first)
+	receive(t, connections)
+
+	first.end(nil)
+	f.pass()
+	f.connected(r.register(t, "s1"))
+	receive(t, connections)
+}
