@@ -38,10 +38,10 @@ func TestHandovers_KeepTheOrderOfCommits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHandovers(t, postgres.Script(), isPooled)
-			h.isOver = func(token int64) bool { return token > shortTokens }
+			h.isOver = func(token int64) bool { return t.Failed() || token > shortTokens }
 			if os.Getenv("LONG") != "" {
 				end := time.Now().Add(10 * time.Minute)
-				h.isOver = func(int64) bool { return time.Now().After(end) }
+				h.isOver = func(int64) bool { return t.Failed() || time.Now().After(end) }
 			}
 			h.play()
 
@@ -57,6 +57,7 @@ func TestHandovers_LoseTheirOrderWithoutTheLocks(t *testing.T) {
 	t.Parallel()
 	withoutLocks := strings.NewReplacer(" FOR SHARE;", ";", "pg_advisory_xact_lock(forgeyard.token_lock", "(forgeyard.token_lock")
 	h := newHandovers(t, withoutLocks.Replace(postgres.Script()), false)
+	h.reportError = t.Logf // a mark can now change under an open transaction, whose next write then fails
 	h.isOver = func(token int64) bool { return token > 10*shortTokens || h.countLateWrites() > 0 }
 	h.play()
 
@@ -68,6 +69,8 @@ type handovers struct {
 	db *sql.DB
 	// isOver is asked before each new token.
 	isOver func(token int64) bool
+	// reportError takes each error that the guard must not cause.
+	reportError func(format string, args ...any)
 	// turns has a value for each holder that is not yet to be replaced.
 	turns chan struct{}
 
@@ -86,7 +89,7 @@ func newHandovers(t *testing.T, script string, isPooled bool) *handovers {
 	db := open(t, fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable&default_query_exec_mode=simple_protocol", port))
 	db.SetMaxIdleConns(holders * connectionsPerHolder)
 	require.NoError(t, run(t, db, script, `CREATE TABLE orders (token bigint)`, `SELECT forgeyard.fence_table('orders', '`+orders+`')`))
-	return &handovers{t: t, db: db, turns: make(chan struct{}, rivals)}
+	return &handovers{t: t, db: db, reportError: t.Errorf, turns: make(chan struct{}, rivals)}
 }
 
 func (h *handovers) play() {
@@ -98,7 +101,7 @@ func (h *handovers) play() {
 			for ctx.Err() == nil {
 				h.turns <- struct{}{}
 				token := h.lastToken.Add(1)
-				if h.t.Failed() || h.isOver(token) {
+				if h.isOver(token) {
 					stop()
 				}
 				h.hold(ctx, token)
@@ -141,7 +144,7 @@ func (h *handovers) write(token int64, random *rand.Rand, commits *atomic.Int64)
 		h.refusals.Add(1)
 		return false
 	case !hasOldSnapshot: // such as a deadlock
-		h.t.Errorf("token %d under %s: %v", token, level, err)
+		h.reportError("token %d under %s: %v", token, level, err)
 		return false
 	}
 	return true
