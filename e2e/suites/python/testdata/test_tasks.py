@@ -15,7 +15,9 @@ SIDECAR = forgeyard._Sidecar(forgeyard._find_socket())
 
 
 def list_states() -> list[str]:
-    return sorted(held["state"] for held in SIDECAR.read_status().get("holds", []) if not held.get("final"))
+    code, status = SIDECAR._get_first_message("/v1/status", 60)
+    assert code == 200
+    return sorted(held["state"] for held in status.get("holds", []) if not held.get("final"))
 
 
 async def wait_until(condition: Callable[[], object]) -> None:
