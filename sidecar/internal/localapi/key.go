@@ -207,8 +207,8 @@ func (v *service) InspectKey(ctx context.Context, r *pb.InspectKeyRequest) (*pb.
 		return nil, toStatus(err)
 	}
 	wait := r.GetWait().AsDuration()
-	if wait < 0 || wait > maxWait {
-		return nil, toStatus(&inputError{"wait", wait.String(), "must be between 0 and 168h"})
+	if err := checkWait("wait", wait); err != nil {
+		return nil, toStatus(err)
 	}
 	a, err := v.traceKeyCall(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) {
 		if wait > 0 {
