@@ -20,7 +20,7 @@ func (a *Attempts) Await(ctx context.Context, n idempotency.Name, d idempotency.
 		return idempotency.Answer{}, err
 	}
 	until := a.cfg.Clock.Boot().Add(wait)
-	woken, leave := a.waiters.join(n.ID()) // before the request, because the hint can overtake its response
+	woken, leave := a.waiters.addWaiter(n.ID()) // before the request, because the hint can overtake its response
 	defer leave()
 	for {
 		answer, err := a.watchKey(ctx, idempotency.Caller{Name: n, Digest: d})
@@ -53,13 +53,13 @@ func (a *Attempts) awaitHint(ctx context.Context, woken <-chan struct{}, timeout
 }
 
 // WakeWaiters makes each Await for a key ask the authority now. It never blocks.
-func (a *Attempts) WakeWaiters(id idempotency.ID) { a.waiters.wake(id) }
+func (a *Attempts) WakeWaiters(id idempotency.ID) { a.waiters.sendHint(id) }
 
 // WakeAllWaiters makes each Await ask the authority now. It never blocks. Call it for each new connection,
 // because a watch exists only in the memory of one replica, and a hint to a closed connection is lost.
 func (a *Attempts) WakeAllWaiters() {
 	for _, id := range a.waiters.listKeys() {
-		a.waiters.wake(id)
+		a.waiters.sendHint(id)
 	}
 }
 
@@ -69,7 +69,7 @@ type waiters struct {
 	byKey map[idempotency.ID]map[chan struct{}]bool
 }
 
-func (w *waiters) join(id idempotency.ID) (woken <-chan struct{}, leave func()) {
+func (w *waiters) addWaiter(id idempotency.ID) (woken <-chan struct{}, leave func()) {
 	hints := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,10 +80,10 @@ func (w *waiters) join(id idempotency.ID) (woken <-chan struct{}, leave func()) 
 		w.byKey[id] = map[chan struct{}]bool{}
 	}
 	w.byKey[id][hints] = true
-	return hints, func() { w.remove(id, hints) }
+	return hints, func() { w.removeWaiter(id, hints) }
 }
 
-func (w *waiters) remove(id idempotency.ID, hints chan struct{}) {
+func (w *waiters) removeWaiter(id idempotency.ID, hints chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.byKey[id], hints)
@@ -98,7 +98,7 @@ func (w *waiters) listKeys() []idempotency.ID {
 	return slices.Collect(maps.Keys(w.byKey))
 }
 
-func (w *waiters) wake(id idempotency.ID) {
+func (w *waiters) sendHint(id idempotency.ID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for hints := range w.byKey[id] {

@@ -23,7 +23,7 @@ type keyWatches struct {
 	old         map[idempotency.ID]map[keyWatcher]bool
 }
 
-func (w *keyWatches) add(id idempotency.ID, watcher keyWatcher) {
+func (w *keyWatches) addWatch(id idempotency.ID, watcher keyWatcher) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.recent[id][watcher] {
@@ -41,8 +41,8 @@ func (w *keyWatches) add(id idempotency.ID, watcher keyWatcher) {
 	w.recentCount++
 }
 
-// take ends the watches of a key, and returns their watchers.
-func (w *keyWatches) take(id idempotency.ID) map[keyWatcher]bool {
+// takeWatchers ends the watches of a key, and returns their watchers.
+func (w *keyWatches) takeWatchers(id idempotency.ID) map[keyWatcher]bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	watchers := map[keyWatcher]bool{}
@@ -56,13 +56,13 @@ func (w *keyWatches) take(id idempotency.ID) map[keyWatcher]bool {
 
 // WatchKey records that a session wants one hint when the execution of a key ends.
 func (r *Registry) WatchKey(id idempotency.ID, node, session string) {
-	r.watches.add(id, keyWatcher{node: node, session: session})
+	r.watches.addWatch(id, keyWatcher{node: node, session: session})
 }
 
 // WakeKeyWatchers sends the hint that the executions of these keys have ended. It never blocks.
 func (r *Registry) WakeKeyWatchers(ended []idempotency.ID) {
 	for _, id := range ended {
-		for watcher := range r.watches.take(id) {
+		for watcher := range r.watches.takeWatchers(id) {
 			for _, l := range r.connectionsOf(Node{Name: watcher.node}) {
 				if l.session == watcher.session {
 					l.remote.PushEndedKey(id)
