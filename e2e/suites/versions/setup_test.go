@@ -71,16 +71,22 @@ func TestMain(m *testing.M) {
 	fixture.Main(m)
 }
 
+// requireHistory fails the test at an error. Outside CI it skips the test if the sources of a release are missing.
+func requireHistory(t *testing.T, err error) {
+	t.Helper()
+	if errors.Is(err, released.ErrNoHistory) && os.Getenv("CI") == "" {
+		t.Skip(err)
+	}
+	require.NoError(t, err)
+}
+
 // buildVersions returns the programs of a release and those of this tree. It skips
 // the test where the sources of the release are not to be had, unless CI is set.
 func buildVersions(t *testing.T, from release) (old, new version) {
 	t.Helper()
 	newBin := fixture.Programs(t)
 	oldBin, err := from.programs()
-	if errors.Is(err, released.ErrNoHistory) && os.Getenv("CI") == "" {
-		t.Skip(err)
-	}
-	require.NoError(t, err)
+	requireHistory(t, err)
 	old = version{name: "old", bin: oldBin, isTooOld: !from.isPrevious}
 	old.predatesGrace = from.version == "0.1.0" || from.version == "0.2.0"
 	return old, version{name: "new", bin: newBin}

@@ -2,8 +2,6 @@ package versions_test
 
 import (
 	"database/sql"
-	"errors"
-	"os"
 	"testing"
 
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
@@ -22,11 +20,7 @@ func TestSQLGuard_IsInstalledOverEachReleaseUnderAnOpenTransaction(t *testing.T)
 	require.NoError(t, err)
 	for _, r := range releases {
 		t.Run(r.Version, func(t *testing.T) {
-			err := released.FindCommit(t.Context(), root, r.Commit)
-			if errors.Is(err, released.ErrNoHistory) && os.Getenv("CI") == "" {
-				t.Skip(err)
-			}
-			require.NoError(t, err)
+			requireHistory(t, released.FindCommit(t.Context(), root, r.Commit))
 			script, err := released.RunGit(t.Context(), root, "show", r.Commit+":shared/guard/postgres/install.sql")
 			require.NoError(t, err)
 			installGuardOver(t, script)
