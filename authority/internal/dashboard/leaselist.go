@@ -1,0 +1,205 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// stateEnded is the state of the filter that lists former leases.
+const stateEnded = "ended"
+
+type leasesData struct {
+	Kind, State, Waited filterSelect
+
+	Rows    []*overview.Held
+	Ended   []lease.Lease // instead of Rows
+	Usual   map[scope.Scope]coordinator.Usual
+	Pager   pager
+	Overdue int
+	Similar *overview.Scope // to a search without a match
+}
+
+func (d *Dashboard) showLeasesPage(r *request) (view, error) {
+	q, err := r.parseSearch()
+	if err != nil {
+		return view{}, err
+	}
+	data := leasesData{
+		Kind:   newFilterSelect(r, "Kind", "kind", append([]scope.Kind{"all"}, scope.Kinds()...)...),
+		Waited: newFilterSelect(r, "Waiting", "waiting", "any", "somebody"),
+		State: newFilterSelect(r, "State", "state", "all", overview.Owned, overview.Overdue, overview.Silent, overview.Uncertain, overview.Flapping,
+			overview.Draining, overview.Cleaning, overview.Claimed, stateEnded),
+	}
+	v := view{Template: "leases", Nav: "leases", Shape: fixedShape, Data: &data}
+	if data.State.Chosen == stateEnded && r.Value("as") == "csv" {
+		return d.exportEndedLeases(r)
+	}
+	if data.State.Chosen == stateEnded {
+		v.Shape = "" // counting them is too much work to repeat at every change
+		return v, d.loadEndedLeases(r, &data)
+	}
+	rows := filterRows(r.Board.Leases, func(h *overview.Held) bool { return data.matchesFilter(h, q, r.Value("node")) })
+	sortByRequestedColumn(r, rows, leaseSortOrders())
+	if r.Value("as") == "csv" {
+		return toHeldLeasesExport(rows).toView(r), nil
+	}
+	data.Overdue = len(filterRows(rows, func(h *overview.Held) bool { return h.State == overview.Overdue }))
+	data.Rows, data.Pager = paginateRows(r, rows)
+	if len(rows) == 0 {
+		data.Similar = findSimilarScope(r.Board, q)
+	}
+	data.Usual, err = d.Overview.Usual(r.Context(), data.Rows)
+	return v, err
+}
+
+// endedLeasesQuery returns the query for the store, which takes a search with * for a pattern of scopes.
+func (r *request) endedLeasesQuery() (q operator.LeaseQuery, err error) {
+	q = operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.storePageRequest()}
+	if _, err := scope.ParsePattern(r.Value("q")); err == nil {
+		q.Scope, q.Search = r.Value("q"), ""
+	}
+	q.Since, q.Until, err = r.parsePeriod(r.Value("since"))
+	return q, err
+}
+
+// parsePeriod reads the fields since and until. An absent one is zero, but until is read as if since were sinceText.
+func (r *request) parsePeriod(sinceText string) (since, until time.Time, _ error) {
+	parseSince := func(text string, now time.Time) (time.Time, error) {
+		return moment.LastStart(text, r.Value("until"), now)
+	}
+	parseUntil := func(text string, now time.Time) (time.Time, error) { return moment.LastEnd(sinceText, text, now) }
+	since, errSince := r.parseTimeField("since", parseSince)
+	until, errUntil := r.parseTimeField("until", parseUntil)
+	return since, until, cmp.Or(errSince, errUntil)
+}
+
+func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
+	q, err := r.endedLeasesQuery()
+	if err != nil {
+		return err
+	}
+	found, err := d.Operator.Leases(r.Context(), r.Person, q)
+	for _, row := range found.Rows {
+		data.Ended = append(data.Ended, row.Lease)
+	}
+	data.Pager = newStorePager(r, found)
+	return err
+}
+
+func (f leasesData) matchesFilter(h *overview.Held, q search, node string) bool {
+	l := h.Lease
+	return f.Kind.matchesFilter(string(l.Scope.Kind())) && f.State.matchesFilter(string(h.State)) && (f.Waited.selectsAll() || len(h.Of.Queue) > 0) &&
+		(node == "" || l.Node == node) && (q == "" || q.matchesAny(h.Of.Name, l.Node, l.ID, formatLeaseHolder(*l)) || q.matchesHolder(l.Holder, l.Origin))
+}
+
+func (s search) matchesHolder(h lease.Holder, o lease.Origin) bool {
+	return s.matchesAny(h.String(), formatHolder(h), o.By, o.Link)
+}
+
+func leaseSortOrders() map[string]func(a, b *overview.Held) int {
+	return map[string]func(a, b *overview.Held) int{
+		"scope":   func(a, b *overview.Held) int { return strings.Compare(a.Of.Name, b.Of.Name) },
+		"holder":  func(a, b *overview.Held) int { return compareHolders(a.Lease.Holder, b.Lease.Holder) },
+		"node":    func(a, b *overview.Held) int { return strings.Compare(a.Lease.Node, b.Lease.Node) },
+		"held":    func(a, b *overview.Held) int { return a.Lease.AcquiredAt.Compare(b.Lease.AcquiredAt) },
+		"waiting": func(a, b *overview.Held) int { return cmp.Compare(len(b.Of.Queue), len(a.Of.Queue)) },
+	}
+}
+
+func compareHolders(a, b lease.Holder) int {
+	return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.ID, b.ID))
+}
+
+// listLeaseColumns returns the first columns of both exports of leases.
+func listLeaseColumns() []string {
+	return []string{"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link"}
+}
+
+func toHeldLeasesExport(rows []*overview.Held) export {
+	e := export{Name: "leases", Columns: append(listLeaseColumns(), "shared", "ordinal", "operation")}
+	for _, h := range rows {
+		l := h.Lease
+		row := []any{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
+			l.AcquiredAt.UTC().Format(time.RFC3339), len(h.Of.Queue), l.Origin.By, l.Origin.Link, l.IsShared()}
+		e.Rows = append(e.Rows, appendWorkCells(row, *l))
+	}
+	return e
+}
+
+// endedBatchRows is how many ended leases an export has in memory.
+const endedBatchRows = 2000
+
+// exportEndedLeases returns all ended leases that match the filter, newest first. The first columns are
+// those of the export of held leases, but the epoch is in full.
+func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
+	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes", "shared",
+		"ordinal", "operation")
+	q, err := r.endedLeasesQuery()
+	if err != nil {
+		return view{}, err
+	}
+	q.Page = page.Request{Limit: endedBatchRows, Count: page.CountNone}
+	isDone := false
+	return r.streamExport(export{Name: "ended-leases", Columns: columns}, func(ctx context.Context) (rows [][]any, _ error) {
+		if isDone {
+			return nil, nil
+		}
+		found, err := d.Operator.Leases(ctx, r.Person, q)
+		for _, row := range found.Rows {
+			rows = append(rows, toEndedExportRow(row.Lease))
+		}
+		q.Page.Token = found.Next
+		isDone = found.Next == ""
+		return rows, err
+	})
+}
+
+func toEndedExportRow(l lease.Lease) []any {
+	row := []any{
+		stateEnded, l.Scope.String(), l.Holder.String(), l.Node, l.Epoch.String(), l.AcquiredAt.UTC().Format(time.RFC3339), "",
+		l.Origin.By, l.Origin.Link, l.EndedAt.UTC().Format(time.RFC3339), string(l.ShownEndReason()),
+	}
+	for _, cell := range formatJobCells(l) {
+		row = append(row, cell)
+	}
+	return appendWorkCells(append(row, l.IsShared()), l)
+}
+
+// appendWorkCells adds the ordinal and the operation of l. A cell is empty if l has none.
+func appendWorkCells(row []any, l lease.Lease) []any {
+	ordinal := ""
+	if l.Ordinal != 0 {
+		ordinal = strconv.FormatUint(l.Ordinal, 10)
+	}
+	return append(row, ordinal, string(l.Operation()))
+}
+
+// formatJobCells returns the five cells that describe the job. A number that is unknown stays empty, so that
+// no sum takes it for 0.
+func formatJobCells(l lease.Lease) []string {
+	if !l.HasJob() {
+		return make([]string, 5)
+	}
+	result := l.JobResult()
+	status := lease.JobResult{Status: result.Status}.String()
+	exitCode, sent := "", ""
+	if result.ExitCode != 0 {
+		exitCode = strconv.Itoa(result.ExitCode)
+	}
+	if l.SentWrites().Known {
+		sent = l.SentWrites().String()
+	}
+	waited := strconv.FormatFloat(l.Waited().Seconds(), 'f', 3, 64)
+	return []string{status, exitCode, waited, sent, strconv.FormatUint(l.RejectedWrites(), 10)}
+}
