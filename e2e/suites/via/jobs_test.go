@@ -275,20 +275,30 @@ def type_after(text, keys):
         seen += os.read(terminal, 4096)
     print(seen.decode())
     os.write(terminal, keys)
-type_after(b"", b"forgeyard run --via gate --scope %s --ordinal 5 -- sh prompt.sh; echo code=$?\n")
+type_after(b"", b"forgeyard run --via gate --scope %s --ordinal 5 -- python3 -u prompt.py; echo code=$?\n")
 type_after(b"Apply?", b"yes\n")
 type_after(b"got yes", b"\x1a")
 type_after(b"cannot be suspended", b"\x03")
 type_after(b"code=0", b"exit\n")
 `
 
+// promptScript asks a question, and exits with 0 at Ctrl-C. It is no shell script, because dash puts off a trap whose
+// signal arrives just before its `read` blocks.
+const promptScript = `
+import signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+print("Apply?")
+print("got", input())
+signal.sigwait([signal.SIGINT])
+`
+
 func testTerminal(l *laptop) {
 	const scope = free + "terminal"
-	l.write("prompt.sh", `trap "exit 0" INT; echo Apply?; read answer; echo got $answer; read never`)
+	l.write("prompt.py", promptScript)
 
 	l.startHere(nil, "python3", "-uc", fmt.Sprintf(terminalScript, scope)).requireExit(0)
 
-	require.NotContains(l.t, l.MustRun("leases", "--scope", scope, "--ended"), "succeeded", "the trap has hidden the cancel")
+	require.NotContains(l.t, l.MustRun("leases", "--scope", scope, "--ended"), "succeeded", "the command has hidden the cancel")
 }
 
 func testRefusals(l *laptop) {
