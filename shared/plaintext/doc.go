@@ -3,7 +3,8 @@
 //
 // # Guarantees
 //
-//   - The result of Visible is one line of valid UTF-8 without a hidden character. It has nothing
+//   - The result of Visible is one line of valid UTF-8 without a hidden character, except those that
+//     belong to the spelling of a word or an emoji (TestVisible_KeepsSpelling). It has nothing
 //     that GitHub Actions, Azure Pipelines, TeamCity, GitLab or Buildkite take as a command
 //     (FuzzVisible).
 //   - Visible leaves ordinary text of any script as it is, and its own result too, so that several

@@ -2,6 +2,7 @@ package plaintext
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -10,7 +11,8 @@ import (
 
 // Visible returns text as one line in which everything can be seen. It writes hidden characters
 // and invalid bytes as Go's escapes, such as \n, \x1b and \u202e. It also escapes one character of
-// each command of a CI system: "##[error]" becomes "##\x5berror]".
+// each command of a CI system: "##[error]" becomes "##\x5berror]". A joiner that belongs to
+// the spelling of a word or an emoji stays.
 func Visible(text string) string {
 	return escapeUnsafeRunes(text, func(r rune, raw string) string {
 		if len(raw) == 1 && unicode.IsGraphic(r) { // the mark of a command, or an invalid byte
@@ -45,17 +47,18 @@ func Hidden(r rune) bool {
 // for a text without one.
 func escapeUnsafeRunes(text string, escape func(r rune, raw string) string) string {
 	var out strings.Builder
-	var last rune
 	copied, first := 0, indexOfCICommand(text)
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRuneInString(text[i:])
 		invalid := r == utf8.RuneError && size == 1
-		if invalid || Hidden(r) && !isEmojiSelector(last, r) || i == first || r == '[' && endsWithCICommandPrefix(text[:i]) {
+		isHidden := Hidden(r) && !isPartOfSpelling(text[:i], r, text[i+size:])
+		opensCommand := i == first || r == '[' && endsWithCICommandPrefix(text[:i])
+		if invalid || isHidden || opensCommand {
 			out.WriteString(text[copied:i])
 			out.WriteString(escape(r, text[i:i+size]))
 			copied = i + size
 		}
-		last, i = r, i+size
+		i += size
 	}
 	if copied == 0 {
 		return text
@@ -63,8 +66,30 @@ func escapeUnsafeRunes(text string, escape func(r rune, raw string) string) stri
 	return out.String() + text[copied:]
 }
 
-// isEmojiSelector reports whether r only asks for the coloured form of the symbol before it, as in a warning
-// sign.
-func isEmojiSelector(symbol, r rune) bool {
-	return r == '\ufe0f' && unicode.Is(unicode.So, symbol) && symbol != utf8.RuneError && !Hidden(symbol)
+// ReplaceHidden returns text with a replacement for each hidden character that Visible would escape.
+func ReplaceHidden(text string, replacement rune) string {
+	var out strings.Builder
+	for i := 0; i < len(text); {
+		r, size := utf8.DecodeRuneInString(text[i:])
+		if Hidden(r) && !isPartOfSpelling(text[:i], r, text[i+size:]) {
+			r = replacement
+		}
+		out.WriteRune(r)
+		i += size
+	}
+	return out.String()
+}
+
+var escapes = regexp.MustCompile(`\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})`)
+
+// Unescape returns the text for which Visible may have printed this one. It leaves the escapes of control characters
+// and of invalid bytes, which no name has.
+func Unescape(text string) string {
+	return escapes.ReplaceAllStringFunc(text, func(escape string) string {
+		raw, err := strconv.Unquote(`"` + escape + `"`)
+		if err != nil || !utf8.ValidString(raw) || strings.ContainsFunc(raw, unicode.IsControl) {
+			return escape
+		}
+		return raw
+	})
 }

@@ -21,6 +21,10 @@ func escaped() map[string]string {
 		"a\u200b\u00ad\ufeff\u3164":   `a\u200b\u00ad\ufeff\u3164`,
 		"a\ufe0f\U000e0041\U000e0100": `a\ufe0f\U000e0041\U000e0100`,
 		"\u2800\ufe0f":                `\u2800\ufe0f`,
+		"ad\u200cmin\u200d":           `ad\u200cmin\u200d`,
+		"👩\u200dx":                    "👩" + `\u200dx`,
+		"🏴\U000e0067\U000e007f":       "🏴" + `\U000e0067\U000e007f`,
+		"ب\u200e\u061c":               "ب" + `\u200e\u061c`,
 		"caf\xe9":                     `caf\xe9`,
 		" \u00a0::error::x":           " \u00a0" + `\x3a:error::x`,
 		"x ##[error]y ###vso[task.a]": `x ##\x5berror]y ###vso\x5btask.a]`,
@@ -44,7 +48,8 @@ func TestVisibleEscapesOnlyWhatCouldAct(t *testing.T) {
 
 // acts is written from the parsers of the CI systems and from Unicode's categories, and shares no
 // code with the package.
-var acts = regexp.MustCompile(`[\p{Cc}\p{Cf}\p{Co}\p{Zl}\p{Zp}\x{3164}\x{115f}\x{e0100}-\x{e01ef}]|^\p{Zs}*::[a-z]|##(vso|teamcity)?\[|^(---|\+\+\+|~~~|\^\^\^) `)
+var acts = regexp.MustCompile(`[\p{Cc}\p{Co}\p{Zl}\p{Zp}\x{3164}\x{115f}]|[^\P{Cf}\x{200c}\x{200d}\x{e0061}-\x{e007f}]|` +
+	`(^|[ -~])[\x{200c}\x{200d}]($|[ -~])|(^|[ -~])[\x{e0061}-\x{e01ef}]|^\p{Zs}*::[a-z]|##(vso|teamcity)?\[|^(---|\+\+\+|~~~|\^\^\^) `)
 
 func FuzzVisible(f *testing.F) {
 	for text := range escaped() {
@@ -76,4 +81,26 @@ func FuzzJSON(f *testing.F) {
 func TestLinesKeepsTheLayoutAndNothingElse(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "2 problems:\n\ta\\x1b[2J\n\t\\x3a:error::b", plaintext.Lines("2 problems:\n\ta\x1b[2J\n\t::error::b"))
+}
+
+func TestVisible_KeepsSpelling(t *testing.T) {
+	t.Parallel()
+	for name, text := range map[string]string{
+		"Persian":           "علی\u200cرضا",
+		"Persian suffix":    "PDF\u200cها",
+		"Sinhala":           "ශ්\u200dරී",
+		"Malayalam ending":  "അവന്\u200d",
+		"Japanese variant":  "葛\U000e0100城",
+		"profession":        "👩🏽\u200d💻",
+		"selector and join": "🏳\ufe0f\u200d🌈",
+		"keycap":            "1\ufe0f\u20e3",
+		"flag of Wales":     "🏴\U000e0067\U000e0062\U000e0077\U000e006c\U000e0073\U000e007f",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			require.Equal(t, text, plaintext.Visible(text))
+			require.Equal(t, text, string(plaintext.JSON([]byte(text))))
+			require.Equal(t, text+"?", plaintext.ReplaceHidden(text+"\u202e", '?'))
+		})
+	}
 }

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"maps"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -223,12 +222,7 @@ const maxTextLength = 480
 // sanitizeText is text that every message, store and terminal can be given: UTF-8 that can be
 // seen, not too long.
 func sanitizeText(text string) string {
-	text = strings.Map(func(r rune) rune {
-		if plaintext.Hidden(r) {
-			return utf8.RuneError
-		}
-		return r
-	}, text) // which makes the same of what is no UTF-8
+	text = plaintext.ReplaceHidden(text, utf8.RuneError) // which makes the same of what is no UTF-8
 	if len(text) <= maxTextLength {
 		return text
 	}

@@ -33,12 +33,11 @@ func (t *tailBuffer) Write(b []byte) (int, error) {
 func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return strings.Map(func(r rune) rune {
-		if r == '\n' || !plaintext.Hidden(r) {
-			return r
-		}
-		return ' '
-	}, strings.ToValidUTF8(string(t.text), " "))
+	lines := strings.Split(strings.ToValidUTF8(string(t.text), " "), "\n")
+	for i, line := range lines {
+		lines[i] = plaintext.ReplaceHidden(line, ' ')
+	}
+	return strings.Join(lines, "\n")
 }
 
 // lastLine returns the last line that is not blank.
