@@ -17,6 +17,9 @@ import (
 // fields After and Limit of its filter.
 type Counts interface {
 	CountLeases(ctx context.Context, f LeaseFilter) (int, error)
+	// LeaseIDBefore returns the id of the nth lease, ended or not, that precedes an id. With the empty id it counts from
+	// the newest lease. It returns "" if there are fewer. n begins at 1.
+	LeaseIDBefore(ctx context.Context, id string, n int) (string, error)
 	CountWaiters(ctx context.Context, f WaiterFilter) (int, error)
 	CountPromises(ctx context.Context, f PromiseFilter) (int, error)
 	CountKeys(ctx context.Context, f KeyFilter) (int, error)
@@ -113,18 +116,6 @@ func (f PromiseFilter) Cursor(r reservation.Reservation) Cursor {
 func (f KeyFilter) Cursor(r idempotency.Record) Cursor {
 	id := r.Name.ID()
 	return Cursor{Ended: r.State.Terminal() && !endedAfter(r.EndedAt, f.AsOf), At: r.BegunAt, Hash: id[:]}
-}
-
-// Fold returns text with A to Z in lower case. A search ignores the case of these letters only,
-// because the databases agree on no others.
-func Fold(text string) string {
-	folded := []byte(text)
-	for i, c := range folded {
-		if 'A' <= c && c <= 'Z' {
-			folded[i] = c + 'a' - 'A'
-		}
-	}
-	return string(folded)
 }
 
 // Summaries are reads about many scopes at once.

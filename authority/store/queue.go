@@ -41,7 +41,7 @@ type WaiterFilter struct {
 	State  waitqueue.State
 	Parked bool         // only those that are parked
 	Holder lease.Holder // without an id: all of its kind
-	Search string       // in scope, holder, node or id; see Fold
+	Search string       // see Search.MatchesWaiter
 	FromID string       // only this id and higher ones
 	Ended  bool         // also those that no longer wait
 	AsOf   time.Time    // see Cursor

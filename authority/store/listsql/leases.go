@@ -49,6 +49,11 @@ func (d Dialect) CountLeases(f store.LeaseFilter) Query {
 	return d.buildCountQuery(table, where, f.MaxCount)
 }
 
+// LeaseIDBefore returns the query for one id or none.
+func (d Dialect) LeaseIDBefore(id string, n int) Query {
+	return d.buildQuery(`SELECT l.id FROM lease l`, onlyIf(id != "", sqlCondition(`l.id < ?`, id)), fmt.Sprintf(` ORDER BY l.id DESC LIMIT 1 OFFSET %d`, n-1))
+}
+
 // CountEndsAfter returns the query for the number of leases that have ended after a time. It stops at most.
 func (d Dialect) CountEndsAfter(t time.Time, most int) Query {
 	return d.buildCountQuery(`lease l`, sqlCondition(endedAfter, d.Time(t)), most)
@@ -78,7 +83,7 @@ func (d Dialect) leaseConditions(f store.LeaseFilter) condition {
 		onlyIf(!f.AliveAfter.IsZero(), d.wasAliveAfter(f.AliveAfter)),
 		onlyIf(!f.AcquiredBefore.IsZero(), sqlCondition(`l.acquired_at < ?`, d.Time(f.AcquiredBefore))),
 		onlyIf(f.NamedSuccess, d.isNamedSuccess()),
-		onlyIf(f.FromID != "", sqlCondition(`l.id >= ?`, f.FromID)), d.containsText(f.Search, `l.scope`, `l.holder_kind || ':' || l.holder_id`, `l.node`, `l.id`))
+		onlyIf(f.FromID != "", sqlCondition(`l.id >= ?`, f.FromID)), d.matchesLease(f.Search))
 }
 
 func (d Dialect) wasAliveAfter(t time.Time) condition {
@@ -91,10 +96,13 @@ func (d Dialect) wasAliveAfter(t time.Time) condition {
 
 // isNamedSuccess is lease.Lease.IsNamedSuccess. It searches the JSON of the marks, in which no value has a bare quote.
 func (d Dialect) isNamedSuccess() condition {
-	isNamed := anyOf(sqlCondition(`l.ordinal <> 0`), d.containsText(`"operation":"`, `l.marks`))
-	isShared := sqlCondition(fmt.Sprintf(d.First, `l.slots`)+` >= ?`, lease.FirstSharedSlot)
-	hasSucceeded := d.containsText(`"result":"succeeded"`, `l.marks`)
-	return allOf(isNamed, equalIfSet(`l.purpose`, lease.Work), notTrue(isShared), hasSucceeded)
+	isNamed := anyOf(sqlCondition(`l.ordinal <> 0`), d.matchesFolded(`l.marks`, `*"operation":"*`))
+	hasSucceeded := d.matchesFolded(`l.marks`, `*"result":"succeeded"*`)
+	return allOf(isNamed, equalIfSet(`l.purpose`, lease.Work), notTrue(d.isSharedLease()), hasSucceeded)
+}
+
+func (d Dialect) isSharedLease() condition {
+	return sqlCondition(fmt.Sprintf(d.First, `l.slots`)+` >= ?`, lease.FirstSharedSlot)
 }
 
 // matchesLeaseState keeps a list of ended leases away from the index of their ends. That index has nearly

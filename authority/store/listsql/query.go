@@ -20,11 +20,13 @@ type Dialect struct {
 	In       string                      // format: the column is in a list
 	Pattern  func(pattern string) string // a pattern of scope.Match as the argument of Match
 	Match    string                      // format: the column matches a pattern
-	Contains string                      // format: the expression, folded as by store.Fold, contains a text
-	Holder   string                      // format: a member of the holder in w.body; takes its name
+	Like     string                      // format: the expression matches a pattern of LIKE in lower case, whatever the case of A to Z
 	Unsorted string                      // format: the text column, in a form that no index serves
 	HasTime  string                      // format: the column holds a time; empty if the planner infers that from a comparison
 	First    string                      // format: the first number in a column with a list, or NULL
+
+	// Member returns the expression for a member of the JSON in a column, or NULL.
+	Member func(column string, path ...string) string
 
 	// FewEnds says that few leases have ended since the AliveAfter of a filter, so the index of the ends finds them
 	// fastest. It is for a planner that has no statistics; see CountEndsAfter.
@@ -151,15 +153,6 @@ func (d Dialect) matchesSelection(column string, s store.Selection) condition {
 		groups = append(groups, anyOf(matches...))
 	}
 	return allOf(groups...)
-}
-
-// containsText holds where one of the expressions contains the text.
-func (d Dialect) containsText(text string, in ...string) condition {
-	var found []condition
-	for _, expression := range in {
-		found = append(found, sqlCondition(fmt.Sprintf(d.Contains, expression), store.Fold(text)))
-	}
-	return onlyIf(text != "", anyOf(found...))
 }
 
 // matchesHolder holds where two expressions are this holder. Some ids begin with their kind.

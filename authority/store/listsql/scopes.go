@@ -10,7 +10,7 @@ import (
 // Scopes returns the query for these columns of the first scopes by name that were ever granted,
 // and the query for the number of all of them.
 func (d Dialect) Scopes(columns string, of store.Selection, text string, limit int) (List, Query) {
-	where := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of), d.containsText(text, `name`))
+	where := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of), d.matchesText(text, `name`))
 	rows := d.buildQuery(`SELECT `+columns+` FROM scope`, where, ` ORDER BY `+fmt.Sprintf(d.Unsorted, `name`))
 	return List{parts: []Query{rows}, limit: limit}, d.buildQuery(`SELECT count(*) FROM scope`, where, ``)
 }
@@ -33,7 +33,7 @@ func (d Dialect) ScopesAfter(columns string, of store.Selection, after string, l
 // first. The others fill the rows up to limit, so that one scan also counts the list.
 func (d Dialect) ScopeNames(of store.Selection, text, after string, limit int) List {
 	name := fmt.Sprintf(d.Unsorted, `name`)
-	where := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of), d.containsText(text, `name`))
+	where := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of), d.matchesText(text, `name`))
 	rows := d.buildQuery(`SELECT name, `+name+` > ? AS follows FROM scope`, where, ` ORDER BY follows DESC, `+name)
 	rows.Args = append([]any{after}, rows.Args...)
 	return List{parts: []Query{rows}, limit: limit}

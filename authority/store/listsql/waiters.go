@@ -98,8 +98,9 @@ func everWaitedForScope(f store.WaiterFilter) condition {
 // waiterConditions has the conditions beside scope and part. The search looks only at the selected scopes
 // of a request, so that it reveals nothing about the others.
 func (d Dialect) waiterConditions(f store.WaiterFilter) condition {
-	kind, id := fmt.Sprintf(d.Holder, "kind"), fmt.Sprintf(d.Holder, "id")
-	asked := allOf(d.matchesSelection(`c.name`, f.Scopes.OfTenant(f.Tenant)), d.containsText(f.Search, `c.name`, `w.node`, `w.id`, kind+` || ':' || `+id))
+	kind := d.Member(`w.body`, "holder", "kind")
+	id := d.Member(`w.body`, "holder", "id")
+	asked := allOf(d.matchesSelection(`c.name`, f.Scopes.OfTenant(f.Tenant)), d.matchesWaiter(f.Search))
 	return allOf(
 		onlyIf(f.IDs != nil, d.inList(`w.id`, f.IDs)), onlyIf(f.FromID != "", sqlCondition(`w.id >= ?`, f.FromID)),
 		equalIfSet(`w.node`, f.Node), equalIfSet(`w.state`, f.State), matchesHolder(kind, id, f.Holder),

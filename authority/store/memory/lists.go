@@ -49,13 +49,6 @@ func matchesHolder(filter, h lease.Holder) bool {
 	return matchesField(filter.Kind, h.Kind) && (matchesField(filter.ID, h.ID) || h.ID == string(filter.Kind)+":"+filter.ID)
 }
 
-// matchesSearch reports whether the holder or one of the texts contains the text of a search.
-func matchesSearch(search string, h lease.Holder, texts ...string) bool {
-	return search == "" || slices.ContainsFunc(append(texts, string(h.Kind)+":"+h.ID), func(text string) bool {
-		return strings.Contains(store.Fold(text), store.Fold(search))
-	})
-}
-
 func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 	rows, scopes := r.held.rows, f.Scopes.OfTenant(f.Tenant)
 	if f.ByEpoch() {
@@ -67,6 +60,7 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 		newestFirst := func(a, b *lease.Lease) int { return cmp.Compare(b.Epoch, a.Epoch) }
 		rows = slices.SortedFunc(slices.Values(rows), newestFirst)[:f.AmongLast]
 	}
+	search := store.ParseSearch(f.Search)
 	return filterRows(rows, func(l *lease.Lease) bool {
 		isTooNew := !f.AcquiredBefore.IsZero() && l.AcquiredAt.UnixMicro() >= f.AcquiredBefore.UnixMicro()
 		if isTooNew || f.NamedSuccess && !l.IsNamedSuccess() {
@@ -74,7 +68,7 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 		}
 		return matchesField(f.Scope, l.Scope) && matchesField(f.Node, l.Node) && matchesField(f.State, l.State) && matchesHolder(f.Holder, l.Holder) &&
 			(f.AliveAfter.IsZero() || isHeld(l) || l.EndedAt.UnixMicro() > f.AliveAfter.UnixMicro()) &&
-			l.ID >= f.FromID && scopes.Selects(l.Scope.String()) && matchesSearch(f.Search, l.Holder, l.Scope.String(), l.Node, l.ID)
+			l.ID >= f.FromID && scopes.Selects(l.Scope.String()) && search.MatchesLease(l)
 	})
 }
 
@@ -86,6 +80,17 @@ func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease,
 
 func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, error) {
 	return runRead(ctx, s, "CountLeases", func(db *Database) int { return len(db.selectLeases(f)) })
+}
+
+func (s *Store) LeaseIDBefore(ctx context.Context, id string, n int) (string, error) {
+	return runRead(ctx, s, "LeaseIDBefore", func(db *Database) string {
+		older := db.leases.scan(func(l *lease.Lease) bool { return id == "" || l.ID < id })
+		if len(older) < n {
+			return ""
+		}
+		slices.SortFunc(older, func(a, b *lease.Lease) int { return strings.Compare(b.ID, a.ID) })
+		return older[n-1].ID
+	})
 }
 
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
@@ -111,10 +116,11 @@ func (r *records) selectWaiters(f store.WaiterFilter) []*waitqueue.Waiter {
 	} else if f.Ended {
 		rows = r.waiters.scan(matchAll)
 	}
+	search := store.ParseSearch(f.Search)
 	return filterRows(rows, func(w *waitqueue.Waiter) bool {
 		return (f.Ended || isWaiting(w)) && (f.Scope.IsZero() || requestsScope(w, f.Scope)) && matchesField(f.Node, w.Node) && matchesField(f.State, w.State) &&
 			w.ID >= f.FromID && (!f.Parked || w.Parked != "") && matchesHolder(f.Holder, w.Holder) && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
-			return scopes.Selects(a.Scope.String()) && matchesSearch(f.Search, w.Holder, a.Scope.String(), w.Node, w.ID)
+			return scopes.Selects(a.Scope.String()) && search.MatchesWaiter(w, a.Scope)
 		})
 	})
 }
@@ -202,9 +208,10 @@ func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
 }
 
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
+	search := store.ParseSearch(text)
 	found, err := runRead(ctx, s, "FindScopes", func(db *Database) []lease.Record {
 		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
-			return r.Epoch > 0 && of.Selects(r.Scope.String()) && strings.Contains(store.Fold(r.Scope.String()), store.Fold(text))
+			return r.Epoch > 0 && of.Selects(r.Scope.String()) && search.MatchesText(r.Scope.String())
 		}))
 	})
 	slices.SortFunc(found, func(a, b lease.Record) int { return strings.Compare(a.Scope.String(), b.Scope.String()) })

@@ -72,7 +72,11 @@ func newAuditSearch(f store.AuditFilter) *auditSearch {
 		q.addCondition(`node = ` + q.addArg(f.Node))
 	}
 	if f.Text != "" {
-		q.addCondition(fmt.Sprintf(`(strpos(lower(scope), %[1]s) > 0 OR strpos(lower(node), %[1]s) > 0 OR strpos(lower(actor), %[1]s) > 0)`, q.addArg(strings.ToLower(f.Text))))
+		condition, args := listDialect().MatchesText(f.Text, `scope`, `node`, `actor`)
+		for _, arg := range args {
+			condition = strings.Replace(condition, "?", q.addArg(arg), 1)
+		}
+		q.addCondition(condition)
 	}
 	return q
 }

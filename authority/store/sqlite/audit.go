@@ -60,8 +60,9 @@ func newAuditSearch(f store.AuditFilter) *auditSearch {
 	if f.Node != "" {
 		q.addCondition(`node = ?`, f.Node)
 	}
-	if text := strings.ToLower(f.Text); text != "" {
-		q.addCondition(`(instr(lower(scope), ?) OR instr(lower(node), ?) OR instr(lower(actor), ?))`, text, text, text)
+	if f.Text != "" {
+		condition, args := listDialect().MatchesText(f.Text, `scope`, `node`, `actor`)
+		q.addCondition(condition, args...)
 	}
 	return q
 }

@@ -202,7 +202,7 @@ const (
 	tenantFilterHelp = "only this tenant"
 	holderFilterHelp = "only this holder, such as deployment:web-42, or this kind of holder"
 	endedLimitHelp   = "; a table on a terminal has the newest 1000, unless you give --limit"
-	searchFilterHelp = "only rows with this text in scope, holder, node or id"
+	searchFilterHelp = "only rows with this text in scope, holder, user, link, node or id; * stands for any characters"
 )
 
 // warnOfUnusedScope says when a list is empty because its scope or pattern is not known. It is only
