@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
@@ -116,7 +117,8 @@ func formatCSVValue(value any) string {
 // escapeCSVCell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection").
 func escapeCSVCell(text string) string {
 	text = plaintext.Visible(text)
-	if text != "" && slices.Contains([]byte("=+-@"), text[0]) {
+	first, _ := utf8.DecodeRuneInString(strings.TrimSpace(text)) // an import may trim the cell
+	if strings.ContainsRune("=+-@＝＋－＠", first) {
 		return "'" + text
 	}
 	return text

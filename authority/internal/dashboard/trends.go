@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/trends"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // trendFigures are figures as a page shows them.
@@ -60,6 +62,10 @@ func (r *request) readPeriod() trends.Period {
 	return cmp.Or(trends.Period(r.Value("period")), trends.Week)
 }
 
+func (r *request) readTrendQuery() operator.TrendQuery {
+	return operator.TrendQuery{Period: r.readPeriod(), CatchUp: r.wantsExport()}
+}
+
 func newTrendPeriod(r *request, report trends.Report) trendPeriod {
 	choice := newFilterSelect(r, "Period", "period", trends.Day, trends.Week, trends.Month)
 	choice.Chosen = string(r.readPeriod())
@@ -68,6 +74,18 @@ func newTrendPeriod(r *request, report trends.Report) trendPeriod {
 
 // IsBehind reports whether the latest figures may be too low.
 func (p trendPeriod) IsBehind() bool { return p.CompleteUntil.Before(p.Until) }
+
+// toExportView refuses a CSV file whose figures may be too low. Unlike JSON it has no place to say so, and a sum over a
+// column would not show it.
+func (p trendPeriod) toExportView(r *request, e export) view {
+	if !p.IsBehind() || r.Value("as") != "csv" {
+		return e.toView(r)
+	}
+	r.out.Header().Set("Retry-After", "60")
+	text := fmt.Sprintf("the history is added up only until %s, so later figures would be too low. Try again in a few minutes. "+
+		"The page and the JSON export have the figures so far", moment.Format(p.CompleteUntil))
+	return messageView(http.StatusServiceUnavailable, "This export would be incomplete.", text)
+}
 
 func (p trendPeriod) describeForExport() map[string]any {
 	return map[string]any{"period": p.Choice.Chosen, "from": p.From, "until": p.Until, "complete_until": p.CompleteUntil}
@@ -109,13 +127,13 @@ type chartBar struct {
 }
 
 func (d *Dashboard) showTrendsPage(r *request) (view, error) {
-	report, err := d.Operator.ScopeTrends(r.Context(), r.Person, r.readScopePattern(), r.readPeriod())
+	report, err := d.Operator.ScopeTrends(r.Context(), r.Person, r.readScopePattern(), r.readTrendQuery())
 	if err != nil {
 		return view{}, err
 	}
 	data := trendsData{Period: newTrendPeriod(r, report), Unit: "day"}
 	if r.wantsExport() {
-		return newTrendsExport(data.Period).toView(r), nil
+		return data.Period.toExportView(r, newTrendsExport(data.Period)), nil
 	}
 	layout, tickLayout := "Mon 2 Jan", "2 Jan"
 	if r.readPeriod() == trends.Week {
@@ -259,7 +277,7 @@ func (d *Dashboard) showDeviceTrendsPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	report, labels, err := d.Operator.DeviceTrends(r.Context(), r.Person, r.readPeriod())
+	report, labels, err := d.Operator.DeviceTrends(r.Context(), r.Person, r.readTrendQuery())
 	if err != nil {
 		return view{}, err
 	}
@@ -271,7 +289,7 @@ func (d *Dashboard) showDeviceTrendsPage(r *request) (view, error) {
 		}
 	}
 	if r.wantsExport() {
-		return newDeviceTrendsExport(data).toView(r), nil
+		return data.Period.toExportView(r, newDeviceTrendsExport(data)), nil
 	}
 	data.Rows, data.Pager = paginateRows(r, data.Rows)
 	return view{Template: "device-trends", Nav: "devices", Data: data}, nil

@@ -10,8 +10,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// maxUnsummed bounds the history that Read counts by itself.
-const maxUnsummed = time.Hour
+// The bounds of the history that Read counts by itself.
+const (
+	maxUnsummed     = time.Hour
+	maxCatchUpReads = 500 // instead, with Query.CatchUp
+)
 
 // Period is the time that a chart covers. Its last bucket is the present hour or day, in UTC.
 type Period string
@@ -40,6 +43,8 @@ type Query struct {
 	Scopes  store.Selection
 	Period  Period
 	ByScope bool // fill Report.Scopes, and not Report.Buckets
+	// CatchUp counts up to 500,000 leases that the sums lack, and not 1,000. That can take seconds.
+	CatchUp bool
 }
 
 // Bucket is the figures of an hour or a day.
@@ -70,7 +75,7 @@ func (h History) Read(ctx context.Context, now time.Time, q Query) (Report, erro
 		return Report{}, err
 	}
 	recent := newTally(s)
-	err = h.addUnsummed(ctx, now, q.Scopes, &c, recent)
+	err = h.addUnsummed(ctx, now, q, &c, recent)
 	if err != nil {
 		return Report{}, err
 	}
@@ -88,22 +93,36 @@ func (h History) Read(ctx context.Context, now time.Time, q Query) (Report, erro
 	return report, nil
 }
 
+// countAllowedReads returns how often Read may read ended leases, if the sums are this far behind.
+func (q Query) countAllowedReads(behind time.Duration) int {
+	switch {
+	case q.CatchUp:
+		return maxCatchUpReads
+	case behind < maxUnsummed:
+		return 1
+	}
+	return 0
+}
+
 // addUnsummed counts what has ended since c, and what has not ended.
-func (h History) addUnsummed(ctx context.Context, now time.Time, of store.Selection, c *cursor, t *tally) error {
-	if behind := now.Sub(c.Until); behind > 0 && behind < maxUnsummed {
-		err := h.advanceCursor(ctx, c, now, t)
+func (h History) addUnsummed(ctx context.Context, now time.Time, q Query, c *cursor, t *tally) error {
+	for range q.countAllowedReads(now.Sub(c.Until)) {
+		if !c.Until.Before(now) {
+			break
+		}
+		err := h.advanceCursor(ctx, c, limitToOneDay(c.Until, now, now), t)
 		if err != nil {
 			return err
 		}
 	}
-	held, err := h.Store.Leases(ctx, store.LeaseFilter{Scopes: of, Limit: noLimit})
+	held, err := h.Store.Leases(ctx, store.LeaseFilter{Scopes: q.Scopes, Limit: noLimit})
 	if err != nil {
 		return fmt.Errorf("list held leases: %w", err)
 	}
 	for _, l := range held {
 		t.addLease(l, now)
 	}
-	closed, err := h.Store.ClosedAfter(ctx, of, scope.ID{}, noLimit)
+	closed, err := h.Store.ClosedAfter(ctx, q.Scopes, scope.ID{}, noLimit)
 	if err != nil {
 		return fmt.Errorf("list blocked scopes: %w", err)
 	}
