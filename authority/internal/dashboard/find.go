@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"errors"
 	"html/template"
 	"slices"
 	"strings"
@@ -22,12 +23,16 @@ import (
 // foundRows is how many matches of each kind the page lists.
 const foundRows = 20
 
+// findSearchBudget is how long the page searches the ended leases. Their own list searches for longer.
+const findSearchBudget = 200 * time.Millisecond
+
 type findData struct {
 	Text    string
 	Scopes  []*overview.Scope
 	Holders []*overview.Held
 	Waiters []*waitqueue.Waiter
 	Nodes   []*overview.Node
+	Ended   *endedMatches // nil: they were not searched
 	Similar *overview.Scope
 	// Labels has those of the devices among Scopes whose name or labels have the text.
 	Labels map[string]device.Labels
@@ -42,9 +47,6 @@ func (d *Dashboard) showFindPage(r *request) (view, error) {
 	if id, err := ulid.ParseStrict(typed.Term(text)); err == nil {
 		return view{Redirect: pageURL("/job", "id", id.String())}, nil
 	}
-	if holder := typed.Holder(text); !strings.Contains(text, ":") && slices.Contains(lease.HolderKinds(), lease.HolderOf(holder).Kind) {
-		text = holder // the pages show "deployment web-6"
-	}
 	if text == "" {
 		return view{Redirect: "/leases"}, nil
 	}
@@ -56,7 +58,42 @@ func (d *Dashboard) showFindPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return view{Template: "find", Data: data, Redirect: data.exactMatchURL()}, nil
+	if exact := data.exactMatchURL(); exact != "" {
+		return view{Redirect: exact}, nil
+	}
+	data.Ended, err = d.findEndedLeases(r, text)
+	return view{Template: "find", Data: data}, err
+}
+
+// endedMatches is the newest ended leases that match a search.
+type endedMatches struct {
+	Rows      []lease.Lease
+	HasMore   bool         // older ones match too
+	IsPartial bool         // older ones were not searched
+	List      template.URL // all of them
+}
+
+func (d *Dashboard) findEndedLeases(r *request, text string) (*endedMatches, error) {
+	q, err := d.parseEndedLeasesQuery(r, text)
+	if err != nil {
+		return nil, err
+	}
+	q.Page = page.Request{Limit: foundRows, Count: page.CountNone}
+	q.SearchBudget = findSearchBudget
+	found, err := d.Operator.Leases(r.Context(), r.Person, q)
+	ended := &endedMatches{
+		HasMore:   found.Next != "" && !found.IsPartial,
+		IsPartial: found.IsPartial,
+		List:      pageURL("/leases", "state", stateEnded, "q", text),
+	}
+	if _, isSlow := errors.AsType[*page.SlowSearchError](err); isSlow { // the other matches are still of use
+		ended.IsPartial = true
+		return ended, nil
+	}
+	for _, row := range found.Rows {
+		ended.Rows = append(ended.Rows, row.Lease)
+	}
+	return ended, err
 }
 
 // hasNewJob reports whether the store has a holder or a waiter with the text that may be newer than
@@ -72,21 +109,22 @@ func (d *Dashboard) hasNewJob(r *request, text string) bool {
 	return len(leases.Rows) > 0
 }
 
+// findMatches lists a job only for its own texts. Its scope and its node have rows of their own.
 func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
-	query := operator.ScopeQuery{Text: text, Limit: foundRows}
-	if strings.Contains(text, "*") {
-		query = operator.ScopeQuery{Pattern: "*" + text + "*", Limit: foundRows}
-	}
-	stored, err := operator.FindScopesBriefly(r.Context(), d.Operator, r.Person, query)
+	q, err := newSearch(text)
 	if err != nil {
 		return nil, err
 	}
-	b, q := r.Board, search(strings.ToLower(text))
+	stored, err := d.findStoredScopes(r, q.text)
+	if err != nil {
+		return nil, err
+	}
+	b := r.Board
 	data := &findData{
-		Text:    text,
+		Text:    q.text,
 		Scopes:  filterRows(slices.Collect(b.Scopes), func(s *overview.Scope) bool { return q.matchesAny(s.Name) }),
-		Holders: filterRows(b.Leases, func(h *overview.Held) bool { return q.matchesHolder(h.Lease.Holder, h.Lease.Origin) }),
-		Waiters: filterRows(b.Waiters, func(w *waitqueue.Waiter) bool { return q.matchesHolder(w.Holder, w.Origin) }),
+		Holders: filterRows(b.Leases, func(h *overview.Held) bool { return q.matchesHolderOf(h.Lease) }),
+		Waiters: filterRows(b.Waiters, func(w *waitqueue.Waiter) bool { return q.MatchesJob(w.Holder, w.Origin, w.Options.Shared) }),
 		Nodes:   filterRows(b.Nodes, func(n *overview.Node) bool { return q.matchesAny(n.Name) }),
 	}
 	slices.SortFunc(data.Scopes, (*overview.Scope).Compare)
@@ -95,7 +133,7 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 			data.Scopes = append(data.Scopes, withStoredState(s, rec))
 		}
 	}
-	added := d.addMatchingDevices(r, data)
+	added := d.addMatchingDevices(r, q, data)
 	for i, s := range firstN(data.Scopes, foundRows) {
 		data.Scopes[i] = b.WithReservation(s)
 	}
@@ -112,9 +150,23 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 	return data, nil
 }
 
+func (d *Dashboard) findStoredScopes(r *request, text string) (operator.Found, error) {
+	if len(text) > 2*scope.MaxName { // a long link
+		return operator.Found{}, nil
+	}
+	return operator.FindScopesBriefly(r.Context(), d.Operator, r.Person, operator.ScopeQuery{Text: text, Limit: foundRows})
+}
+
+func (s search) matchesHolderOf(l *lease.Lease) bool {
+	if l.IsDelegation() { // it is named after its node
+		return s.MatchesJob(l.Holder, l.Origin, false, l.Node)
+	}
+	return s.MatchesJob(l.Holder, l.Origin, l.IsShared(), l.KeptBy().String())
+}
+
 // addMatchingDevices adds the devices with the text in their name or labels. It returns how many match by a label only.
-func (d *Dashboard) addMatchingDevices(r *request, data *findData) (byLabel int) {
-	q, listed := search(strings.ToLower(data.Text)), map[scope.Scope]bool{}
+func (d *Dashboard) addMatchingDevices(r *request, q search, data *findData) (byLabel int) {
+	listed := map[scope.Scope]bool{}
 	for _, s := range data.Scopes {
 		listed[s.Scope] = true
 	}
@@ -148,6 +200,7 @@ func (f *findData) exactMatchURL() template.URL {
 	is := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Text) })
 	}
+	isHolder := func(h lease.Holder) bool { return is(h.ID, h.String(), formatHolder(h)) }
 	isScope := func(s *overview.Scope) bool {
 		names := []string{s.Name, s.Scope.Name()}
 		for label, value := range f.Labels[s.Name].All() {
@@ -160,10 +213,10 @@ func (f *findData) exactMatchURL() template.URL {
 	for _, s := range filterRows(f.Scopes, isScope) {
 		pages = append(pages, scopePageURL(s.Name))
 	}
-	for _, h := range filterRows(f.Holders, func(h *overview.Held) bool { return is(h.Lease.Holder.ID, h.Lease.Holder.String()) }) {
+	for _, h := range filterRows(f.Holders, func(h *overview.Held) bool { return isHolder(h.Lease.Holder) }) {
 		pages = append(pages, scopePageURL(h.Of.Name))
 	}
-	for _, w := range filterRows(f.Waiters, func(w *waitqueue.Waiter) bool { return is(w.Holder.ID, w.Holder.String()) }) {
+	for _, w := range filterRows(f.Waiters, func(w *waitqueue.Waiter) bool { return isHolder(w.Holder) }) {
 		pages = append(pages, pageURL("/job", "id", w.ID))
 	}
 	for _, n := range filterRows(f.Nodes, func(n *overview.Node) bool { return is(n.Name) }) {
@@ -200,7 +253,7 @@ func (r *request) QueuePosition(w *waitqueue.Waiter) (out struct {
 // findSimilarScope returns a scope whose name begins like a search, but for a typing error or two.
 func findSimilarScope(b *overview.Board, q search) (best *overview.Scope) {
 	const longest = 64
-	wanted := string(q[strings.IndexByte(string(q), ':')+1:])
+	wanted := strings.ToLower(q.text[strings.IndexByte(q.text, ':')+1:])
 	if len(wanted) < 4 || len(wanted) > longest {
 		return nil
 	}

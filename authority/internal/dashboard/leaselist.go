@@ -28,6 +28,9 @@ type leasesData struct {
 	Pager   pager
 	Overdue int
 	Similar *overview.Scope // to a search without a match
+
+	IsPartial bool   // the search has not reached the oldest lease; Pager.Next continues it
+	OnlyScope string // the search has named this scope in full, so no other is listed
 }
 
 func (d *Dashboard) showLeasesPage(r *request) (view, error) {
@@ -63,13 +66,22 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 	return v, err
 }
 
-// endedLeasesQuery returns the query for the store, which takes a search with * for a pattern of scopes.
-func (r *request) endedLeasesQuery() (q operator.LeaseQuery, err error) {
-	q = operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.storePageRequest()}
-	if _, err := scope.ParsePattern(r.Value("q")); err == nil {
-		q.Scope, q.Search = r.Value("q"), ""
-	}
+// endedSearchBudget is how long the list of ended leases searches before it offers to continue.
+const endedSearchBudget = 5 * time.Second
+
+// parseEndedLeasesQuery returns the query for the store. The full name of a scope that has had a lease selects that scope
+// alone, because only its history has an index.
+func (d *Dashboard) parseEndedLeasesQuery(r *request, text string) (q operator.LeaseQuery, err error) {
+	q = operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: text}
 	q.Since, q.Until, err = r.parsePeriod(r.Value("since"))
+	if _, errScope := scope.Parse(text); err != nil || errScope != nil {
+		return q, err
+	}
+	history, err := d.Operator.Leases(r.Context(), r.Person, operator.LeaseQuery{Scope: text, Ended: true, Page: page.Request{Limit: 1, Count: page.CountNone}})
+	if len(history.Rows) > 0 {
+		q.Scope = text
+		q.Search = ""
+	}
 	return q, err
 }
 
@@ -85,26 +97,39 @@ func (r *request) parsePeriod(sinceText string) (since, until time.Time, _ error
 }
 
 func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
-	q, err := r.endedLeasesQuery()
+	q, err := d.parseEndedLeasesQuery(r, r.Value("q"))
 	if err != nil {
 		return err
 	}
+	q.Page = r.storePageRequest()
+	q.SearchBudget = endedSearchBudget
 	found, err := d.Operator.Leases(r.Context(), r.Person, q)
 	for _, row := range found.Rows {
 		data.Ended = append(data.Ended, row.Lease)
 	}
 	data.Pager = newStorePager(r, found)
+	data.IsPartial = found.IsPartial
+	data.OnlyScope = q.Scope
 	return err
+}
+
+// HasChoice reports whether a select of the filter leaves leases out.
+func (f leasesData) HasChoice() bool {
+	return !f.Kind.selectsAll() || !f.State.selectsAll() || !f.Waited.selectsAll()
+}
+
+// IsRestOfList reports whether the page ends a list whose earlier pages were not counted.
+func (f leasesData) IsRestOfList() bool {
+	isLastOfSeveral := f.Pager.Previous != "" && f.Pager.Next == ""
+	return f.State.Chosen == stateEnded && isLastOfSeveral && f.Pager.Total <= len(f.Ended)
 }
 
 func (f leasesData) matchesFilter(h *overview.Held, q search, node string) bool {
 	l := h.Lease
-	return f.Kind.matchesFilter(string(l.Scope.Kind())) && f.State.matchesFilter(string(h.State)) && (f.Waited.selectsAll() || len(h.Of.Queue) > 0) &&
-		(node == "" || l.Node == node) && (q == "" || q.matchesAny(h.Of.Name, l.Node, l.ID, formatLeaseHolder(*l)) || q.matchesHolder(l.Holder, l.Origin))
-}
-
-func (s search) matchesHolder(h lease.Holder, o lease.Origin) bool {
-	return s.matchesAny(h.String(), formatHolder(h), o.By, o.Link)
+	isSelected := f.Kind.matchesFilter(string(l.Scope.Kind())) && f.State.matchesFilter(string(h.State))
+	matchesQueue := f.Waited.selectsAll() || len(h.Of.Queue) > 0
+	matchesNode := node == "" || l.Node == node
+	return isSelected && matchesQueue && matchesNode && q.MatchesLease(l)
 }
 
 func leaseSortOrders() map[string]func(a, b *overview.Held) int {
@@ -145,7 +170,7 @@ const endedBatchRows = 2000
 func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
 	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes", "shared",
 		"ordinal", "operation")
-	q, err := r.endedLeasesQuery()
+	q, err := d.parseEndedLeasesQuery(r, r.Value("q"))
 	if err != nil {
 		return view{}, err
 	}

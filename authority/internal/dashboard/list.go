@@ -9,7 +9,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // pageRows is how many rows of a list one page has.
@@ -58,14 +59,20 @@ func newStorePager[T any](r *request, of page.Of[T]) pager {
 	return p
 }
 
-// search is what a user has typed into a search field. Case does not matter, and * stands for
-// any run of characters. The empty search finds everything.
-type search string
-
-func (r *request) parseSearch() (search, error) {
-	q := r.Value("q")
-	return search(strings.ToLower(q)), input.CheckOptionalText("q", q, 2*scope.MaxName)
+// search is what a user has typed into a search field.
+type search struct {
+	store.Search
+	text string
 }
+
+func newSearch(text string) (search, error) {
+	if err := input.CheckOptionalText("q", text, store.MaxSearch); err != nil {
+		return search{}, err
+	}
+	return search{Search: store.ParseSearch(text), text: text}, nil
+}
+
+func (r *request) parseSearch() (search, error) { return newSearch(r.Value("q")) }
 
 // searchForm is the form of a list that has a search and no other filter.
 type searchForm struct {
@@ -78,14 +85,10 @@ func (r *request) SearchForm(label string) searchForm {
 	return searchForm{label, r.URL.Path, r.Typed("q")}
 }
 
-func (s search) matchesAny(texts ...string) bool {
-	return s == "" || slices.ContainsFunc(texts, func(text string) bool {
-		if !strings.Contains(string(s), "*") {
-			return strings.Contains(strings.ToLower(text), string(s))
-		}
-		return scope.Match("*"+string(s)+"*", strings.ToLower(text))
-	})
-}
+func (s search) matchesAny(texts ...string) bool { return s.MatchesText(texts...) }
+
+// matchesHolder accepts a holder in either mode.
+func (s search) matchesHolder(h lease.Holder, o lease.Origin) bool { return s.MatchesJob(h, o, true) }
 
 // filterSelect is a select of a filter. Its first option selects everything.
 type filterSelect struct {

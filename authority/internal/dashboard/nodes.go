@@ -80,7 +80,7 @@ func (d *Dashboard) showNodesPage(r *request) (view, error) {
 	}
 	data.groupByLocation(r.Board.Nodes)
 	listed := filterRows(r.Board.Nodes, func(n *overview.Node) bool { return data.matchesFilter(n) && q.matchesAny(n.Name, n.Health.Place) })
-	isUnfiltered := data.State.selectsAll() && q == "" // a folded row links to a filtered list
+	isUnfiltered := data.State.selectsAll() && q.text == "" // a folded row links to a filtered list
 	data.Rows, data.Pager = paginateRows(r, buildNodeRows(listed, isUnfiltered))
 	return view{Template: "nodes", Nav: "nodes", Shape: fixedShape, Data: data}, nil
 }

@@ -46,7 +46,7 @@ func BenchmarkPages(b *testing.B) {
 				s.retryCommand("domains", "standby", fmt.Sprintf("globex/environment:region-%d-*", i), "--site", "west", "--reason", "in case of fire")
 			}
 			v := s.signInAs("oncall-1")
-			v.waitForText("/leases", "10,000 are held")
+			v.waitForText("/leases", "10,000 leases are held")
 			v.waitForText("/waiting", "5,000 jobs wait")
 			v.waitForText("/blocked", "42 scopes are closed")
 			v.followEvents()

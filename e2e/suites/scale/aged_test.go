@@ -50,6 +50,7 @@ func listAgedLists(scopes int) []agedList {
 		{request: "/scopes"},
 		{request: scopesAsCSV, lines: scopes + 1},
 		{request: "/find?q=known"},
+		{request: "/find?q=" + unknownText},
 		{request: "/audit?q=" + busyNode + year},
 		{request: "/audit?q=" + unknownText + year, isSearch: true, target: measure.AtMost(10)},
 		{request: "/calls"},

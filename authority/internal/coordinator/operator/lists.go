@@ -70,13 +70,17 @@ type LeaseQuery struct {
 	Node   string
 	State  string
 	Holder string // kind:id, or a kind
-	Search string // text in scope, holder, node or id
+	Search string // see store.Search
 	Ended  bool   // those that have ended too
 	FromID string `json:"-"` // only this id and higher ones
 
 	// Since and Until select the leases that were held at some time between them, and imply Ended. Zero is no bound.
 	// A page token does not cover them, because "2h ago" is another time for each page.
 	Since, Until time.Time `json:"-"`
+
+	// SearchBudget lets a search of the history stop after about this time, with a page that IsPartial. With 0 the
+	// page is complete, or the search fails. It excludes FromID.
+	SearchBudget time.Duration `json:"-"`
 
 	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
 }
@@ -91,7 +95,7 @@ func (q LeaseQuery) toStoreFilter(p access.Person) (store.LeaseFilter, error) {
 	f := store.LeaseFilter{Scope: one, Scopes: of, Node: q.Node, Holder: holder, Search: q.Search, FromID: q.FromID, Ended: q.Ended}
 	f.AliveAfter = q.Since
 	f.AcquiredBefore = q.Until
-	return f, cmp.Or(err, errHolder, input.CheckOptionalName("q", q.Search), checkPeriod(q.Since, q.Until))
+	return f, cmp.Or(err, errHolder, input.CheckOptionalText("q", q.Search, store.MaxSearch), checkPeriod(q.Since, q.Until))
 }
 
 // LeaseRow is a lease with the liveness of its session. The claim of an operator has no session,
@@ -118,16 +122,12 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 	if f.State != "" {
 		f.Ended = f.State == lease.Ended
 	}
-	rows, err := readHistory(ctx, q, func(ctx context.Context) ([]lease.Lease, error) { return c.cfg.Store.Leases(ctx, f) })
+	found, err := c.readLeasePage(ctx, q, f, pg)
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
-		f.MaxCount = most
-		return c.cfg.Store.CountLeases(ctx, f)
-	})
-	if err != nil || len(rows) == 0 {
-		return page.Of[LeaseRow]{Total: found.Total}, err
+	if len(found.Rows) == 0 {
+		return page.Of[LeaseRow]{Next: found.Next, Total: found.Total, MoreThanTotal: found.MoreThanTotal, IsPartial: found.IsPartial}, nil
 	}
 	sessions, err := c.sessionsByID(ctx)
 	if err != nil {

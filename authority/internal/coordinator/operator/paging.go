@@ -46,7 +46,7 @@ func buildPage[T any](ctx context.Context, pg paging, rows []T, cursor func(T) s
 
 // readHistory reads the rows of a page of leases or requests. It limits the time of a search for a text, and
 // of a page that a user waits for. A script that reads the history of a node gets all of it, however long that takes.
-func readHistory[T any](ctx context.Context, q LeaseQuery, read func(context.Context) ([]T, error)) ([]T, error) {
+func readHistory[T any](ctx context.Context, q LeaseQuery, read func(context.Context) (T, error)) (T, error) {
 	isLimited := q.Search != "" || q.Page.Count == page.CountBriefly
 	if !isLimited {
 		return read(ctx)

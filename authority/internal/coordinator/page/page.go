@@ -26,11 +26,13 @@ type Of[T any] struct {
 
 	// MoreThanTotal is true if CountBriefly has stopped before the end of the list.
 	MoreThanTotal bool
+	// IsPartial is true if a search has stopped before the page was full. Next continues it, and Total counts only Rows.
+	IsPartial bool
 }
 
 // Map returns the same page with each row converted by f.
 func Map[T, U any](p Of[T], f func(T) U) Of[U] {
-	out := Of[U]{Rows: make([]U, len(p.Rows)), Next: p.Next, Total: p.Total, MoreThanTotal: p.MoreThanTotal}
+	out := Of[U]{Rows: make([]U, len(p.Rows)), Next: p.Next, Total: p.Total, MoreThanTotal: p.MoreThanTotal, IsPartial: p.IsPartial}
 	for i, row := range p.Rows {
 		out.Rows[i] = f(row)
 	}
