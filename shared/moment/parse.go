@@ -1,6 +1,7 @@
 package moment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -93,9 +94,42 @@ func parseTimePhrase(phrase string, now time.Time, way direction) (time.Time, er
 	}
 	s := timeParts{way: way}
 	if err := s.parseParts(phrase); err != nil {
-		return time.Time{}, err
+		return time.Time{}, cmp.Or(way.checkDirection(phrase), checkNumberInDigits(phrase), s.checkZoneWord(now), err)
 	}
 	return s.resolveInstant(now)
+}
+
+// checkDirection rejects a phrase that could be read in the other direction, such as "yesterday" for a plan.
+func (way direction) checkDirection(phrase string) error {
+	opposite := timeParts{way: -way}
+	d, err := parseDurationPhrase(opposite.way.trimDirectionWords(phrase))
+	isLength := err == nil && d > 0
+	switch {
+	case !isLength && opposite.parseParts(phrase) != nil:
+		return nil
+	case way == forward:
+		return errors.New("is in the past: must be now or a later time")
+	}
+	return errors.New("is in the future: must be now or an earlier time")
+}
+
+// checkNumberInDigits rejects a word that stands where a unit needs its number, as in "ten minutes ago".
+func checkNumberInDigits(phrase string) error {
+	words := strings.Fields(phrase)
+	for i := 1; i < len(words); i++ {
+		_, err := parseUnit(words[i])
+		if err == nil && !strings.ContainsAny(words[i-1], "0123456789") {
+			return fmt.Errorf("%q is not understood here: must be a number in digits, as in 10 %s", words[i-1], words[i])
+		}
+	}
+	return nil
+}
+
+// checkZoneWord rejects the word that was taken for a zone, if it is none. Any short word is taken
+// for one, so the parser fails only at a later word.
+func (s timeParts) checkZoneWord(now time.Time) error {
+	_, err := parseZone(s.zone, now, s.way)
+	return err
 }
 
 // trimDirectionWords removes the words around a length of time that say the direction.

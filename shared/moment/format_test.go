@@ -1,0 +1,57 @@
+package moment_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/moment"
+)
+
+func utcTuesday() time.Time { return time.Date(2026, 12, 29, 12, 0, 0, 0, time.UTC) }
+
+func TestFormatWithWeekday_CanBeTyped(t *testing.T) {
+	t.Parallel()
+	want := utcTuesday().AddDate(0, 0, 9)
+	got, err := moment.Next(moment.FormatWithWeekday(want), utcTuesday())
+	require.NoError(t, err)
+	require.True(t, want.Equal(got), got)
+}
+
+func TestDescribeSkippedToday_WarnsOnlyOfTheWeekdayOfToday(t *testing.T) {
+	t.Parallel()
+	for text, warns := range map[string]bool{
+		"tuesday": true, "Tue 09:00": true,
+		"tuesday 18:00": false, "tuesday 24:00": false, "next tuesday": false, "tuesday 5 Jan": false,
+		"monday": false, "09:00": false, "7d": false, "banana": false, "": false,
+	} {
+		t.Run(text, func(t *testing.T) {
+			warning := moment.DescribeSkippedToday(text, utcTuesday())
+			require.Equal(t, warns, warning != "", warning)
+		})
+	}
+	require.Contains(t, moment.DescribeSkippedToday("tuesday", utcTuesday()), "next week: Tuesday 2027-01-05 00:00:00 UTC")
+}
+
+func TestNextAndLast_NameTheRealCause(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		parse      func(string, time.Time) (time.Time, error)
+		text, want string
+	}{
+		{moment.Next, "yesterday", "is in the past"},
+		{moment.Next, "2h ago", "is in the past"},
+		{moment.Next, "last monday", "is in the past"},
+		{moment.Last, "tomorrow 18:00", "is in the future"},
+		{moment.Last, "in 2 hours", "is in the future"},
+		{moment.Last, "ten minutes ago", `"ten" is not understood here: must be a number in digits`},
+		{moment.Next, "in an hour", `"an" is not understood here: must be a number in digits`},
+		{moment.Last, "early morning", `"early" is not understood here`},
+	} {
+		t.Run(c.text, func(t *testing.T) {
+			_, err := c.parse(c.text, utcTuesday())
+			require.ErrorContains(t, err, c.want)
+		})
+	}
+}
