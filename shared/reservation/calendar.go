@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -63,7 +64,7 @@ func (c Calendar) Renew(r Reservation, until, now time.Time) (Reservation, error
 		return before, &EndedError{Reservation: before}
 	}
 	if r.ExpiresAt.IsZero() || !until.After(r.ExpiresAt) {
-		return before, &InvalidError{"expires_at", formatTime(until), "later than the present end: it holds " + formatUntil(r.ExpiresAt)}
+		return before, &InvalidError{fieldEnd, formatTime(until), "later than the present end: it holds " + formatUntil(r.ExpiresAt)}
 	}
 	r.ExpiresAt = until
 	if err := c.checkFields(r, now); err != nil {
@@ -83,7 +84,8 @@ func (c Calendar) checkFields(r Reservation, now time.Time) error {
 		}
 		longest := c.Longest + c.Doubt.Ahead + c.Doubt.Behind // one that starts now spans the doubt too
 		if c.Longest > 0 && r.ExpiresAt.Sub(r.StartsAt) > longest {
-			return &InvalidError{"expires_at", formatTime(r.ExpiresAt), fmt.Sprintf("at most %s after starts_at, %s", c.Longest, formatTime(r.StartsAt))}
+			allowed := fmt.Sprintf("at most %s after the start, %s: the policy allows no longer reservation", moment.Short(c.Longest), formatTime(r.StartsAt))
+			return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), allowed}
 		}
 	case Freeze:
 		if _, err := scope.ParsePattern(r.On); err != nil {
@@ -95,13 +97,13 @@ func (c Calendar) checkFields(r Reservation, now time.Time) error {
 		return &InvalidError{"kind", string(r.Kind), "units, freeze or drain"}
 	}
 	if !r.ExpiresAt.After(r.StartsAt) {
-		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), "after starts_at, " + formatTime(r.StartsAt)}
+		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), "after the start, " + formatTime(r.StartsAt)}
 	}
 	if earliest := c.Doubt.Earliest(now); !r.ExpiresAt.After(earliest) {
-		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), "after now, " + formatTime(earliest)}
+		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), "after now, " + formatTime(earliest)}
 	}
 	if r.ExpiresAt.Year() > lastYear {
-		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), fmt.Sprintf("no later than the year %d", lastYear)}
+		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), fmt.Sprintf("no later than the year %d", lastYear)}
 	}
 	return nil
 }
@@ -117,7 +119,7 @@ func (r Reservation) checkDrainFields() error {
 		return &InvalidError{"cause", string(r.Cause), "maintenance, unhealthy, retired or other"}
 	}
 	if !r.ExpiresAt.IsZero() {
-		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), "empty: a drain holds until it is lifted"}
+		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), "empty: a drain holds until it is lifted"}
 	}
 	return nil
 }

@@ -8,12 +8,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/moment"
 )
 
-// InvalidError is the refusal of a reservation that no calendar can hold.
+// InvalidError is the refusal of a reservation that no calendar can hold. Field is the name in the API.
 type InvalidError struct{ Field, Value, Allowed string }
 
+// Error names the end in plain words, because the same text reaches forms, commands and the API.
 func (e *InvalidError) Error() string {
+	if e.Field == fieldEnd {
+		return fmt.Sprintf("the end, %s, must be %s", e.Value, e.Allowed)
+	}
 	return fmt.Sprintf("%s %.200q: must be %s", e.Field, e.Value, e.Allowed)
 }
+
+const fieldEnd = "expires_at"
 
 // ConflictError is the refusal of a reservation for which there is no room.
 type ConflictError struct {
@@ -59,6 +65,12 @@ type EndedError struct{ Reservation Reservation }
 func (e *EndedError) Error() string {
 	r := e.Reservation
 	text := fmt.Sprintf("reservation %s of %s ended at %s (%s)", r.ID, r.Owner, formatTime(r.EndedAt), r.State)
+	if r.Kind != Units {
+		text = fmt.Sprintf("the %s of %s ended at %s (%s)", r.Kind, r.On, formatTime(r.EndedAt), r.State)
+	}
+	if r.EndedBy != "" {
+		text += ": " + r.EndedBy + " has ended it"
+	}
 	if r.Lease != "" {
 		text += ": it became lease " + r.Lease
 	}
@@ -73,11 +85,11 @@ func (e *NotDueError) Error() string {
 }
 
 // String returns the kind, the owner, the end and the reason of the reservation, for a
-// caller that is refused because of it.
+// caller that is refused because of it. A freeze or drain has its start only while it is planned.
 func (r Reservation) String() string {
 	done := map[Kind]string{Units: "reserved for", Freeze: "frozen by", Drain: "drained by"}[r.Kind]
 	text := fmt.Sprintf("%s %s ", done, r.Owner)
-	if r.Kind == Units {
+	if r.Kind == Units || r.State == Pending {
 		text += "from " + formatTime(r.StartsAt) + " "
 	}
 	text += formatUntil(r.ExpiresAt)

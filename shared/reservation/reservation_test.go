@@ -102,11 +102,13 @@ func TestAPromiseStandsAgainWhenNothingRanUnderItsLease(t *testing.T) {
 
 func TestWhoeverIsRefusedReadsByWhomUntilWhenAndWhy(t *testing.T) {
 	t.Parallel()
+	planned := freeze("f", "acme/environment:*", 0, 72)
 	for text, r := range map[string]reservation.Reservation{
-		"reserved for lab-r from 2026-01-02 01:00:00 UTC until 2026-01-02 03:00:00 UTC":   softReservation("r", 1, 1, 3),
-		"frozen by person:op2 until 2026-01-05 00:00:00 UTC: no deployments until Monday": freeze("f", "acme/environment:*", 0, 72),
-		"drained by person:ann without an end: unhealthy, no console since noon":          drain("d", 0),
-		"drained by person:ann without an end: retired":                                   {Kind: reservation.Drain, Owner: "person:ann", Cause: reservation.Retired},
+		"reserved for lab-r from 2026-01-02 01:00:00 UTC until 2026-01-02 03:00:00 UTC":                                softReservation("r", 1, 1, 3),
+		"frozen by person:op2 until 2026-01-05 00:00:00 UTC: no deployments until Monday":                              planned.At(planned.StartsAt),
+		"frozen by person:op2 from 2026-01-02 00:00:00 UTC until 2026-01-05 00:00:00 UTC: no deployments until Monday": planned,
+		"drained by person:ann without an end: unhealthy, no console since noon":                                       drain("d", 0).At(planned.StartsAt),
+		"drained by person:ann without an end: retired":                                                                {Kind: reservation.Drain, Owner: "person:ann", Cause: reservation.Retired},
 	} {
 		require.Equal(t, text, r.String())
 	}
