@@ -27,6 +27,7 @@ type ReconcileRequest struct {
 	Reason      string
 	For         time.Duration // MinReconcileFor to MaxReconcileFor
 	Quarantined bool          // the operator may decide on a quarantined scope too
+	Decision    string        // see Lease.Decision
 }
 
 // ReconcileByPerson gives an operator the lease to reconcile. The lease has a new epoch, so whatever a
@@ -34,7 +35,8 @@ type ReconcileRequest struct {
 // and it ends at its own limit. If the operator has the lease already, it is extended.
 func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, Answer) {
 	if r.For < MinReconcileFor || r.For > MaxReconcileFor {
-		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("for %s: must be %s to %s", r.For, MinReconcileFor, MaxReconcileFor))
+		detail := fmt.Sprintf("for %s: must be %s to %s", moment.Short(r.For), moment.Short(MinReconcileFor), moment.Short(MaxReconcileFor))
+		return Change{}, newRejection(InvalidRequest, detail)
 	}
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
@@ -42,7 +44,7 @@ func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, A
 		l.MaxUntil = f.Now.Add(r.For)
 		again := fmt.Sprintf("you have claimed the scope already, at %s; the claim now ends in %s. "+
 			"If that was somebody else with your token, agree on who resolves it",
-			moment.Format(l.AcquiredAt), r.For)
+			moment.Format(l.AcquiredAt), moment.Short(r.For))
 		return ch.merge(Change{Leases: []Lease{l}}), Answer{Code: Acquired, Lease: &l, Epoch: l.Epoch, Detail: again}
 	}
 	if a := f.checkDomainAllowsGrant(c, AcquireRequest{Purpose: Reconcile}, false); a != nil {
@@ -85,6 +87,7 @@ func (f Facts) grantOperatorLease(p Policy, c Case, r ReconcileRequest) (Change,
 		ClaimBy:    f.Now,
 		MaxUntil:   f.Now.Add(r.For),
 	}
+	l.recordDecision(r.Decision)
 	line := f.newAuditLine(r.Actor, auditaction.ReconcileClaimed, l, r.Reason)
 	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{line}}, Answer{Code: Acquired, Lease: &l, Epoch: e}
 }
@@ -341,6 +344,7 @@ type ReopenRequest struct {
 	LeaseID     string      // ULID, fresh
 	Quarantined bool        // the operator may decide on a quarantined scope too
 	Finding     ResolveRequest
+	Decision    string // see Lease.Decision
 }
 
 // Claim returns the first of the two steps.
@@ -351,6 +355,7 @@ func (r ReopenRequest) Claim() ReconcileRequest {
 		Reason:      r.Finding.Seen,
 		For:         MinReconcileFor,
 		Quarantined: r.Quarantined,
+		Decision:    r.Decision,
 	}
 }
 

@@ -215,3 +215,11 @@ func (c *Coordinator) VerifyAudit(ctx context.Context, p access.Person, head, to
 	out.Chain, err = c.core.AuditLog().State(ctx)
 	return out, err
 }
+
+// groupDecisionID returns what tells the audit log that several scopes were reopened together.
+func (r Reopening) groupDecisionID() string {
+	if len(r.Scopes) < 2 {
+		return ""
+	}
+	return r.CommandID
+}

@@ -239,6 +239,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 		LeaseID:     c.cfg.NewID(),
 		Quarantined: p.MayOn(access.Admin, s.String()) == nil,
 		Finding:     found,
+		Decision:    r.groupDecisionID(),
 	})), refusal, err
 }
 
