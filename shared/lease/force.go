@@ -258,14 +258,16 @@ func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, line
 		return ForceRelease(f, p, c, r)
 	}
 	ch := f.Settle(p, c)
+	cause := "nobody can approve their own request, so this reason was not recorded. This scope needs two operators"
 	if own == nil {
+		cause = "this scope needs two operators"
 		line := f.newAuditLine(r.Actor, r.pendingAuditAction(), target, r.Reason)
 		ch = ch.merge(Change{Audit: []Audit{line}})
 		own = new(pendingForceFromAudit(p, target.Scope, line))
 	}
-	detail := fmt.Sprintf("nothing was released: this scope needs two operators. "+
+	detail := fmt.Sprintf("nothing was released: %s. "+
 		"The request of %s is recorded until %s. Another operator confirms it with: %s",
-		own.Actor, moment.Format(own.Until.UTC()), own.Command())
+		cause, own.Actor, moment.Format(own.Until.UTC()), own.Command())
 	return ch, Answer{Code: Rejected, Reason: SecondPersonNeeded, Epoch: c.Scope.Epoch, Detail: detail}
 }
 

@@ -55,7 +55,7 @@ func TestFC86_ReservationsNeedTheirOwnRightAndTenant(t *testing.T) {
 		"other pattern":  {"planner", &pb.CreateReservationRequest{Kind: "freeze", On: "umbrella/*", Why: "x", Last: hour()}, codes.NotFound, "tenant umbrella"},
 		"every tenant":   {"acme-admin", &pb.CreateReservationRequest{Kind: "freeze", On: "*", Why: "x", Last: hour()}, codes.InvalidArgument, `on "*"`},
 		"no end":         {"planner", &pb.CreateReservationRequest{On: board}, codes.InvalidArgument, "expires_at"},
-		"two ends":       {"planner", &pb.CreateReservationRequest{On: board, Last: hour(), ExpiresAt: b.timeIn(time.Hour)}, codes.InvalidArgument, `last "1h0m0s"`},
+		"two ends":       {"planner", &pb.CreateReservationRequest{On: board, Last: hour(), ExpiresAt: b.timeIn(time.Hour)}, codes.InvalidArgument, `last "1h"`},
 		"too many units": {"planner", &pb.CreateReservationRequest{On: board, Units: 2, Last: hour()}, codes.InvalidArgument, `units "2": must be 1 to 1, the capacity`},
 		"no reason":      {"planner", &pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "retired"}, codes.InvalidArgument, `why ""`},
 		"no cause":       {"planner", &pb.CreateReservationRequest{Kind: "drain", On: board, Why: "x"}, codes.InvalidArgument, `cause "": must be maintenance, unhealthy, retired or other`},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -51,7 +52,7 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 		}
 	}
 	sum := coordinator.Digest("force-release", []any{r.Scope, r.Epoch, r.Reason, r.AcceptUnreconciled})
-	return c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
+	a, replayed, err := c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
 		return decide.ForceReleaseWithApproval(s, lease.ForceReleaseRequest{
 			Epoch:              r.Epoch,
 			Actor:              p.Principal(),
@@ -59,6 +60,42 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 			AcceptUnreconciled: r.AcceptUnreconciled,
 		}, requests)
 	}, zap.Stringer("epoch", r.Epoch))
+	if err == nil && (a.Code == lease.AlreadyEnded || a.Reason == lease.WrongEpoch) {
+		a.Detail += c.describeEarlierForceRelease(ctx, p, r)
+	}
+	return a, replayed, err
+}
+
+// The part of the audit log that is searched for the decision that a force release came too late for.
+const (
+	earlierDecisionPeriod = 24 * time.Hour
+	earlierDecisionLines  = 50
+)
+
+// describeEarlierForceRelease returns a clause that names who has decided about the epoch of r before,
+// or "". The response is right without it, so a failed read is only logged.
+func (c *Coordinator) describeEarlierForceRelease(ctx context.Context, p access.Person, r ForceRelease) string {
+	f := store.AuditFilter{
+		On:      new(canonicalPattern(r.Scope)),
+		By:      store.People,
+		Since:   c.StoreNow().Add(-earlierDecisionPeriod),
+		Actions: []string{string(lease.ForceReleased), string(lease.ForcedUnreconciled), auditaction.ReopenUnreconciled, auditaction.ScopeReopened},
+	}
+	lines, err := c.cfg.Store.FindAudit(ctx, f, nil, earlierDecisionLines)
+	if err != nil {
+		c.cfg.Log.Warn("earlier force releases were not read", zap.Error(err))
+	}
+	for _, line := range slices.Backward(lines) {
+		isReopening := line.Action == auditaction.ReopenUnreconciled || line.Action == auditaction.ScopeReopened
+		when, why := formatTime(line.At), ViewOf(p).Text(line.Reason)
+		switch {
+		case !isReopening && line.Epoch == r.Epoch:
+			return fmt.Sprintf("; %s force-released this lease at %s: %q", line.Actor, when, why)
+		case isReopening && r.AcceptUnreconciled && line.Epoch > r.Epoch:
+			return fmt.Sprintf("; %s reopened the scope at %s: %q", line.Actor, when, why)
+		}
+	}
+	return ""
 }
 
 // LowerOrdinal is an operator's decision that the highest ordinal of a scope was a mistake: exact

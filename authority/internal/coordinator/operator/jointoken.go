@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -154,7 +155,7 @@ func checkJoinTokenRequest(p access.Person, tenants []string, uses int, valid ti
 		return &input.Error{Field: "uses", Value: fmt.Sprint(uses), Problem: fmt.Sprintf("must be 1 to %d", maxTokenUses)}
 	}
 	if valid < 0 || valid > maxTokenValid {
-		return &input.Error{Field: "valid_for", Value: valid.String(), Problem: "must be above 0 and at most " + maxTokenValid.String()}
+		return &input.Error{Field: "valid_for", Value: moment.Short(valid), Problem: "must be above 0 and at most " + moment.Short(maxTokenValid)}
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -127,7 +128,10 @@ func (r Promise) toReservation(p access.Person) (reservation.Reservation, error)
 		return out, &input.Error{Field: "units", Value: fmt.Sprint(out.Units), Problem: "must be absent: a " + string(out.Kind) + " closes the whole scope"}
 	}
 	if r.For < 0 || r.For > 0 && !r.ExpiresAt.IsZero() {
-		return out, &input.Error{Field: "last", Value: r.For.String(), Problem: "must be above 0, and replaces expires_at; give one of them"}
+		return out, &input.Error{Field: "last", Value: moment.Short(r.For), Problem: "must be above 0; give either a length or an end"}
+	}
+	if out.Kind != reservation.Drain && r.For == 0 && r.ExpiresAt.IsZero() {
+		return out, &input.Error{Field: "expires_at", Problem: "must be given, or else a length"}
 	}
 	if err := input.CheckName("owner", out.Owner); err != nil {
 		return out, err
@@ -168,17 +172,28 @@ func checkAnyReserveRole(p access.Person) error {
 	return p.May(access.ManageReservation)
 }
 
-// checkMayReserve checks that the user may make or change r. The role Acquire is enough for
-// units that are reserved for the user. A user who sees nothing of what r is on gets the
+// MayReserveAnywhere reports whether there is any reservation that the user may make.
+func MayReserveAnywhere(p access.Person) bool { return checkAnyReserveRole(p) == nil }
+
+// MayReserve reports whether the user may make or change r. The role Acquire is enough for units
+// that are reserved for the user, which an empty owner means too.
+func MayReserve(p access.Person, r reservation.Reservation) bool {
+	isOwn := r.Kind == reservation.Units && cmp.Or(r.Owner, p.Principal()) == p.Principal()
+	if isOwn && p.MayOn(access.Acquire, r.On) == nil {
+		return true
+	}
+	return p.MayOn(access.ManageReservation, r.On) == nil
+}
+
+// checkMayReserve is MayReserve with an error. A user who sees nothing of what r is on gets the
 // error hidden.
 func checkMayReserve(p access.Person, r reservation.Reservation, hidden error) error {
-	own := r.Kind == reservation.Units && r.Owner == p.Principal()
-	if own && p.MayOn(access.Acquire, r.On) == nil {
+	if MayReserve(p, r) {
 		return nil
 	}
 	err := p.MayOn(access.ManageReservation, r.On)
 	roles := []access.Role{access.Read, access.Acquire, access.ManageReservation}
-	if err != nil && !slices.ContainsFunc(roles, func(role access.Role) bool { return p.MayOnPart(role, r.On) }) {
+	if !slices.ContainsFunc(roles, func(role access.Role) bool { return p.MayOnPart(role, r.On) }) {
 		return hidden
 	}
 	return err
@@ -195,7 +210,7 @@ type Extension struct {
 // ExtendReservation keeps a reservation for longer, if there is room.
 func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r Extension) (lease.Answer, bool, error) {
 	if (r.By > 0) != r.ExpiresAt.IsZero() || r.By < 0 {
-		return lease.Answer{}, false, &input.Error{Field: "extend", Value: r.By.String(), Problem: "must be above 0, or replaced by expires_at; give one of them"}
+		return lease.Answer{}, false, &input.Error{Field: "extend", Value: moment.Short(r.By), Problem: "must be above 0; give either a length or an end"}
 	}
 	found, on, err := c.findReservationToChange(ctx, p, r.ID)
 	if err != nil {
@@ -249,7 +264,7 @@ func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Pers
 	})
 	switch len(found) {
 	case 0:
-		return none, scope.Scope{}, fmt.Errorf("reservation %s: %w: it does not exist, or you cannot see it", name, coordinator.ErrNotFound)
+		return none, scope.Scope{}, c.explainMissingReservation(ctx, p, name)
 	case 1:
 	default:
 		return none, scope.Scope{}, &input.Error{Field: "reservation", Value: name, Problem: fmt.Sprintf("matches several reservations; use an id, for example %s or %s", found[0].ID, found[1].ID)}
@@ -262,6 +277,46 @@ func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Pers
 	}
 	on, err := scope.Parse(found[0].On)
 	return found[0], on, err
+}
+
+// recentReservations is how many reservations of a scope or pattern are searched for the last lift.
+const recentReservations = 20
+
+// explainMissingReservation returns ErrNotFound. For a scope or pattern it says who has ended the last freeze
+// or drain.
+func (c *Coordinator) explainMissingReservation(ctx context.Context, p access.Person, name string) error {
+	on := canonicalPattern(name)
+	if strings.Contains(on, "/") && p.MayOn(access.Read, on) == nil {
+		recent, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: on, Ended: true, Limit: recentReservations})
+		if err != nil {
+			return err
+		}
+		for _, r := range recent {
+			if r.Kind != reservation.Units && !r.State.Alive() {
+				return fmt.Errorf("reservation %s: %w: nothing was changed, because %v", name, coordinator.ErrNotFound, &reservation.EndedError{Reservation: r})
+			}
+		}
+	}
+	return reservationNotFoundError(name)
+}
+
+func reservationNotFoundError(name string) error {
+	return fmt.Errorf("reservation %s: %w: it does not exist, or you cannot see it", name, coordinator.ErrNotFound)
+}
+
+// FindReservation returns a reservation, freeze or drain in its present state, also after its end.
+func (c *Coordinator) FindReservation(ctx context.Context, p access.Person, id string) (none reservation.Reservation, _ error) {
+	if err := cmp.Or(checkReadRole(p), input.CheckName("reservation", id)); err != nil {
+		return none, err
+	}
+	found, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{ID: id, Ended: true})
+	if err != nil {
+		return none, err
+	}
+	if len(found) == 0 || !p.MayOnPart(access.Read, found[0].On) {
+		return none, reservationNotFoundError(id)
+	}
+	return ViewOf(p).Reservation(c.Facts().InEffect(found[0])), nil
 }
 
 // canonicalPattern is the one spelling of a scope or pattern.
@@ -342,17 +397,18 @@ func (c *Coordinator) explainReservations(ctx context.Context, view View, x *Exp
 func adviseReservations(x Explanation) []string {
 	var out []string
 	for _, r := range x.Promises {
-		if r.State != reservation.Active {
+		isPlanned := r.State != reservation.Active
+		switch {
+		case isPlanned && r.Kind == reservation.Units:
+			out = append(out, fmt.Sprintf("Planned: %s. A job uses it with --reservation %s", r, r.ID))
+		case isPlanned:
 			out = append(out, fmt.Sprintf("Planned: %s.", r))
-			continue
-		}
-		switch r.Kind {
-		case reservation.Units:
+		case r.Kind == reservation.Units:
 			out = append(out, fmt.Sprintf("The scope is %s. To use the reservation: forgeyard run --reservation %s --scope %s -- <command>", r, r.ID, x.Scope))
-		case reservation.Freeze:
+		case r.Kind == reservation.Freeze:
 			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the freeze: forgeyard unfreeze %s --reason \"<why>\"", r, r.ID),
 				fmt.Sprintf("To run in spite of the freeze, with an entry in the audit log: forgeyard run --override-freeze \"<why>\" --scope %s -- <command>", x.Scope))
-		case reservation.Drain:
+		case r.Kind == reservation.Drain:
 			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the drain: forgeyard undrain %s --reason \"<why>\"", r, x.Scope))
 		}
 	}

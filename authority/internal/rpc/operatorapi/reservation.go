@@ -90,6 +90,7 @@ func (s *ConcurrencyService) ReleaseReservation(ctx context.Context, r *pb.Relea
 	a, replayed, err := s.Coordinator.ReleaseReservation(ctx, p, id, r.GetReservation(), r.GetWhy())
 	if a.Code == lease.AlreadyEnded {
 		a.Code = lease.Done
+		a.Detail = "nothing was changed: " + a.Detail
 	}
 	released, err := s.reservationOrRefusal(r.GetReservation(), a, replayed, err)
 	if err != nil {
@@ -106,7 +107,7 @@ func (s *ConcurrencyService) reservationOrRefusal(what string, a lease.Answer, r
 		return nil, rpc.Refusal(what, a, wire.ToAnswer(a, replayed, s.Coordinator.StoreNow()))
 	}
 	r := wire.ToReservation(a.Reservation)
-	if r != nil && a.Reason == lease.NoReason { // else the detail says that it had ended before
+	if r != nil {
 		r.Note = a.Detail
 	}
 	return r, nil
