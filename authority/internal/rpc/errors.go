@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -36,7 +37,22 @@ func ToStatus(err error) error {
 		a := lease.Answer{Code: lease.Rejected, Reason: lease.Reason(no.Reason), Detail: no.Detail, Site: no.Site}
 		return Refusal("", a, wire.ToAnswer(a, false, time.Time{}))
 	}
-	return &statusError{status.New(grpcCodeOf(err), coordinator.PublicErrorText(err)), err}
+	st := status.New(grpcCodeOf(err), coordinator.PublicErrorText(err))
+	return &statusError{addFieldViolation(st, err), err}
+}
+
+// addFieldViolation says which field is wrong, so that a client can name it as its user knows it.
+func addFieldViolation(st *status.Status, err error) *status.Status {
+	wrong, ok := errors.AsType[*input.Error](err)
+	if !ok {
+		return st
+	}
+	violation := &errdetails.BadRequest_FieldViolation{Field: wrong.Field, Description: wrong.WithoutField()}
+	detailed, err := st.WithDetails(&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{violation}})
+	if err != nil {
+		return st
+	}
+	return detailed
 }
 
 // statusError is a status for the caller, and its cause for the log.

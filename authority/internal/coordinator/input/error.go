@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// Error says which field of a request is wrong.
+// Error says which field of a request is wrong. Field is its name in the API: a form or a command
+// prints its own label before WithoutField.
 type Error struct {
 	Field   string
 	Value   string
@@ -13,7 +14,10 @@ type Error struct {
 }
 
 // Error implements error.
-func (e *Error) Error() string { return fmt.Sprintf("%s %q: %s", e.Field, e.Value, e.Problem) }
+func (e *Error) Error() string { return e.Field + " " + e.WithoutField() }
+
+// WithoutField returns the value and its problem.
+func (e *Error) WithoutField() string { return fmt.Sprintf("%q: %s", e.Value, e.Problem) }
 
 // Clip keeps a refused value short enough to be shown.
 func Clip(text string) string {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/plaintext"
@@ -62,6 +63,7 @@ type App struct {
 	Config, Socket, Output string
 	Site                   string // --site
 
+	flags      *pflag.FlagSet // of the command that runs
 	chosen     *operator.Site // by --site, or nil
 	noRedirect bool           // the command is not retried at another site
 	outage     outagePolicy
@@ -88,6 +90,7 @@ func IsTerminal(stream any) bool {
 
 // Prepare is what every command begins with.
 func (a *App) Prepare(c *cobra.Command, args []string) error {
+	a.flags = c.Flags()
 	if err := a.normalizeArguments(c, args); err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func (a *App) addConnectionAdvice(err error, address, config string) error {
 		text := fmt.Sprintf("the authority at %s responds, but cannot serve the call: %s. See `forgeyard doctor`", address, status.Convert(errors.Unwrap(err)).Message())
 		return &ExitError{Code: ExitUnreachable, Text: text}
 	}
-	err = toUserError(err, "authority at "+address)
+	err = a.toUserError(err, "authority at "+address)
 	if absent := (*ExitError)(nil); errors.As(err, &absent) && absent.Code == ExitUnreachable {
 		if strings.Contains(absent.Text, "missing selected ALPN") { // only the operator API negotiates a protocol
 			absent.Text = fmt.Sprintf("%s: this is the port for sidecars. Change address in %s to the port of the operator API, 7401 by default", address, config)
@@ -155,7 +155,7 @@ func (a *App) LocalConn(f func(grpc.ClientConnInterface) error) error {
 	if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {
 		return &ExitError{Code: ExitUnreachable, Text: DescribeOutage(socket, status.Convert(err).Message())}
 	}
-	return toUserError(err, "sidecar at "+socket)
+	return a.toUserError(err, "sidecar at "+socket)
 }
 
 // dialSidecar prepares a connection to the sidecar at an absolute path.
@@ -165,7 +165,7 @@ func dialSidecar(socket string) (*grpc.ClientConn, error) {
 }
 
 // toUserError turns a status into one line for users.
-func toUserError(err error, who string) error {
+func (a *App) toUserError(err error, who string) error {
 	if err == nil {
 		return nil
 	}
@@ -181,7 +181,7 @@ func toUserError(err error, who string) error {
 	case codes.Unimplemented:
 		return fmt.Errorf("%s is too old for this command: upgrade it (%s)", who, s.Message())
 	case codes.InvalidArgument:
-		return cmdline.Usagef("%s", s.Message())
+		return cmdline.Usagef("%s", describeInvalidField(s, a.flags))
 	default:
 		return errors.New(s.Message())
 	}
