@@ -28,6 +28,11 @@ func parsePeriod(sinceText, untilText string, now time.Time) (since, until *time
 		}
 		until = timestamppb.New(end)
 	}
+	if since != nil && until != nil && !since.AsTime().Before(until.AsTime()) {
+		text := fmt.Sprintf("--since %q is %s, which is not before --until %q, %s. No row can match: swap or correct them",
+			sinceText, show.When(since), untilText, show.When(until))
+		return nil, nil, &cli.ExitError{Code: cli.ExitUsage, Text: text}
+	}
 	return since, until, nil
 }
 

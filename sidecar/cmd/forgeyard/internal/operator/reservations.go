@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -39,8 +41,20 @@ func newReservationsCommand(a *cli.App) *cobra.Command {
 	cli.CompleteWords(cmd, "kind", reservation.Kinds()...)
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended ones"+endedLimitHelp)
 	cmd.AddCommand(newRenewReservationCommand(a), newEndReservationCommand(a, "release <id>", "End a reservation early", false))
-	return makeListCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations,
-		func(g *show.Grid, list *pb.ListReservationsResponse) { writeReservationRows(g, list.GetReservations()) })
+	sayFlag := sync.OnceFunc(func() {
+		a.Say("a job uses a reservation with `forgeyard run --reservation ID`; the first column has the ID")
+	})
+	writePage := func(g *show.Grid, list *pb.ListReservationsResponse) {
+		if slices.ContainsFunc(list.GetReservations(), isUsableByJob) {
+			sayFlag()
+		}
+		writeReservationRows(g, list.GetReservations())
+	}
+	return makeListCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations, writePage)
+}
+
+func isUsableByJob(r *pb.Reservation) bool {
+	return r.GetKind() == string(reservation.Units) && reservation.State(r.GetState()).Alive()
 }
 
 func writeReservationRows(g *show.Grid, rs []*pb.Reservation) {
@@ -93,6 +107,9 @@ func (m periodFlags) applyToRequest(a *cli.App, r *pb.CreateReservationRequest, 
 			return cmdline.Usagef("--from %w", err)
 		}
 		r.StartsAt = timestamppb.New(from)
+		if warning := moment.DescribeSkippedToday(m.from, now); warning != "" {
+			a.Say("warning: --from: %s", warning)
+		}
 	}
 	if m.until != "" {
 		until, err := parsePlannedEnd(a, m.from, m.until, now)
@@ -243,8 +260,25 @@ func changeReservation(a *cli.App, f func(pb.ConcurrencyServiceClient) (proto.Me
 		if note := r.GetNote(); note != "" {
 			a.Say("%s", note)
 		}
+		sayStoredPeriod(a, r)
 		return a.Print(m, func(g *show.Grid) { writeReservationRows(g, []*pb.Reservation{r}) })
 	})
+}
+
+// sayStoredPeriod shows how the times were understood, and how a job uses the reservation. Scripts read
+// the table, so that stays as it is.
+func sayStoredPeriod(a *cli.App, r *pb.Reservation) {
+	hasPeriod := r.GetExpiresAt() != nil && reservation.State(r.GetState()).Alive()
+	if a.Output != cli.TableFormat || !hasPeriod {
+		return
+	}
+	from := moment.FormatWithWeekday(r.GetStartsAt().AsTime().Local())
+	until := moment.FormatWithWeekday(r.GetExpiresAt().AsTime().Local())
+	state := show.Yes(r.GetState() == string(reservation.Pending), "planned, and not in force yet", "in force")
+	a.Say("%s: from %s until %s", state, from, until)
+	if isUsableByJob(r) {
+		a.Say("a job uses it with: forgeyard run --reservation %s --scope %s -- <command>", r.GetId(), r.GetOn())
+	}
 }
 
 // scriptedTime matches the times that scripts have always been able to write: 02:30, sunday 02:30 and
