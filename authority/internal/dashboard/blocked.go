@@ -141,7 +141,7 @@ func (d *Dashboard) addReopenPreview(r *request, data *blockedData) error {
 			return err
 		}
 	}
-	r.Problem = errNothingTicked().Error()
+	r.Problem = describeError(errNothingTicked())
 	return nil
 }
 

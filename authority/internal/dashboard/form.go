@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
@@ -26,6 +25,9 @@ type form struct{ show, decide handler }
 // reason and with what was typed.
 func (f form) handleSubmit(r *request) (view, error) {
 	if r.asksForPreview() {
+		if address, ok := r.previewAddress(); ok {
+			return view{Redirect: address}, nil
+		}
 		v, err := f.show(r)
 		v.Shape = "" // an update would load the page without the form
 		return v, err
@@ -43,7 +45,7 @@ func (f form) handleSubmit(r *request) (view, error) {
 		r.refreshBoard()
 		return v, err
 	}
-	r.Problem = r.Hide(err.Error())
+	r.Problem = r.Hide(describeError(err))
 	v, err = f.show(r)
 	if errors.Is(err, coordinator.ErrNotFound) { // there is no form to show again
 		v, r.Problem = messageView(status, "Nothing was changed.", r.Problem), ""
@@ -116,7 +118,7 @@ func (r *request) parseTimeField(field string, parse func(string, time.Time) (ti
 func (r *request) asksForPreview() bool { return r.Value("look") != "" }
 
 // IsResent reports whether a form is shown again, so that its boxes keep what the user has chosen.
-func (r *request) IsResent() bool { return r.Method == http.MethodPost }
+func (r *request) IsResent() bool { return r.Method == http.MethodPost || r.asksForPreview() }
 
 // toPreview returns nil where a form has no preview: the user may not decide, or a field is wrong. The
 // form then says why.
@@ -125,7 +127,7 @@ func toPreview[T any](r *request, forecast T, err error) (*T, error) {
 	case err == nil:
 		return &forecast, nil
 	case input.IsError(err), errors.Is(err, coordinator.ErrNotFound) && r.asksForPreview():
-		r.Problem = cmp.Or(r.Problem, r.Hide(err.Error()))
+		r.Problem = cmp.Or(r.Problem, r.Hide(describeError(err)))
 	case !errors.Is(err, access.ErrDenied) && !errors.Is(err, coordinator.ErrNotFound):
 		return nil, err
 	}
@@ -140,6 +142,8 @@ type forecastRow struct {
 	Label string
 	Items []forecastItem
 	Note  string
+
+	namesAll bool // an operator must see each holder that a decision hits
 }
 
 // forecastItem is a job or a scope.
@@ -149,7 +153,12 @@ type forecastItem struct {
 }
 
 // Shown returns the items that the line names.
-func (row forecastRow) Shown() []forecastItem { return firstN(row.Items, shownForecastItems) }
+func (row forecastRow) Shown() []forecastItem {
+	if row.namesAll {
+		return row.Items
+	}
+	return firstN(row.Items, shownForecastItems)
+}
 
 // Unlisted counts the others.
 func (row forecastRow) Unlisted() int { return len(row.Items) - len(row.Shown()) }
@@ -157,8 +166,8 @@ func (row forecastRow) Unlisted() int { return len(row.Items) - len(row.Shown())
 // buildForecastRows returns the lines that name something.
 func buildForecastRows(f operator.Forecast) []forecastRow {
 	return filterRows([]forecastRow{
-		{Label: "Leases that end", Items: holderItems(f.Ended)},
-		{Label: "Leases that continue", Items: holderItems(f.Kept)},
+		{Label: "Leases that end", Items: holderItems(f.Ended), namesAll: true},
+		{Label: "Leases that continue", Items: holderItems(f.Kept), namesAll: true},
 		{Label: "Scopes blocked", Items: scopeItems(f.Blocked), Note: "until what the holder left has been checked"},
 		{Label: "Scopes reset", Items: scopeItems(f.Reset), Note: "by a reset hook, before the next job starts"},
 		{Label: "Scopes reopened", Items: scopeItems(f.Reopened)},
@@ -167,17 +176,6 @@ func buildForecastRows(f operator.Forecast) []forecastRow {
 		{Label: "Jobs that fail unless patient", Items: waiterItems(f.Parked), Note: "a job that was started with --patient keeps waiting"},
 		{Label: "Jobs that fail", Items: waiterItems(f.Failed)},
 	}, func(row forecastRow) bool { return len(row.Items) > 0 })
-}
-
-// holderItems names a holder of several scopes once.
-func holderItems(leases []lease.Lease) (items []forecastItem) {
-	for _, l := range leases {
-		items = append(items, forecastItem{Name: formatShortHolder(l.Holder, l.Node) + formatSharedMark(l.IsShared()), Origin: l.Origin})
-	}
-	slices.SortFunc(items, func(a, b forecastItem) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Origin.String(), b.Origin.String()))
-	})
-	return slices.Compact(items)
 }
 
 func scopeItems(scopes []scope.Scope) (items []forecastItem) {

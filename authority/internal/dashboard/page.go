@@ -221,7 +221,7 @@ func (d *Dashboard) errorView(r *request, err error) view {
 	case errors.Is(err, coordinator.ErrNotFound):
 		return messageView(http.StatusNotFound, "Not found.", err.Error())
 	case input.IsError(err):
-		return messageView(http.StatusBadRequest, "This address is not understood.", err.Error())
+		return messageView(http.StatusBadRequest, "This address is not understood.", describeError(err))
 	case errors.Is(err, context.Canceled):
 		return messageView(http.StatusServiceUnavailable, "This replica is stopping.", "load the page again")
 	}

@@ -417,7 +417,7 @@ func (d *Dashboard) showScopeAtPage(r *request) (view, error) {
 		return view{Template: "scope-at", Nav: "leases", Data: data}, nil
 	}
 	if input.IsError(err) {
-		r.Problem = err.Error()
+		r.Problem = describeError(err)
 	} else if !isScopeUnknown(err) {
 		return view{}, err
 	}

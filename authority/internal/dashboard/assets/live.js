@@ -3,6 +3,9 @@
   const $ = (q, el = document) => el.querySelector(q);
   const $$ = (q, el = document) => [...el.querySelectorAll(q)];
 
+  // Back cannot load the response to a form again, so its history entry becomes the page of the form.
+  if ("posted" in document.body.dataset) history.replaceState(null, "", location.href);
+
   // A button says how many rows it will touch.
   const count = (form) => {
     const button = $("[data-label]", form);
