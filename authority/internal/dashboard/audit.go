@@ -48,20 +48,21 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	}
 	q, err := data.parseQuery(r)
 	if err != nil {
-		r.Problem = err.Error()
+		r.Problem = describeError(err)
 		return view{Template: "audit", Nav: "audit", Status: http.StatusBadRequest, Data: data}, nil
 	}
 	lines, err := d.Operator.Audit(r.Context(), r.Person, q)
 	if err != nil {
 		return view{}, err
 	}
-	data.Rows = buildAuditRows(lines.Rows)
+	if data.Rows, err = d.loadAuditRows(r, lines.Rows); err != nil {
+		return view{}, err
+	}
+	if err := d.addAffectedJobs(r, data.Rows); err != nil {
+		return view{}, err
+	}
 	if r.Value("as") == "text" {
 		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeAuditReport(w, data.Rows, lines) }}}, nil
-	}
-	err = d.addAffectedJobs(r, data.Rows)
-	if err != nil {
-		return view{}, err
 	}
 	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))
 	data.Pager = newStorePager(r, lines)
@@ -100,7 +101,49 @@ func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
 func (d *Dashboard) listDecisionsSince(r *request, since time.Time) ([]auditRow, error) {
 	q := operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines, Count: page.CountNone}}
 	lines, err := d.Operator.Audit(r.Context(), r.Person, q)
-	return buildAuditRows(lines.Rows), err
+	if err != nil {
+		return nil, err
+	}
+	return d.loadAuditRows(r, lines.Rows)
+}
+
+// loadAuditRows reads which reopenings were one decision, and returns the rows for the lines.
+func (d *Dashboard) loadAuditRows(r *request, lines []store.AuditLine) ([]auditRow, error) {
+	claims := filterRows(lines, func(line store.AuditLine) bool {
+		return line.Action == auditaction.ReconcileClaimed && strings.HasPrefix(line.Actor, store.PersonPrefix)
+	})
+	var ids []string
+	for _, line := range claims {
+		ids = append(ids, line.Lease)
+	}
+	leases, err := d.Operator.FindLeases(r.Context(), r.Person, ids)
+	if err != nil {
+		return nil, err
+	}
+	decisions := map[auditStep]string{}
+	for _, line := range claims {
+		if l := leases[line.Lease]; l != nil && l.Decision() != "" {
+			decisions[auditStepOf(line.Audit, auditaction.ScopeReopened)] = line.Actor + " " + l.Decision()
+		}
+	}
+	return mergeRowsByDecision(buildAuditRows(lines), decisions), nil
+}
+
+// mergeRowsByDecision gives one row to the steps for which decisions has the same id.
+func mergeRowsByDecision(rows []auditRow, decisions map[auditStep]string) (merged []auditRow) {
+	rowOfDecision := map[string]int{}
+	for _, row := range rows {
+		id, isOfGroup := decisions[auditStepOf(row.Audit, row.Action)]
+		if at, hasRow := rowOfDecision[id]; hasRow {
+			merged[at].Scopes = append(merged[at].Scopes, row.Scope)
+			continue
+		}
+		if isOfGroup {
+			rowOfDecision[id] = len(merged)
+		}
+		merged = append(merged, row)
+	}
+	return merged
 }
 
 // addAffectedJobs sets the Job of the rows that a page shows.
@@ -125,7 +168,10 @@ func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLin
 	var text strings.Builder
 	for _, row := range slices.Backward(rows) {
 		on := cmp.Or(strings.Join(row.Scopes, ", "), row.Key, row.Node)
-		line := fmt.Sprintf("%s  %s %s %s: %s", moment.Format(row.At.UTC()), actorDisplayName(row.Actor), row.Verb, on, row.Reason)
+		if row.Job != nil {
+			on += " (" + describeAffectedLease(*row.Job) + ")"
+		}
+		line := fmt.Sprintf("%s  %s %s %s: %s", moment.FormatWithWeekday(row.At.UTC()), actorDisplayName(row.Actor), row.Verb, on, row.Reason)
 		text.WriteString(plaintext.Visible(line) + "\n")
 	}
 	if lines.Next != "" {
@@ -133,6 +179,17 @@ func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLin
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
+}
+
+func describeAffectedLease(l lease.Lease) string {
+	text := formatLeaseHolder(l)
+	if l.Node != "" && !l.IsDelegation() {
+		text += " on " + l.Node
+	}
+	if origin := l.Origin.Valid(); origin.By != "" {
+		text += ", started by " + origin.By
+	}
+	return text + ", epoch " + l.Epoch.Dotted()
 }
 
 // Day returns the heading before a row, if its day differs from that of the row above.
@@ -143,9 +200,6 @@ func (a *auditData) Day(at int) string {
 	}
 	return ""
 }
-
-// maxDecisionGap is how far apart the entries of one decision about many scopes can be.
-const maxDecisionGap = 30 * time.Second
 
 // auditRow is an entry of the audit log, or the entries of one decision about many scopes.
 type auditRow struct {
@@ -174,10 +228,6 @@ func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
 		if seen, ok := decided[auditStepOf(a, auditaction.ReconcileClaimed)]; ok && a.Action == auditaction.ScopeReopened {
 			a.Reason = seen // without the reason for which the scope was closed
 		}
-		if n := len(rows) - 1; n >= 0 && rows[n].isContinuedBy(a) {
-			rows[n].Scopes = append(rows[n].Scopes, a.Scope)
-			continue
-		}
 		a.Reason = reasonWithoutActor(a)
 		row := auditRow{Audit: a, Verb: cmp.Or(actionPhrase(a.Action), a.Action)}
 		if strings.HasPrefix(a.Action, auditaction.IdempotencyPrefix) {
@@ -201,12 +251,6 @@ func reasonWithoutActor(a lease.Audit) string {
 // isReopeningOnNode reports whether a decision is a reopening that no operator has signed in for.
 func (row auditRow) isReopeningOnNode() bool {
 	return row.Action == auditaction.ScopeReopened && !strings.HasPrefix(row.Actor, store.PersonPrefix)
-}
-
-func (row auditRow) isContinuedBy(a lease.Audit) bool {
-	areReopenings := a.Action == auditaction.ScopeReopened && row.Action == a.Action
-	isSameDecision := row.Actor == a.Actor && row.Reason == a.Reason && row.At.Sub(a.At) < maxDecisionGap
-	return areReopenings && isSameDecision
 }
 
 // auditStep is one action of one transaction on one scope.

@@ -1,14 +1,20 @@
 package dashboard
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // releaseData is what a force release of one lease would do.
@@ -16,7 +22,7 @@ type releaseData struct {
 	*scopeData
 	Holder *liveLease  // nil: the lease has ended
 	Epoch  epoch.Epoch // that was asked for
-	Ended  lease.Lease // with that epoch, if it is among the latest
+	Ended  lease.Lease // with that epoch, if it is ending, or among the latest that have ended
 
 	Preview operator.ReleaseForecast
 }
@@ -40,6 +46,9 @@ func (d *Dashboard) loadReleaseData(r *request) (data releaseData, err error) {
 	}
 	if at := slices.IndexFunc(data.Past, func(l lease.Lease) bool { return l.Epoch == data.Epoch }); at >= 0 {
 		data.Ended = data.Past[at]
+	}
+	if data.Holder != nil && data.Holder.IsEnding() {
+		data.Ended = data.Holder.Lease
 	}
 	return data, nil
 }
@@ -75,31 +84,63 @@ func (d *Dashboard) submitForceRelease(r *request) (view, error) {
 			return view{}, err
 		}
 	}
-	a, replayed, err := d.Operator.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
+	return d.decideForceRelease(r, data.Scope, operator.ForceRelease{
 		CommandID: r.Value("command"),
 		Scope:     data.Scope.String(),
 		Epoch:     data.Epoch,
 		Reason:    r.Value("reason"),
 	})
-	if err == nil && (a.Reason == lease.WrongEpoch || a.Code == lease.AlreadyEnded && a.Lease == nil) {
-		data, err = d.loadReleaseData(r)
+}
+
+// decideForceRelease returns to the scope, which shows the stored decision or request. If nothing was stored,
+// it says why.
+func (d *Dashboard) decideForceRelease(r *request, s scope.Scope, decision operator.ForceRelease) (view, error) {
+	own, err := d.findOwnRequest(r, s, decision)
+	if err != nil {
+		return view{}, err
+	}
+	a, replayed, err := d.Operator.ForceRelease(r.Context(), r.Person, decision)
+	isLate := a.Code == lease.AlreadyEnded || a.Reason == lease.WrongEpoch
+	switch {
+	case err != nil:
+		return view{}, err
+	case a.Reason == lease.SecondPersonNeeded && own != nil && !replayed:
+		text := fmt.Sprintf("you have requested this force release yourself, at %s: %q. Another operator must approve it. Your new reason was not recorded",
+			moment.FormatWithWeekday(own.At.UTC()), own.Reason)
+		return messageView(http.StatusConflict, "Nothing was changed.", text), nil
+	case a.Reason == lease.SecondPersonNeeded:
+		return view{Redirect: scopePageURL(s)}, nil
+	case isLate && decision.AcceptUnreconciled:
+		return messageView(http.StatusConflict, "Nothing was changed.", r.Hide(a.Detail)+". Your reason was not recorded"), nil
+	case isLate:
+		data, err := d.loadReleaseData(r)
 		return leaseAlreadyEndedView(data), err
 	}
-	return view{Redirect: scopePageURL(data.Scope)}, errorIfForceReleaseRejected(a, replayed, err)
+	return view{Redirect: scopePageURL(s)}, errorIfRejected(a, replayed, nil)
+}
+
+// findOwnRequest returns the pending request of the user for the same decision, or nil.
+func (d *Dashboard) findOwnRequest(r *request, s scope.Scope, decision operator.ForceRelease) (*lease.PendingForce, error) {
+	pending, err := d.Operator.PendingForceReleases(r.Context(), r.Person, s.String())
+	if errors.Is(err, coordinator.ErrNotFound) { // the decision gives the right refusal
+		return nil, nil
+	}
+	for _, f := range pending {
+		if r.HasRequested(f) && f.Epoch == decision.Epoch && f.AcceptUnreconciled == decision.AcceptUnreconciled {
+			return &f, nil
+		}
+	}
+	return nil, err
+}
+
+// HasRequested reports whether the user has made the request, and so cannot approve it.
+func (r *request) HasRequested(f lease.PendingForce) bool {
+	return strings.EqualFold(f.Actor, r.Person.Principal())
 }
 
 // Asked returns the requests that a form with these values would confirm.
 func (s *scopeData) Asked(e epoch.Epoch, unchecked bool) []lease.PendingForce {
 	return filterRows(s.Pending, func(f lease.PendingForce) bool { return f.Epoch == e && f.AcceptUnreconciled == unchecked })
-}
-
-// errorIfForceReleaseRejected is errorIfRejected, except that waiting for a second operator is no
-// refusal: the page of the scope shows it.
-func errorIfForceReleaseRejected(a lease.Answer, replayed bool, err error) error {
-	if a.Reason == lease.SecondPersonNeeded {
-		return err
-	}
-	return errorIfRejected(a, replayed, err)
 }
 
 // LeavesUnknown reports whether the holder leaves an unknown outcome, however its job stops. A call that an
@@ -148,11 +189,11 @@ func (d *Dashboard) submitOpenUnchecked(r *request) (view, error) {
 	if r.Value("accept") == "" {
 		return view{}, &input.Error{Field: "accept", Problem: "tick the box to accept what may be half done"}
 	}
-	return view{Redirect: scopePageURL(s)}, errorIfForceReleaseRejected(d.Operator.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
+	return d.decideForceRelease(r, s, operator.ForceRelease{
 		CommandID:          r.Value("command"),
 		Scope:              s.String(),
 		Epoch:              e,
 		Reason:             r.Value("reason"),
 		AcceptUnreconciled: true,
-	}))
+	})
 }

@@ -5,21 +5,15 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
-	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 const (
@@ -36,6 +30,7 @@ type reservationsData struct {
 	Window picture.Window
 	Freeze *reservation.Reservation  // the first one that is active
 	AtRisk []reservation.Reservation // of units of a scope that is closed
+	Stored *reservation.Reservation  // the one that the address names, as the result of a form
 }
 
 func (d *Dashboard) showReservationsPage(r *request) (view, error) {
@@ -54,6 +49,13 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 			data.AtRisk = append(data.AtRisk, p)
 		}
 	}
+	if id := r.Value("id"); id != "" {
+		stored, err := d.Operator.FindReservation(r.Context(), r.Person, id)
+		if err != nil {
+			return view{}, err
+		}
+		data.Stored = &stored
+	}
 	return view{Template: "reservations", Nav: "reservations", Shape: fixedShape, Data: data}, nil
 }
 
@@ -71,153 +73,64 @@ func (d reservationsData) Lane(p reservation.Reservation) template.HTML {
 	return c.HTML()
 }
 
-// freezeData is what a freeze would hit. It is empty until a valid pattern is given.
-type freezeData struct {
-	Pattern  string
-	Matches  operator.Found
-	Held     int
-	Preview  *operator.Forecast
-	Overlaps []reservation.Reservation
-	Lack     *missingRole
+// MayReserve reports whether the user may reserve any scope.
+func (r *request) MayReserve() bool { return operator.MayReserveAnywhere(r.Person) }
+
+// LacksToReserve returns nil if the user may make or end the reservation, freeze or drain.
+func (r *request) LacksToReserve(p reservation.Reservation) *missingRole {
+	if operator.MayReserve(r.Person, p) {
+		return nil
+	}
+	return r.Lacks(access.ManageReservation, p.On)
 }
 
-func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
-	data := &freezeData{}
-	v := view{Template: "freeze", Nav: "reservations", Data: data}
-	pattern, err := scope.ParsePattern(r.scopePatternField())
-	if err != nil {
-		if r.scopePatternField() != "" {
-			r.Problem = cmp.Or(r.Problem, input.ScopeError("on", r.scopePatternField(), err).Error())
-		}
-		return v, nil
-	}
-	data.Pattern, data.Lack = pattern.String(), r.Lacks(access.ManageReservation, pattern)
-	hit := func(s *overview.Scope) bool { return scope.Match(data.Pattern, s.Name) }
-	data.Held = len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
-	data.Overlaps = firstN(filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
-	if data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3}); err != nil {
-		return v, err
-	}
-	data.Preview, err = d.previewReservation(r, r.parseFreezeForm)
-	if data.Preview != nil {
-		data.Preview.Kept = nil // it has only those that are waited for, and Held counts all
-	}
-	return v, err
-}
-
-// previewReservation assumes a short time as long as the form has no end.
-func (d *Dashboard) previewReservation(r *request, parse func() (operator.Promise, error)) (*operator.Forecast, error) {
-	var forecast operator.Forecast
-	want, err := parse()
-	if want.ExpiresAt.IsZero() {
-		want.For = time.Minute
-	}
-	if err == nil {
-		forecast, err = d.Operator.ForecastReservation(r.Context(), r.Person, want)
-	}
-	return toPreview(r, forecast, err)
-}
-
-func (r *request) parseFreezeForm() (operator.Promise, error) {
-	from, until, err := r.parsePeriodFields("until")
-	return operator.Promise{CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until}, err
-}
-
-// submitFreeze first shows what the pattern hits, and freezes only the pattern that it has shown.
-func (d *Dashboard) submitFreeze(r *request) (view, error) {
-	if canonicalPattern(r.scopePatternField()) != r.Value("shown") {
-		return d.showFreezeForm(r)
-	}
-	return d.createReservation(r, r.parseFreezeForm)
-}
-
-func (d *Dashboard) createReservation(r *request, parse func() (operator.Promise, error)) (view, error) {
-	want, err := parse()
-	if err != nil {
+// showReservationResult leads to the stored reservation, unless the response warns of other sites or of delegations.
+func (r *request) showReservationResult(a lease.Answer, replayed bool, err error) (view, error) {
+	if err := errorIfRejected(a, replayed, err); err != nil {
 		return view{}, err
 	}
-	return r.showReservationResult(d.Operator.CreateReservation(r.Context(), r.Person, want))
-}
-
-// showReservationResult returns to the list, unless the response warns of other sites or of delegations.
-func (r *request) showReservationResult(a lease.Answer, replayed bool, err error) (view, error) {
-	if err == nil && a.Code == lease.Done && a.Detail != "" {
+	stored := operator.ViewOf(r.Person).Reservation(*a.Reservation)
+	switch {
+	case a.Code == lease.AlreadyEnded:
+		return messageView(http.StatusConflict, "Nothing was changed.", describeEarlierEnd(stored)), nil
+	case a.Detail != "" && stored.State.Alive():
+		return messageView(http.StatusOK, "Done, with a warning", r.Hide(a.Detail)+". "+describeStoredPeriod(stored)), nil
+	case a.Detail != "":
 		return messageView(http.StatusOK, "Done, with a warning", r.Hide(a.Detail)), nil
 	}
-	return view{Redirect: reservationsPath}, errorIfRejected(a, replayed, err)
+	return view{Redirect: pageURL(reservationsPath, "id", stored.ID)}, nil
 }
 
-func canonicalPattern(text string) string {
-	if pattern, err := scope.ParsePattern(text); err == nil {
-		return pattern.String()
+func describeEarlierEnd(p reservation.Reservation) string {
+	text := fmt.Sprintf("the %s of %s ended on %s", reservationNoun(p), p.On, moment.FormatWithWeekday(p.EndedAt.UTC()))
+	switch {
+	case p.State == reservation.Consumed:
+		text += ", when a job used it"
+	case p.EndedBy != "" && p.EndDetail != "":
+		text += fmt.Sprintf(". %s decided that: %q", actorDisplayName(p.EndedBy), p.EndDetail)
+	case p.EndedBy != "":
+		text += fmt.Sprintf(". %s decided that", actorDisplayName(p.EndedBy))
+	}
+	return text + ". Your reason was not recorded"
+}
+
+func describeStoredPeriod(p reservation.Reservation) string {
+	text := fmt.Sprintf("The %s of %s lasts from %s until ", reservationNoun(p), p.On, moment.FormatWithWeekday(p.StartsAt.UTC()))
+	if p.ExpiresAt.IsZero() {
+		return text + "it is lifted"
+	}
+	text += moment.FormatWithWeekday(p.ExpiresAt.UTC())
+	if p.Kind == reservation.Units {
+		text += ". A job uses it with --reservation " + p.ID + " on its command line"
 	}
 	return text
 }
 
-// scopePatternField reads the scope or pattern of a form.
-func (r *request) scopePatternField() string { return typed.Word(r.Value("on")) }
-
-// parsePeriodFields reads the field "from" together with the field that has the end.
-func (r *request) parsePeriodFields(end string) (from, until time.Time, err error) {
-	from, err = r.parseTimeField("from", moment.Next)
-	if err != nil {
-		return from, until, err
+func reservationNoun(p reservation.Reservation) string {
+	if p.Kind == reservation.Units {
+		return "reservation"
 	}
-	until, err = r.parseTimeField(end, func(text string, now time.Time) (time.Time, error) {
-		latest := r.d.Operator.Facts().Doubt.Latest(now) // a clock that is behind must not shorten a duration
-		return parsePeriodEnd(r.Value("from"), text, latest)
-	})
-	return from, until, err
-}
-
-// parsePeriodEnd is moment.NextEnd, except that a duration counts from the start. A form has only one
-// field for both the end and the length.
-func parsePeriodEnd(start, end string, now time.Time) (time.Time, error) {
-	_, err := moment.Duration(end)
-	if err != nil || start == "" {
-		return moment.NextEnd(start, end, now)
-	}
-	from, err := moment.Next(start, now)
-	if err != nil {
-		return time.Time{}, err
-	}
-	return moment.Next(end, from) // and not Add, because "18:00:30" is a time of day here
-}
-
-type reserveData struct {
-	Planned []reservation.Reservation
-	Preview *operator.Forecast // nil until a scope and a time are given
-}
-
-func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
-	on := canonicalPattern(r.scopePatternField())
-	around := filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
-	data := reserveData{Planned: firstN(around, pageRows/4)}
-	if on != "" && r.Value("for") != "" {
-		data.Preview, err = d.previewReservation(r, r.parseReserveForm)
-	}
-	return view{Template: "reserve", Nav: "reservations", Data: data}, err
-}
-
-func (r *request) parseReserveForm() (operator.Promise, error) {
-	from, until, err := r.parsePeriodFields("for")
-	units, errUnits := typed.Int(cmp.Or(r.Value("units"), "1"))
-	if err == nil && (errUnits != nil || units < 1) {
-		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
-	}
-	return operator.Promise{
-		CommandID: r.Value("command"),
-		On:        r.scopePatternField(),
-		Units:     units,
-		Owner:     r.Value("owner"),
-		Why:       r.Value("reason"),
-		StartsAt:  from,
-		ExpiresAt: until,
-	}, err
-}
-
-func (d *Dashboard) submitReservation(r *request) (view, error) {
-	return d.createReservation(r, r.parseReserveForm)
+	return string(p.Kind)
 }
 
 type liftData struct {
@@ -226,11 +139,14 @@ type liftData struct {
 }
 
 func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
-	at := slices.IndexFunc(r.Board.Reservations, func(p reservation.Reservation) bool { return p.ID == r.Value("id") })
-	if at < 0 {
-		return view{}, fmt.Errorf("reservation %s: %w: it has ended, or you cannot see it", input.Clip(r.Value("id")), coordinator.ErrNotFound)
+	found, err := d.Operator.FindReservation(r.Context(), r.Person, r.Value("id"))
+	if err != nil {
+		return view{}, err
 	}
-	data := liftData{Reservation: r.Board.Reservations[at]}
+	if !found.State.Alive() && r.Method == http.MethodGet {
+		return view{Redirect: pageURL(reservationsPath, "id", found.ID)}, nil
+	}
+	data := liftData{Reservation: found}
 	forecast, err := d.Operator.ForecastReleaseReservation(r.Context(), r.Person, data.ID)
 	forecast.Kept = nil // those of a freeze are incomplete, and no lease ends
 	data.Preview, err = toPreview(r, forecast, err)

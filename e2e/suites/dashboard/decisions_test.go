@@ -72,7 +72,7 @@ func TestAFreezeThatIsSentTwiceDoesNotInviteAThirdTry(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
 	v := s.signInAs("oncall-1")
-	form := v.open("/freeze?on=acme/*")
+	form := v.open("/freeze?on=acme/*&until=2h")
 	v.press(form, "Freeze 0", "until", "2h", "reason", "sale")
 	again := v.press(form, "Freeze 0", "until", "2h", "reason", "sale") // 2h is another time by now
 	require.Contains(t, again.Text(), "This form was sent before.")

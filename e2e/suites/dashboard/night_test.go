@@ -224,6 +224,7 @@ func smallDecisions(b *browser, n *incidentStack) {
 	b.checkPage("freeze", "9 scopes")
 	b.runStep("fill", "Until", "3h")
 	b.runStep("fill", "Why?", "the zone comes back")
+	b.runStep("click", "Preview")
 	b.runStep("click", "Freeze 9 scopes")
 	b.runStep("click", "Lift acme/environment:service-*")
 	b.checkPage("lift", "Lift the freeze")

@@ -111,9 +111,10 @@ func oddValues() []string {
 		"7ZZZZZZZZZZZZZZZZZZZZZZZZZ", "acme/*\x00", "acme/\xff", "acme/custom:unknown", strings.Repeat("ä", 3000)}
 }
 
-// requireAnswer fails for a page that blames the authority.
+// requireAnswer fails for a page that blames the authority, or whose refusal has an internal name.
 func (v visitor) requireAnswer(p *web.Page, what string) {
 	assert.Less(v.t, p.Status, http.StatusInternalServerError, "%.200q: %.200s", what, p.Text())
+	v.requireNoInternalName(p, what)
 }
 
 func (v visitor) mistypeAddresses(all []*web.Page) {
@@ -199,7 +200,7 @@ func TestEveryLinkOfEveryStateAnswersAlsoWhenMistyped(t *testing.T) {
 	admin.mistypeQueries(s.adminToken())
 
 	long := strings.Repeat("x", lease.MaxReason)
-	admin.mistypeForm(admin.open("/freeze?on=acme/custom:x*"), "Freeze 0", "until", "2h", "reason", long)
+	admin.mistypeForm(admin.open("/freeze?on=acme/custom:x*&until=2h"), "Freeze 0", "until", "2h", "reason", long)
 	admin.mistypeForm(admin.open("/reserve"), "Reserve it", "on", "acme/custom:y", "for", "2h")
 	admin.mistypeForm(admin.click(admin.open("/reservations"), "Lift"), "Lift")
 	admin.mistypeForm(admin.click(admin.open("/calls"), "Resolve: 1"), "Resolve the key", "outcome", "failed")

@@ -1,6 +1,7 @@
 package rights_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -58,8 +59,31 @@ func overDashboard(s *stack) performFunc {
 		if err != nil {
 			return reply{}, err
 		}
-		return pageReply(own.Post(s.t.Context(), path, form))
+		offer, err := own.Get(s.t.Context(), address)
+		if err != nil {
+			return reply{}, err
+		}
+		result, err := own.Post(s.t.Context(), path, form)
+		if err == nil {
+			err = checkOfferFitsResult(offer, result)
+		}
+		return pageReply(result, err)
 	}
+}
+
+// checkOfferFitsResult fails if the page of a form asks for a role that its decision does not need, or offers
+// a decision that is then denied. The table compares the decision with its command.
+func checkOfferFitsResult(offer, result *web.Page) error {
+	isPageOfForm := offer.Status == http.StatusOK && offer.URL.Path != "/blocked" && strings.Contains(offer.HTML, `<form class="panel"`)
+	if !isPageOfForm {
+		return nil
+	}
+	asksForRole := strings.Contains(offer.Text(), "This needs the role")
+	isDenied := result.Status == http.StatusForbidden || result.Status == http.StatusNotFound
+	if asksForRole != isDenied {
+		return fmt.Errorf("%s: the decision got status %d, but its page says: %s", offer.URL, result.Status, offer.Text())
+	}
+	return nil
 }
 
 func pageReply(p *web.Page, err error) (reply, error) {

@@ -1,0 +1,215 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
+)
+
+// freezeData is what a freeze would hit. It is empty until a valid pattern is given.
+type freezeData struct {
+	Pattern  string
+	Period   *periodPreview
+	Matches  operator.Found
+	Held     int
+	Preview  *operator.Forecast
+	Overlaps []reservation.Reservation
+	Lack     *missingRole
+}
+
+func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
+	data := &freezeData{}
+	v := view{Template: "freeze", Nav: "reservations", Data: data}
+	pattern, err := scope.ParsePattern(r.scopePatternField())
+	if err != nil {
+		if r.scopePatternField() != "" {
+			r.Problem = cmp.Or(r.Problem, describeError(input.ScopeError("on", r.scopePatternField(), err)))
+		}
+		return v, nil
+	}
+	data.Pattern = pattern.String()
+	data.Period = r.previewPeriod("until")
+	data.Lack = r.LacksToReserve(reservation.Reservation{Kind: reservation.Freeze, On: data.Pattern})
+	hit := func(s *overview.Scope) bool { return scope.Match(data.Pattern, s.Name) }
+	data.Held = len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
+	data.Overlaps = firstN(filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
+	if data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3}); err != nil {
+		return v, err
+	}
+	data.Preview, err = d.previewReservation(r, r.parseFreezeForm)
+	if data.Preview != nil {
+		data.Preview.Kept = nil // it has only those that are waited for, and Held counts all
+	}
+	return v, err
+}
+
+// previewReservation assumes a short time as long as the form has no end.
+func (d *Dashboard) previewReservation(r *request, parse func() (operator.Promise, error)) (*operator.Forecast, error) {
+	var forecast operator.Forecast
+	want, err := parse()
+	if want.ExpiresAt.IsZero() {
+		want.For = time.Minute
+	}
+	if err == nil {
+		forecast, err = d.Operator.ForecastReservation(r.Context(), r.Person, want)
+	}
+	return toPreview(r, forecast, err)
+}
+
+func (r *request) parseFreezeForm() (operator.Promise, error) {
+	from, until, err := r.parsePeriodFields("until")
+	return operator.Promise{CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until}, err
+}
+
+// submitFreeze freezes only the pattern and the times that its preview has shown.
+func (d *Dashboard) submitFreeze(r *request) (view, error) {
+	if !r.Form.Has("shown") || r.differsFromPreview(r.previewPeriod("until")) {
+		return view{}, errNotPreviewed()
+	}
+	return d.createReservation(r, r.parseFreezeForm)
+}
+
+func (d *Dashboard) createReservation(r *request, parse func() (operator.Promise, error)) (view, error) {
+	want, err := parse()
+	if err != nil {
+		return view{}, err
+	}
+	return r.showReservationResult(d.Operator.CreateReservation(r.Context(), r.Person, want))
+}
+
+func canonicalPattern(text string) string {
+	if pattern, err := scope.ParsePattern(text); err == nil {
+		return pattern.String()
+	}
+	return text
+}
+
+// scopePatternField reads the scope or pattern of a form.
+func (r *request) scopePatternField() string { return typed.Word(r.Value("on")) }
+
+// parsePeriodFields reads the field "from" together with the field that has the end.
+func (r *request) parsePeriodFields(end string) (from, until time.Time, err error) {
+	from, err = r.parseTimeField("from", moment.Next)
+	if err != nil {
+		return from, until, err
+	}
+	until, err = r.parseTimeField(end, func(text string, now time.Time) (time.Time, error) {
+		latest := r.d.Operator.Facts().Doubt.Latest(now) // a clock that is behind must not shorten a duration
+		return parsePeriodEnd(r.Value("from"), text, latest)
+	})
+	return from, until, err
+}
+
+// parsePeriodEnd is moment.NextEnd, except that a duration counts from the start. A form has only one
+// field for both the end and the length.
+func parsePeriodEnd(start, end string, now time.Time) (time.Time, error) {
+	_, err := moment.Duration(end)
+	if err != nil || start == "" {
+		return moment.NextEnd(start, end, now)
+	}
+	from, err := moment.Next(start, now)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return moment.Next(end, from) // and not Add, because "18:00:30" is a time of day here
+}
+
+type reserveData struct {
+	Planned []reservation.Reservation
+	On      string
+	Lack    *missingRole
+
+	// Both are nil until a scope and a time are given.
+	Period  *periodPreview
+	Preview *operator.Forecast
+}
+
+func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
+	on := canonicalPattern(r.scopePatternField())
+	around := filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
+	data := reserveData{Planned: firstN(around, pageRows/4), On: on}
+	if !r.MayReserve() {
+		data.Lack = r.LacksEverywhere(access.ManageReservation)
+	} else if _, err := scope.Parse(on); err == nil {
+		data.Lack = r.LacksToReserve(reservation.Reservation{Kind: reservation.Units, On: on, Owner: r.Value("owner")})
+	}
+	if on != "" && r.Value("for") != "" {
+		data.Period = r.previewPeriod("for")
+		data.Preview, err = d.previewReservation(r, r.parseReserveForm)
+	}
+	return view{Template: "reserve", Nav: "reservations", Data: data}, err
+}
+
+func (r *request) parseReserveForm() (operator.Promise, error) {
+	from, until, err := r.parsePeriodFields("for")
+	units, errUnits := typed.Int(cmp.Or(r.Value("units"), "1"))
+	if err == nil && (errUnits != nil || units < 1) {
+		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
+	}
+	return operator.Promise{
+		CommandID: r.Value("command"),
+		On:        r.scopePatternField(),
+		Units:     units,
+		Owner:     r.Value("owner"),
+		Why:       r.Value("reason"),
+		StartsAt:  from,
+		ExpiresAt: until,
+	}, err
+}
+
+// submitReservation needs no preview, unless the start is easily misread.
+func (d *Dashboard) submitReservation(r *request) (view, error) {
+	period := r.previewPeriod("for")
+	hasUnseenWarning := period != nil && period.Warning != "" && !r.Form.Has("shown-period")
+	if hasUnseenWarning || r.differsFromPreview(period) {
+		return view{}, errNotPreviewed()
+	}
+	return d.createReservation(r, r.parseReserveForm)
+}
+
+// periodPreview is how the times of a form were understood.
+type periodPreview struct {
+	From, Until time.Time // zero: the field is empty
+	Warning     string    // the start is a week later than the user may think
+	// Shown is sent back with the decision. It changes when a field is edited, and when "18:00" has
+	// become another day.
+	Shown string
+}
+
+// previewPeriod reads the field "from" and the field that has the end. It returns nil if one of them is wrong.
+func (r *request) previewPeriod(end string) *periodPreview {
+	from, until, err := r.parsePeriodFields(end)
+	if err != nil {
+		return nil
+	}
+	return &periodPreview{
+		From:    from,
+		Until:   until,
+		Warning: moment.DescribeSkippedToday(r.Value("from"), r.d.Operator.StoreNow().UTC()),
+		Shown:   fmt.Sprintf("%+q %s %+q %s", r.Value("from"), from.UTC().Format(time.DateOnly), r.Value(end), until.UTC().Format(time.DateOnly)),
+	}
+}
+
+// differsFromPreview reports whether the scopes or the times are not those that the page has shown. A form
+// whose page had no preview is compared with nothing. A wrong field gets its own error from the decision.
+func (r *request) differsFromPreview(period *periodPreview) bool {
+	pattern, err := scope.ParsePattern(r.scopePatternField())
+	hasOtherScopes := r.Form.Has("shown") && err == nil && r.Value("shown") != pattern.String()
+	hasOtherTimes := r.Form.Has("shown-period") && period != nil && r.Value("shown-period") != period.Shown
+	return hasOtherScopes || hasOtherTimes
+}
+
+// errNotPreviewed shows a form again, with the preview of what it has now.
+func errNotPreviewed() error {
+	return refusal{lease.Answer{Detail: "the preview did not show these scopes and times. Check the new preview, and send the form again"}}
+}
