@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // InTheWay is the reason of a handover that has obstacles.
@@ -100,7 +101,7 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 		return Domain{}, err
 	}
 	if w.Timeout < 0 {
-		return Domain{}, &input.Error{Field: "timeout", Value: w.Timeout.String(), Problem: "must not be negative"}
+		return Domain{}, &input.Error{Field: "timeout", Value: moment.Short(w.Timeout), Problem: "must not be negative"}
 	}
 	want.IgnorePolicies = w.IgnorePolicies || w.Offline
 	want.Timeout = w.Timeout

@@ -119,12 +119,12 @@ func (s *Service) checkSitesAreDown(ctx context.Context, r domaincache.Records, 
 		ago := r.Now.Sub(heardAt)
 		if wasHeard && ago.Abs() < s.cfg.DownFor {
 			return domain.Refuse(domain.StillUp, "site %s responded %s ago, and must have been down for %s",
-				name, ago.Round(time.Second), s.cfg.DownFor)
+				name, moment.Short(ago.Round(time.Second)), moment.Short(s.cfg.DownFor))
 		}
 	}
 	if r.Now.Sub(t.DownSince) < s.cfg.DownFor {
 		return domain.Refuse(domain.StillUp, "down since %s: the other site must have been down for %s, and it is %s",
-			moment.Format(t.DownSince.UTC()), s.cfg.DownFor, moment.Format(r.Now.UTC()))
+			moment.Format(t.DownSince.UTC()), moment.Short(s.cfg.DownFor), moment.Format(r.Now.UTC()))
 	}
 	return nil
 }

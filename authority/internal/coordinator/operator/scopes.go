@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -53,8 +54,8 @@ func (c *Coordinator) ScopeAt(ctx context.Context, p access.Person, text string,
 		return PastScope{}, &input.Error{
 			Field: "at",
 			Value: formatTime(at),
-			Problem: fmt.Sprintf(
-				"must be between %s and now, because retention.ended is %s", formatTime(now.Add(-c.cfg.Retention.Ended)), c.cfg.Retention.Ended),
+			Problem: fmt.Sprintf("must be between %s and now, because retention.ended is %s",
+				formatTime(now.Add(-c.cfg.Retention.Ended)), moment.Short(c.cfg.Retention.Ended)),
 		}
 	}
 	out := PastScope{Scope: view.Record.Scope, At: at}
