@@ -142,7 +142,7 @@ func (s *stack) checkDashboard(t *testing.T) {
 		require.NotRegexp(t, `(delegation|of|End) \d{10}`, text, path)
 	}
 	require.Contains(t, open("/force-release?s="+sc.String()+"&epoch="+used.String()).Text(), "The delegation is recalled first")
-	result, err := open("/freeze?on="+sc.String()).Press(t.Context(), "Freeze ", url.Values{"until": {"1h"}, "reason": {"incident"}})
+	result, err := open("/freeze?until=1h&on="+sc.String()).Press(t.Context(), "Freeze ", url.Values{"until": {"1h"}, "reason": {"incident"}})
 	require.NoError(t, err)
 	require.Contains(t, result.Text(), sc.String()+" is delegated to a")
 }
