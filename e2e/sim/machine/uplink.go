@@ -149,6 +149,9 @@ func (u *uplink) onRegistered(answer node.Registered, err error) {
 // onRejected tells the core. An operator corrects a ttl that the authority does not allow any more.
 func (u *uplink) onRejected(a lease.Answer) {
 	u.handleEvent(node.NotRegistered{Answer: a})
+	if a.Reason == lease.NodeRevoked && !u.Dead() {
+		u.watch.checkNoJobWaits()
+	}
 	if a.Reason == lease.TTLOutOfBounds {
 		u.settings.TTL = u.Site.MaxTTL()
 		u.After(u.budget.TTL, func() { u.stop(0) })

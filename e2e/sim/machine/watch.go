@@ -158,6 +158,16 @@ func (w *watch) checkNoPartialGrant(n *node.Notice) {
 	}
 }
 
+// checkNoJobWaits judges I9 on a node that has just been told that it is revoked: nothing can be granted to it.
+func (w *watch) checkNoJobWaits() {
+	for _, s := range w.streams {
+		n, isKnown := w.node.Notice(s.key)
+		if isKnown && n.State == ownership.Waiting {
+			w.judge.Break("I9", "%s still waits on %s, which knows that it is revoked", n.Holder.ID, w.name)
+		}
+	}
+}
+
 func (w *watch) onMessage(m node.Message) {
 	w.lastMessage = max(w.lastMessage, m.Number)
 	if m.Command != nil {
