@@ -114,6 +114,8 @@
 //     TestAStopWithHoldsLeavesTheSessionToItsSuccessor).
 //   - A revoked node loses all holds at once, and reports the reason
 //     (TestARevokedNodeStopsAtOnceAndSaysWhy).
+//   - Its waiting requests fail with the cause node-revoked. A node that has only lost its session keeps them
+//     (the story "revocation-fails-a-waiting-job" of e2e/sim).
 //   - A caller without a connection to the authority gets the reason for that
 //     (TestWhyThereIsNoConnectionIsToldToTheCaller).
 //

@@ -31,6 +31,8 @@ func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
 		n.failWithCause(r, lease.Reason(malformed.Reason), cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
 	case err != nil || traits.IsOfSession: // until the session is back, or the wait times out
 		n.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
+	case a.Reason == lease.NodeRevoked:
+		n.failAsRevoked(r, a.Detail)
 	case a.Reason == lease.OtherSite:
 		n.failForOtherSite(r, a.Site, a.Detail)
 	case n.former.isOwnGrant(r, a):
@@ -82,6 +84,21 @@ func (n *requests) failAsBusy(r *request, detail string, holder *lease.Summary) 
 	n.failWithCause(r, refusal.Busy, ownership.Refused, scopeIsBusy+reasonSuffix(detail), holder)
 }
 
+// failAllAsRevoked ends every waiting request, because nothing is granted to a revoked node.
+func (n *requests) failAllAsRevoked(revocation string) {
+	for _, r := range n.listWaiting() {
+		if r.isWaiting() { // it may have ended with an earlier one
+			n.failAsRevoked(r, revocation)
+		}
+	}
+}
+
+// failAsRevoked ends a request of a revoked node. revocation says who has decided that, and why.
+func (n *requests) failAsRevoked(r *request, revocation string) {
+	detail := string(lease.NodeRevoked) + ": " + revocation + ". Run the job on another node. " + remedies[lease.NodeRevoked]
+	n.failWithCause(r, lease.NodeRevoked, ownership.Refused, detail, nil)
+}
+
 // handleRateLimited handles a rejection by a quota or a rate limit. The request is retried after
 // the time that the authority gives, or fails if its wait would time out first. The delay grows
 // with the time that it has waited, so that many rejected requests put little load on the
@@ -115,6 +132,8 @@ func (n *requests) onWaitTimeout(r *request) {
 	t.StoreFailure = n.session.currentStoreFailure()
 	waitsForAuthority := noResponse || r.hasAnyGrant() || !n.session.connected
 	switch {
+	case n.session.revocation != "":
+		n.failAsRevoked(r, n.session.revocation)
 	case r.hasAnyGrant() && r.Claims && !r.callerClaimed:
 		detail := "its turn came, but the waiting process was paused and did not claim the scope in time"
 		n.failRequest(r, ownership.WaitTimeout, detail, nil)

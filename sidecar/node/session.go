@@ -27,6 +27,8 @@ type session struct {
 	detail string
 	// siteWaitReason says why the site serves no node, as the authority said last.
 	siteWaitReason string
+	// revocation says who has revoked the node and why, if that was the response to its last registration.
+	revocation string
 
 	// storeFailure is why the store of the authority fails, as it said at storeFailedAt. It changes no decision.
 	storeFailure  string
@@ -178,6 +180,7 @@ func (n *session) useSession(record SessionRecord) {
 	n.record = record
 	n.connected = true
 	n.detail = ""
+	n.revocation = ""
 	n.work.Joined = &Result{}
 	n.setSiteWaitReason("")
 	n.heartbeat.scheduleNext(n.now.Boot)
@@ -199,26 +202,36 @@ func (n *session) latestRecord() SessionRecord {
 	return record
 }
 
-// handleNotRegistered reports why the registration was rejected. A revoked node stops at once.
+// handleNotRegistered reports why the registration was rejected. A revoked node stops at once, and its waiting
+// requests fail. A later request waits for the next registration, because the node may be restored by then.
 func (n *session) handleNotRegistered(a lease.Answer) {
 	if a.Reason == lease.SiteWaits {
 		n.detail = a.Detail
+		n.revocation = ""
 		n.setSiteWaitReason(a.Detail)
 		n.requests.notifyUnanswered(a.Detail)
 		return
 	}
 	detail := fmt.Sprintf("%s: %s", a.Reason, a.Detail)
-	if a.Reason == lease.NodeRevoked && n.record.ID != "" {
+	isRevoked := a.Reason == lease.NodeRevoked
+	if isRevoked && n.record.ID != "" {
 		n.endSession(ownership.Revoked, detail)
+	}
+	if isRevoked {
+		n.requests.failAllAsRevoked(a.Detail)
 	}
 	if remedy := remedies[a.Reason]; remedy != "" {
 		detail += ". " + remedy
 	}
 	n.handleConnectFailed(detail)
+	if isRevoked {
+		n.revocation = a.Detail
+	}
 }
 
 func (n *session) handleConnectFailed(why string) {
 	n.detail = why
+	n.revocation = ""
 	n.setSiteWaitReason("")
 	n.requests.notifyUnanswered(noConnection + why)
 }

@@ -299,6 +299,8 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 		return err.Detail
 	case err.Reason == string(ownership.OtherSite):
 		return err.Detail
+	case err.Cause == string(lease.NodeRevoked): // the detail has the next step, and the scope is not at fault
+		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, err.Cause+": "))
 	case err.Cause == string(lease.ForeignTenant): // `explain` would not find the scope
 		return fmt.Sprintf("%s was not granted: %s", a, detailAsPhrase(err.Detail))
 	case err.Reason != string(ownership.Blocked):
