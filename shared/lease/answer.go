@@ -149,7 +149,7 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		Epoch:     l.Epoch,
 		State:     l.State,
 		Since:     l.AcquiredAt,
-		Alive:     f.Alive(s),
+		Alive:     f.AppearsAlive(s),
 		ExpiresIn: f.Remaining(s),
 		Until:     l.PlannedEnd(),
 		Shared:    l.IsShared(),

@@ -34,7 +34,7 @@ const CannotRunJobs Condition = "cannot-run-jobs"
 // StoreFails replaces Silent and Uncertain while the store of the authority may be what keeps the node from renewing.
 const StoreFails Condition = "store-fails"
 
-// Reconnecting replaces Silent and Uncertain until a node has had time to renew after a stall of the replica.
+// Reconnecting replaces Silent and Uncertain until a node has had time to renew after a stall or the start of the replica.
 const Reconnecting Condition = "reconnecting"
 
 // Conditions returns all conditions, the worst first.

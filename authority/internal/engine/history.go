@@ -79,6 +79,8 @@ type History struct {
 	// StalledAt and ResumedAt are the result of storeclock.Watch.FindLastStall, by the store's clock.
 	StalledAt time.Time
 	ResumedAt time.Time
+	// StartedAt is when this replica began to serve, by the store's clock.
+	StartedAt time.Time
 }
 
 // ShortLoss is a failover that counts as a data loss only because a replica was missing. The logs of the
@@ -109,6 +111,7 @@ func (e *Engine) History() History {
 		out.ResumedAt = h.watch.Now(end)
 	}
 	pause := h.watch.Pause(at)
+	out.StartedAt = pause.ReplicaStartedAt
 	out.MayLackLeases = pause.Whole && pause.Cut < h.longest
 	out.MayReclaim = out.MayLackLeases && h.reclaimsIn == h.generation
 	if out.Pause > 0 {

@@ -40,8 +40,9 @@ type Watch struct {
 	cfg Config
 
 	seen       bool
-	minOffset  time.Duration // bounds of store clock minus boottime,
-	maxOffset  time.Duration // as nanoseconds since their origins
+	startedAt  boottime.Instant // the first reading
+	minOffset  time.Duration    // bounds of store clock minus boottime,
+	maxOffset  time.Duration    // as nanoseconds since their origins
 	committed  boottime.Instant
 	read       boottime.Instant // the last reading
 	smallSteps time.Duration    // what steps too small for a pause added up to
@@ -66,6 +67,7 @@ func (w Watch) Observe(r Reading) (Watch, Cause) {
 	least, most := r.offsetBounds()
 	if !w.seen {
 		w.seen = true
+		w.startedAt = r.Answered
 		w.minOffset = least
 		w.maxOffset = most
 		w.committed = r.Answered
@@ -154,7 +156,9 @@ func (w Watch) Pause(at boottime.Instant) lease.Pause {
 	if !w.seen {
 		return lease.Pause{Whole: true}
 	}
-	return lease.Pause{Elapsed: max(at.Sub(w.pausedAt), 0), Whole: w.dataLost, Cut: max(at.Sub(w.dataLostAt), 0), Longest: w.longest}
+	pause := lease.Pause{Elapsed: max(at.Sub(w.pausedAt), 0), Whole: w.dataLost, Cut: max(at.Sub(w.dataLostAt), 0), Longest: w.longest}
+	pause.ReplicaStartedAt = w.Now(w.startedAt)
+	return pause
 }
 
 // Remaining is how long the pause holds for the longest session; zero when it

@@ -22,6 +22,8 @@ type History struct {
 	slowness interval   // the latest one; a failure counts too
 	stall    interval   // the latest time in which this replica committed nothing, for whatever cause
 
+	startedAt time.Time // of this replica
+
 	// WithNodes sets these.
 	nodes   int // that have a session
 	outages []nodehealth.Outage
@@ -30,6 +32,12 @@ type History struct {
 // WithStall returns h with the latest stall of this replica.
 func (h History) WithStall(start, end time.Time) History {
 	h.stall = interval{start: start, end: end}
+	return h
+}
+
+// WithStart returns h with the time at which this replica began to serve.
+func (h History) WithStart(at time.Time) History {
+	h.startedAt = at
 	return h
 }
 
@@ -127,6 +135,8 @@ func (h History) AssessNode(reported nodehealth.Health, s lease.Session, now tim
 	case isLate && h.explainsUncertainty(lateSince, now, status.UncertainAfter):
 		status.Condition = nodehealth.StoreFails
 	case isLate && h.stall.explainsUncertainty(lateSince, now, status.UncertainAfter):
+		status.Condition = nodehealth.Reconnecting
+	case isLate && s.IsReconnecting(h.startedAt, now):
 		status.Condition = nodehealth.Reconnecting
 	case status.Condition == nodehealth.Flapping && h.mayBeExcusedSoon(own, s, now):
 		status.Condition = nodehealth.Recovered

@@ -1,0 +1,19 @@
+package lease
+
+import "time"
+
+// reconnectTime is how long a node may take to find a replica that has just started.
+const reconnectTime = 15 * time.Second
+
+// IsReconnecting reports whether the node of s has had no time yet to renew at a replica that started at startedAt.
+// Until then, it may have had nobody to renew with.
+func (s Session) IsReconnecting(startedAt, now time.Time) bool {
+	isOpen := s.ID != "" && s.End == SessionOpen
+	renewedAt := s.ExpiresAt.Add(-s.TTL)
+	return isOpen && renewedAt.Before(startedAt) && now.Sub(startedAt) < min(s.TTL, reconnectTime)
+}
+
+// AppearsAlive reports whether views show the node of s as alive, and not as silent. Decisions use Alive.
+func (f Facts) AppearsAlive(s Session) bool {
+	return f.Alive(s) || s.IsReconnecting(f.Pause.ReplicaStartedAt, f.Now)
+}
