@@ -50,11 +50,19 @@ func Span(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/day)
 }
 
-// Clock says when something happens: the time alone on the day of now, with the weekday within
-// six days, and with the date otherwise.
-func Clock(t, now time.Time) string { return dayPrefix(t, now) + t.UTC().Format("15:04") }
+// soon is how far ahead a time has seconds. Without them, one in the current minute would read as past.
+const soon = 10 * time.Minute
 
-// Second is Clock with seconds.
+// Clock says when something happens: the time alone on the day of now, with the weekday within
+// six days, and with the date otherwise. A time in the next minutes has seconds.
+func Clock(t, now time.Time) string {
+	if t.After(now) && t.Sub(now) <= soon {
+		return Second(t, now)
+	}
+	return dayPrefix(t, now) + t.UTC().Format("15:04")
+}
+
+// Second is Clock with seconds for every time.
 func Second(t, now time.Time) string { return dayPrefix(t, now) + t.UTC().Format(time.TimeOnly) }
 
 func dayPrefix(t, now time.Time) string {

@@ -18,6 +18,8 @@ func TestWords(t *testing.T) {
 		{"2 h", words.Span(2 * time.Hour)}, {"1 h 07", words.Span(67 * time.Minute)}, {"3 days", words.Span(80 * time.Hour)},
 		{"03:14", words.Clock(friday, friday)}, {"Thu 23:14:00", words.Second(friday.Add(-4*time.Hour), friday)},
 		{"Thu 24 Dec 03:14", words.Clock(friday.AddDate(0, 0, 6), friday)}, {"2 Jan 2027 03:14", words.Clock(friday.AddDate(0, 0, 15), friday)},
+		{"03:14:07", words.Clock(friday.Add(7*time.Second), friday)}, {"03:24:00", words.Clock(friday.Add(10*time.Minute), friday)},
+		{"03:25", words.Clock(friday.Add(11*time.Minute), friday)}, {"03:13", words.Clock(friday.Add(-time.Second), friday)},
 		{"1st", words.Ordinal(1)}, {"12th", words.Ordinal(12)}, {"23rd", words.Ordinal(23)}, {"111th", words.Ordinal(111)},
 		{"a and b", words.List([]string{"a", "b"})}, {"a, b, c and 2 more", words.List([]string{"a", "b", "c", "d", "e"})},
 		{"Über all.", words.Sentence("über all.")},
