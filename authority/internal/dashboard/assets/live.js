@@ -42,11 +42,53 @@
 
   // Live. The server says that something has changed, and the parts with data-live are taken from
   // this page itself, fetched again. If the page has another shape by now, all of main is replaced.
-  // What would move under the pointer or the focus, or lose what was typed, waits for a click.
+  // What would move under the keyboard's focus, or lose what was typed, waits for a click.
   if (!$("main").dataset.shape) return;
   const stops = (el) => $$("a, button, summary", el);
   const order = (el) => stops(el).map((a) => a.getAttribute("href")).join();
-  const used = (el) => el.matches(":hover, :focus-within");
+  const used = (el) => !!$(":focus-visible", el); // a tap or a click leaves a focus too, but no visible one
+
+  // An update waits while the pointer moves or is pressed. One that rests holds nothing back.
+  const restTime = 1500;
+  const pointer = { x: NaN, y: NaN, activeAt: -Infinity, isPressed: false };
+  const trackPointer = (e) => {
+    const hasMoved = e.clientX !== pointer.x || e.clientY !== pointer.y;
+    if (e.type === "pointermove" && !hasMoved) return;
+    Object.assign(pointer, { x: e.clientX, y: e.clientY, isPressed: e.buttons !== 0 });
+    if (e.target.closest?.("main")) pointer.activeAt = performance.now();
+  };
+  for (const type of ["pointermove", "pointerdown", "pointerup", "pointercancel"]) addEventListener(type, trackPointer);
+  for (const type of ["contextmenu", "blur"]) addEventListener(type, () => { pointer.isPressed = false; }); // no pointerup follows
+  const pointerRests = async () => {
+    while (pointer.isPressed || performance.now() - pointer.activeAt < restTime) {
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    }
+  };
+
+  // A finger or a resting pointer gives no warning. So a click just after an update means what was there before.
+  const reactionTime = 500;
+  const controls = "a, button, summary, label";
+  const identify = (el) => el?.href ?? el?.textContent;
+  let before = { at: -Infinity };
+  const rememberControls = () => {
+    const places = $$(controls, $("main")).map((el) => ({ id: identify(el), href: el.href, boxes: [...el.getClientRects()] }));
+    before = { at: performance.now(), x: pointer.x, y: pointer.y, scrollY, places };
+  };
+  let meant = null; // the place that the current press was aimed at, if an update has just preceded it
+  addEventListener("pointerdown", (e) => {
+    const hasAimedSince = e.pointerType === "mouse" && (e.clientX !== before.x || e.clientY !== before.y);
+    const isSurprised = e.timeStamp - before.at < reactionTime && scrollY === before.scrollY && !hasAimedSince;
+    const isHit = (box) => box.left <= e.clientX && e.clientX <= box.right && box.top <= e.clientY && e.clientY <= box.bottom;
+    meant = isSurprised ? before.places.findLast((place) => place.boxes.some(isHit)) : null;
+  });
+  addEventListener("click", (e) => {
+    const isByKeyboard = e.detail === 0;
+    if (!meant || isByKeyboard || meant.id === identify(e.target.closest(controls))) return;
+    e.preventDefault();
+    e.stopPropagation();
+    const wantsNewTab = e.ctrlKey || e.metaKey || e.shiftKey;
+    if (meant.href) open(meant.href, wantsNewTab ? "_blank" : "_self");
+  }, { capture: true });
 
   const more = document.createElement("button");
   more.textContent = "This page has changed. Show";
@@ -61,13 +103,15 @@
     for (const open of $$("details[id][open]", old)) $(`[id="${open.id}"]`, now)?.setAttribute("open", "");
     if (old.isEqualNode(now)) return;
     const at = stops(old).indexOf(document.activeElement);
+    const staysInPlace = order(old) === order(now);
     old.replaceWith(now);
-    if (at >= 0) stops(now)[at]?.focus({ preventScroll: true });
+    if (at >= 0 && staysInPlace) stops(now)[at]?.focus({ preventScroll: true });
   };
 
   // A form is never replaced silently: its hidden fields say what the person has seen.
   const apply = (page, force) => {
     const [old, now] = [$("main"), $("main", page)];
+    rememberControls();
     const reshaped = old.dataset.shape !== now.dataset.shape;
     let waits = reshaped && !force && (typed || used(old) || !!$("form[method=post]", old));
     if (reshaped && !waits) { replace(old, now); typed = false; }
@@ -95,9 +139,11 @@
     if (again) return;
     busy = true;
     try {
+      if (!force) await pointerRests(); // also before the fetch, or the page would be as old as the wait
       const answer = await fetch(document.body.dataset.here);
       if (answer.redirected) return location.assign(answer.url);
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      if (!force) await pointerRests();
       if ($("main[data-shape]", page)) apply(page, force); else stale();
     } catch {
       stale();
