@@ -84,7 +84,7 @@ func (n *Node) Waiting() int {
 // Compare orders nodes, the worst first.
 func (n *Node) Compare(o *Node) int {
 	return cmp.Or(n.Health.Condition.Compare(o.Health.Condition), cmp.Compare(len(o.Left), len(n.Left)),
-		cmp.Compare(len(o.Health.Uncertain), len(n.Health.Uncertain)), strings.Compare(n.Name, o.Name))
+		cmp.Compare(len(o.OwnUncertain()), len(n.OwnUncertain())), strings.Compare(n.Name, o.Name))
 }
 
 // Place returns the place that all of these nodes have, or nothing.
