@@ -94,6 +94,7 @@ func core() []mutant {
 		{"a restart keeps the success of a release (FC-38)", "sidecar/node/restart.go", "Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}", "Ending{HandOnTo: c.HandOnTo}", node + " -run=TestARestartSendsTheRelease"},
 		{"another session ends the holds of the former one", "sidecar/node/session.go", "if !isSameSession {", "if !isSameSession && false {", storyBreaks("clone-replaces-a-session", "I9")},
 		{"the end of a session loses its leases", "sidecar/node/session.go", "n.losses.orphanAllHolds(why, detail)", "", storyBreaks("revocation-during-a-release", "I9")},
+		{"a revoked node fails its waiting jobs", "sidecar/node/session.go", "n.requests.failAllAsRevoked(a.Detail)", "", storyBreaks("revocation-fails-a-waiting-job", "I9")},
 		{"a resumed session is not extended", "sidecar/node/session.go", "if r.Resumed { //", "if false { //", story("paused-run-and-restart")},
 		{"a session with holds is not closed", "sidecar/node/session.go", "|| slices.ContainsFunc(n.holds.oldestFirst(), keepsSession)", "|| false && slices.ContainsFunc(n.holds.oldestFirst(), keepsSession)", storyBreaks("restart-under-a-long-command", "I5")},
 		{"a session that was not stored is not used", "sidecar/node/session.go", "n.joining = nil\n\tif err != nil {", "n.joining = nil\n\tif false {", node + " -run=TestASessionThatWasNotStored"},
