@@ -102,7 +102,7 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	}
 	got, err := f.Calendar(p, c).Reserve(want, f.Stamp())
 	if err != nil {
-		return ch, reservationErrorToAnswer(f, err)
+		return ch, explainRepeatedDrain(want, reservationErrorToAnswer(f, err))
 	}
 	ch, a := f.recordReservation(ch, c, got, r.Actor, auditaction.ReservationMade(got.Kind), got.String())
 	a.Detail = note

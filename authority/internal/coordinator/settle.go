@@ -55,8 +55,17 @@ func (c *Core) RecheckQueues() {
 type Parting struct {
 	Leases   int           // of the node, which drain
 	SilentIn time.Duration // when the last of them can be granted to others
+	// Earlier is zero unless the node was in that state already.
+	Earlier EarlierDecision
 
 	scopes string // of those leases, a line each; a slice would make the released type incomparable
+}
+
+// EarlierDecision says who had revoked or removed a node before a decision that repeats it.
+type EarlierDecision struct {
+	By     string
+	At     time.Time
+	Reason string
 }
 
 // Scopes lists the scopes of the leases.

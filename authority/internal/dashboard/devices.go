@@ -2,10 +2,15 @@ package dashboard
 
 import (
 	"cmp"
+	"fmt"
+	"net/http"
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -79,11 +84,39 @@ func (r *request) parseDrainForm() operator.Promise {
 }
 
 func (d *Dashboard) submitDrain(r *request) (view, error) {
-	v, err := r.showReservationResult(d.Operator.CreateReservation(r.Context(), r.Person, r.parseDrainForm()))
+	a, replayed, err := d.Operator.CreateReservation(r.Context(), r.Person, r.parseDrainForm())
+	if earlier, isDrained := a.FindEarlierDrain(); isDrained {
+		text := fmt.Sprintf("%s was drained already by %s %s. To change the reason, undrain it first",
+			r.Value("s"), actorDisplayName(earlier.Owner), r.describeDecision(earlier.From, earlier.Why))
+		return messageView(http.StatusConflict, "Nothing was changed.", text), nil
+	}
+	v, err := r.showReservationResult(a, replayed, err)
 	if v.Redirect != "" {
 		v.Redirect = scopePageURL(r.Value("s"))
 	}
 	return v, err
+}
+
+func isLiftedDrain(a lease.Answer) bool {
+	return a.Reservation != nil && a.Reservation.Kind == reservation.Drain && a.Reservation.State == reservation.Released
+}
+
+// showUndrainResult is the page after a drain was lifted, by this request or by an earlier one.
+func (r *request) showUndrainResult(a lease.Answer) view {
+	drain := a.Reservation
+	switch {
+	case a.Code == lease.AlreadyEnded:
+		text := fmt.Sprintf("%s was undrained already by %s %s", drain.On, actorDisplayName(drain.EndedBy), r.describeDecision(drain.EndedAt, drain.EndDetail))
+		return messageView(http.StatusConflict, "Nothing was changed.", text)
+	case a.Detail != "":
+		return messageView(http.StatusOK, drain.On+" is undrained.", r.Hide(a.Detail))
+	}
+	return view{Redirect: scopePageURL(drain.On)}
+}
+
+// describeDecision returns the time and the reason of a stored decision, as in "at 03:12:43 UTC: “new cable”".
+func (r *request) describeDecision(at time.Time, reason string) string {
+	return fmt.Sprintf("at %s UTC: “%s”", words.Second(at, r.d.Operator.StoreNow()), r.Hide(reason))
 }
 
 // Causes returns the choices of the form.

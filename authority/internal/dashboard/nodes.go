@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -299,6 +300,11 @@ func (d *Dashboard) submitRevokeNode(r *request) (view, error) {
 	if err := r.checkTypedName("name", n.Name); err != nil {
 		return view{}, err
 	}
-	_, err = d.Operator.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
+	parting, err := d.Operator.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
+	if earlier := parting.Earlier; err == nil && !earlier.At.IsZero() {
+		text := fmt.Sprintf("%s revoked it %s. It stays revoked, and the audit log has your decision too",
+			actorDisplayName(earlier.By), r.describeDecision(earlier.At, earlier.Reason))
+		return messageView(http.StatusOK, n.Name+" was revoked already.", text), nil
+	}
 	return view{Redirect: pageURL("/node", "n", n.Name, "t", n.Tenant())}, err
 }

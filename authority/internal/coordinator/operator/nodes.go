@@ -144,7 +144,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
 		inSession[key] = true
 		if len(tenants) > 0 {
-			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.Alive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
+			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.AppearsAlive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
 			row.LeasesEndAt = f.ForecastLeasesEnd(s)
 			row.storeHistory = storeHistory
 			row.Connected, row.Via = c.connectedReplica(row)
@@ -167,7 +167,7 @@ func (c *Coordinator) connectedReplica(n NodeRow) (connected bool, via string) {
 	switch {
 	case c.cfg.Connections.Connected(n.toConnectionNode()):
 		return true, c.cfg.Replica
-	case n.Alive && n.Standing.Via != "" && n.Standing.Via != c.cfg.Replica:
+	case n.ExpiresIn > 0 && n.Standing.Via != "" && n.Standing.Via != c.cfg.Replica:
 		return true, n.Standing.Via
 	}
 	return false, ""
@@ -329,10 +329,14 @@ func (c *Coordinator) setStateAndEndSession(ctx context.Context, p access.Person
 	if err != nil {
 		return coordinator.Parting{}, err
 	}
-	return c.core.EndSession(ctx, lease.RevokeRequest{Node: n.Name, Tenants: n.Tenants, Actor: p.Principal(), Reason: reason})
+	parting, err := c.core.EndSession(ctx, lease.RevokeRequest{Node: n.Name, Tenants: n.Tenants, Actor: p.Principal(), Reason: reason})
+	if n.State == to {
+		parting.Earlier = coordinator.EarlierDecision{By: n.ChangedBy, At: n.ChangedAt, Reason: ViewOf(p).Text(n.Reason)}
+	}
+	return parting, err
 }
 
-// setNodeState stores a decision. If the node's state has changed since it was read, as it does
+// setNodeState stores a decision, and returns the node as it was before. If the node's state has changed since it was read, as it does
 // when the node first connects, it retries: the last decision wins. The engine also gets a decision
 // that repeats the stored one, because a data loss must not undo it.
 func (c *Coordinator) setNodeState(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (store.Node, error) {

@@ -88,13 +88,17 @@ func (s *ConcurrencyService) ReleaseReservation(ctx context.Context, r *pb.Relea
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.ReleaseReservation(ctx, p, id, r.GetReservation(), r.GetWhy())
-	if a.Code == lease.AlreadyEnded {
+	hadEnded := a.Code == lease.AlreadyEnded
+	if hadEnded {
 		a.Code = lease.Done
 		a.Detail = "nothing was changed: " + a.Detail
 	}
 	released, err := s.reservationOrRefusal(r.GetReservation(), a, replayed, err)
 	if err != nil {
 		return nil, err
+	}
+	if hadEnded && released != nil {
+		released.Note = "nothing was changed: " + operator.DescribeEarlierEnd(*a.Reservation)
 	}
 	return &pb.ReleaseReservationResponse{Reservation: released}, nil
 }

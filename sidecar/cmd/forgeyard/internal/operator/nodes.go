@@ -105,6 +105,8 @@ type nodeDecision struct {
 	node    string
 	tenants []string
 	reason  string
+	// before is the node as it was listed before the decision, or nil.
+	before *pb.Node
 }
 
 // nodeAction is one kind of decision.
@@ -157,21 +159,30 @@ func newRevokeNodeCommand(a *cli.App) *cobra.Command {
 	const long = "Close the connections of a node, and reject its certificates and its enrolment. Its scopes become free when its leases have expired.\n\n" +
 		"A pattern such as 'lab-*' revokes the nodes that are listed now. It does not reject nodes that join later."
 	inAdvance := false
+	var listed *pb.Node
 	cmd := newNodeDecisionCommand(a, "revoke", "Disconnect a node, and reject its certificates", long, nodeAction{
 		state: nodeRevoked,
-		check: func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
+		check: func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) (err error) {
 			switch {
 			case inAdvance && isPattern(d.node):
 				return cmdline.Usagef("--in-advance needs the name of a node: the pattern %q matches only nodes that have connected", d.node)
-			case inAdvance, isPattern(d.node):
+			case isPattern(d.node):
 				return nil
 			}
-			return checkNodeIsKnown(ctx, c, d.node)
+			listed, err = findListedNode(ctx, c, d)
+			if inAdvance {
+				return nil
+			}
+			return err
 		},
 		apply: func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) (proto.Message, string, error) {
 			r, err := c.RevokeNode(ctx, &pb.RevokeNodeRequest{Node: d.node, Tenants: d.tenants, Reason: d.reason})
 			if scopes := r.GetTwoPersonScopes(); len(scopes) > 0 {
 				a.Say("warning: this ends leases whose force release requires two operators: %s. The audit log names you alone", strings.Join(scopes, ", "))
+			}
+			if before := cmp.Or(d.before, listed); err == nil && before.GetState() == nodeRevoked {
+				a.Say("%s was revoked already by %s on %s: %s. The audit log has your decision too",
+					d.node, before.GetChangedBy(), show.When(before.GetChangedAt()), before.GetReason())
 			}
 			return r, describeEndedLeases(d.node, nodeRevoked, r.GetLeases(), r.GetSilentIn()), err
 		},
@@ -181,16 +192,21 @@ func newRevokeNodeCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// checkNodeIsKnown refuses the name of a node that is not listed, which is mostly a typing error.
-func checkNodeIsKnown(ctx context.Context, c pb.ConcurrencyServiceClient, node string) error {
+// findListedNode returns the node that d means, or nil if it can mean several or none of those with its name. It
+// refuses a name that is not listed, which is mostly a typing error.
+func findListedNode(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) (*pb.Node, error) {
 	list, err := c.ListNodes(ctx, &pb.ListNodesRequest{})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if slices.ContainsFunc(list.GetNodes(), func(n *pb.Node) bool { return n.GetName() == node }) {
-		return nil
+	named := slices.DeleteFunc(list.GetNodes(), func(n *pb.Node) bool { return n.GetName() != d.node })
+	if len(named) == 0 {
+		return nil, fmt.Errorf("node %s: not found: `forgeyard nodes` lists those that have connected; to revoke another one, add --in-advance", d.node)
 	}
-	return fmt.Errorf("node %s: not found: `forgeyard nodes` lists those that have connected; to revoke another one, add --in-advance", node)
+	if meant := slices.DeleteFunc(named, d.hasOtherTenantThan); len(meant) == 1 {
+		return meant[0], nil
+	}
+	return nil, nil
 }
 
 func describeEndedLeases(node, state string, leases int32, in *durationpb.Duration) string {
@@ -294,7 +310,7 @@ func (action nodeAction) applyToMatches(ctx context.Context, a *cli.App, c pb.Co
 	var lines []string
 	var failure error
 	for _, n := range matches {
-		_, line, err := action.apply(ctx, c, nodeDecision{node: n.GetName(), tenants: n.GetTenants(), reason: d.reason})
+		_, line, err := action.apply(ctx, c, nodeDecision{node: n.GetName(), tenants: n.GetTenants(), reason: d.reason, before: n})
 		if err != nil {
 			a.Say("stopped at node %s, after %d of %d. Run the command again for the others", n.GetName(), len(lines), len(matches))
 			failure = err
