@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -52,7 +53,7 @@ func newBrowser(t *testing.T, program string, s *stack) *browser {
 	server, err := identity.LoadPair(s.serverKeyPair())
 	require.NoError(t, err)
 	key := sha256.Sum256(server.Leaf.RawSubjectPublicKeyInfo)
-	cmd := exec.Command("node", "browser/drive.js", program, "https://"+s.Authority.People, base64.StdEncoding.EncodeToString(key[:]))
+	cmd := exec.Command("node", "browser/drive.js", program, cmp.Or(s.proxyURL, "https://"+s.Authority.People), base64.StdEncoding.EncodeToString(key[:]))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
@@ -107,4 +108,32 @@ func (b *browser) checkErrorPage(name, text, status string) {
 func (b *browser) readPart(name string) string {
 	b.t.Helper()
 	return b.runStep("run", `document.querySelector("[data-live=`+name+`]").innerText`)
+}
+
+// newSignedInBrowser returns a browser that shows the first page. device is "desktop" or "phone".
+func (s *stack) newSignedInBrowser(t *testing.T, user, device string) *browser {
+	t.Helper()
+	b := newBrowser(t, findChromium(t), s)
+	b.runStep("begin", true, device)
+	b.runStep("open", "/")
+	b.signIn(tokenOf(user))
+	return b
+}
+
+// readPage returns the text of the page, without its frame.
+func (b *browser) readPage() string {
+	b.t.Helper()
+	return b.runStep("run", `document.querySelector("main").innerText`)
+}
+
+// waitForMatch loads a page until its text matches, and returns that. A replica follows the store by some seconds.
+func (b *browser) waitForMatch(path, pattern string) string {
+	b.t.Helper()
+	return b.runStep("openUntil", path, pattern)
+}
+
+// checkShownPage demands a page without faults. name is that of its screenshots.
+func (b *browser) checkShownPage(name string) {
+	b.t.Helper()
+	assert.Empty(b.t, b.runStep("check", filepath.Join(screenshots, name)), name)
 }

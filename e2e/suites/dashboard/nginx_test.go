@@ -18,9 +18,10 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// nginxConfig surrounds a server block, and keeps all files in the folder of the test.
+// nginxConfig surrounds an upstream block and a server block, and keeps all files in the folder of the test.
 const nginxConfig = `daemon off;
 user root; # for the private folder; ignored if another user runs the test
 pid nginx.pid;
@@ -29,6 +30,8 @@ events {}
 http {
 access_log off;
 client_body_temp_path nginx; proxy_temp_path nginx; fastcgi_temp_path nginx; uwsgi_temp_path nginx; scgi_temp_path nginx;
+upstream replicas {
+%s}
 %s}
 `
 
@@ -40,7 +43,7 @@ func (s *stack) readNginxBlock(listen string) string {
 	block, _, _ = strings.Cut(block, "```")
 	cert, key := s.serverKeyPair()
 	for shown, actual := range map[string]string{
-		"listen 443": "listen " + listen, "127.0.0.1:7401": s.Authority.People, "/etc/forgeyard/ca.pem": s.Authority.CA,
+		"listen 443": "listen " + listen, "127.0.0.1:7401": "replicas", "/etc/forgeyard/ca.pem": s.Authority.CA,
 		"/etc/ssl/certs/forgeyard.pem": cert, "/etc/ssl/private/forgeyard.key": key,
 	} {
 		require.Contains(s.t, block, shown)
@@ -49,7 +52,8 @@ func (s *stack) readNginxBlock(listen string) string {
 	return block
 }
 
-// startNginx returns the URL of the proxy. nginx inherits its socket, so the port accepts at once.
+// startNginx returns the URL of the proxy. It sends requests to the replicas in turns. nginx inherits its socket,
+// so the port accepts at once.
 func (s *stack) startNginx(program string) string {
 	l, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(s.t, err)
@@ -57,8 +61,12 @@ func (s *stack) startNginx(program string) string {
 	socket, err := l.File()
 	require.NoError(s.t, err)
 	defer socket.Close()
+	var servers strings.Builder
+	for _, replica := range s.Replicas {
+		fmt.Fprintf(&servers, "server %s;\n", replica.People)
+	}
 	config := filepath.Join(s.Dir, "nginx.conf")
-	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, s.readNginxBlock(l.Addr().String())), 0o600))
+	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, servers.String(), s.readNginxBlock(l.Addr().String())), 0o600))
 	p, err := cluster.Start(cluster.Command{
 		Name: "nginx",
 		Path: program,
@@ -73,6 +81,38 @@ func (s *stack) startNginx(program string) string {
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { assert.NoError(s.t, p.Stop()) })
 	return "https://" + l.Addr().String()
+}
+
+// startStackBehindNginx starts two replicas on Postgres. Browsers reach them through nginx.
+func startStackBehindNginx(t *testing.T, policy map[string]any) *stack {
+	t.Helper()
+	nginx := fixture.FindProgram(t, "nginx")
+	db, err := pgtest.New(t.Context(), pgtest.Options{})
+	require.NoError(t, err)
+	t.Cleanup(db.Stop)
+	serving := withTestDefaults(cluster.Serving{PostgresURL: db.URL("postgres"), Policy: policy})
+	s := startStack(t, serving)
+	require.NoError(t, s.StartAuthority(serving).Reconfigure("people", operatorConfig(s.adminToken())))
+	s.proxyURL = s.startNginx(nginx)
+	return s
+}
+
+// runOnEachStack runs a test of browsers with the embedded store, and with two replicas on Postgres behind nginx.
+// name is a prefix for screenshots.
+func runOnEachStack(t *testing.T, policy map[string]any, test func(t *testing.T, s *stack, name string)) {
+	findChromium(t)
+	for name, start := range map[string]func(*testing.T) *stack{
+		"embedded": func(t *testing.T) *stack { return startStack(t, cluster.Serving{Policy: policy}) },
+		"replicas": func(t *testing.T) *stack { return startStackBehindNginx(t, policy) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := start(t)
+			for _, replica := range s.Replicas {
+				s.newVisitorAt(replica).waitForSignIn("oncall-1") // it has read the tokens
+			}
+			test(t, s, name)
+		})
+	}
 }
 
 // startOIDCProvider runs browser/provider.js for the dashboard at base.

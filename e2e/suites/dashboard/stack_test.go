@@ -38,6 +38,7 @@ type stack struct {
 	t        testing.TB
 	provider *provider.Provider
 	target   string
+	proxyURL string // of nginx, if browsers go through it
 }
 
 func tokenOf(user string) string { return "token-of-" + user }
@@ -61,16 +62,20 @@ func startStack(t testing.TB, serving cluster.Serving) *stack {
 	target := httptest.NewServer(s.provider)
 	t.Cleanup(func() { target.CloseClientConnections(); target.Listener.Close() })
 	s.target = target.URL
+	s.StartAuthority(withTestDefaults(serving))
+	s.Env = []string{"PATH=" + s.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + s.Authority.OperatorConfig, "TZ=UTC"}
+	require.NoError(t, s.Authority.Reconfigure("people", operatorConfig(s.adminToken())))
+	return s
+}
+
+func withTestDefaults(serving cluster.Serving) cluster.Serving {
 	if serving.Policy == nil {
 		serving.Policy = map[string]any{"version": 1}
 	}
 	if serving.Timing == nil {
 		serving.Timing = map[string]any{"sweep": "200ms", "sweep_grace": "500ms"}
 	}
-	s.StartAuthority(serving)
-	s.Env = []string{"PATH=" + s.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + s.Authority.OperatorConfig, "TZ=UTC"}
-	require.NoError(t, s.Authority.Reconfigure("people", operatorConfig(s.adminToken())))
-	return s
+	return serving
 }
 
 func (s *stack) adminToken() string {
@@ -211,10 +216,12 @@ type visitor struct {
 	*web.Client
 }
 
-func (s *stack) newVisitor() visitor {
+func (s *stack) newVisitor() visitor { return s.newVisitorAt(s.Authority) }
+
+func (s *stack) newVisitorAt(replica *cluster.Authority) visitor {
 	roots, err := identity.LoadPool(s.Authority.CA)
 	require.NoError(s.t, err)
-	v := visitor{s.t, web.New(s.Authority.People, roots)}
+	v := visitor{s.t, web.New(replica.People, roots)}
 	s.t.Cleanup(v.HTTP.CloseIdleConnections)
 	return v
 }
@@ -222,8 +229,14 @@ func (s *stack) newVisitor() visitor {
 func (s *stack) signInAs(user string) visitor {
 	s.t.Helper()
 	v := s.newVisitor()
-	require.Eventually(s.t, func() bool { return v.SignIn(s.t.Context(), tokenOf(user)) == nil }, waitTimeout, often)
+	v.waitForSignIn(user)
 	return v
+}
+
+// waitForSignIn waits until the replica has read the token of the user.
+func (v visitor) waitForSignIn(user string) {
+	v.t.Helper()
+	require.Eventually(v.t, func() bool { return v.SignIn(v.t.Context(), tokenOf(user)) == nil }, waitTimeout, often)
 }
 
 // requirePage returns the page of a step that has to work.

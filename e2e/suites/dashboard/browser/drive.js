@@ -1,6 +1,7 @@
 // Drives Chromium for the Go tests. Each line of standard input is a JSON list: the name of a step
 // and its arguments. Each answer is a line of JSON with "value" or "error".
 import { createInterface } from "node:readline";
+import { setTimeout } from "node:timers/promises";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
@@ -10,21 +11,54 @@ const browser = await chromium.launch({
   args: ["--disable-gpu", "--disable-quic", `--ignore-certificate-errors-spki-list=${serverKey}`],
 });
 const waitTimeout = 180_000; // for a busy machine
+const devices = {
+  desktop: { viewport: { width: 1280, height: 800 } },
+  phone: { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true },
+};
 let page;
 let problems = [];
 
 const control = (name) => page.getByRole("button", { name }).or(page.getByRole("link", { name })).or(page.locator("summary", { hasText: name })).first();
 const overflow = () => page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
 
+// cellOverflows returns the labels of the buttons that stick out of their cell of a table.
+const cellOverflows = () => page.$$eval("td .btn", (buttons) => buttons.filter((button) => {
+  const [inner, outer] = [button, button.closest("td")].map((el) => el.getBoundingClientRect());
+  return inner.left < outer.left - 1 || inner.right > outer.right + 1;
+}).map((button) => button.textContent));
+
 const steps = {
-  async begin(javaScriptEnabled) {
+  async begin(javaScriptEnabled, device = "desktop") {
     await page?.context().close();
-    page = await (await browser.newContext({ baseURL, javaScriptEnabled, viewport: { width: 1280, height: 800 } })).newPage();
+    page = await (await browser.newContext({ baseURL, javaScriptEnabled, ...devices[device] })).newPage();
     page.setDefaultTimeout(waitTimeout);
     page.on("pageerror", (e) => problems.push(`${page.url()}: ${e}`));
     page.on("console", (m) => { if (m.type() === "error" || m.type() === "warning") problems.push(`${page.url()}: ${m.text()}`); });
   },
   async open(path) { await page.goto(path); },
+  // openUntil loads a page until its text matches, and returns the text.
+  async openUntil(path, pattern) {
+    for (const deadline = Date.now() + waitTimeout; Date.now() < deadline; await setTimeout(200)) {
+      await page.goto(path);
+      const text = await page.innerText("main");
+      if (new RegExp(pattern, "is").test(text)) return text;
+    }
+    throw new Error(`the page does not match ${pattern}`);
+  },
+  async back() { await page.goBack(); },
+  async hover(selector) { await page.locator(selector).first().hover(); },
+  async tap(selector) { await page.locator(selector).first().tap(); },
+  async pressMouse() { await page.mouse.down(); },
+  async releaseMouse() { await page.mouse.up(); },
+  async waitForPath(path) {
+    await page.waitForURL((url) => url.pathname === path);
+    return page.url();
+  },
+  async waitForAbsence(selector) { await page.locator(selector).waitFor({ state: "detached" }); },
+  // sendForm sends the form of a button as a click would, and stays on the page.
+  async sendForm(name) {
+    await control(name).evaluate((button) => fetch(button.form.action, { method: "POST", body: new URLSearchParams(new FormData(button.form, button)) }).then(() => {}));
+  },
   async click(name) {
     await control(name).click();
     await page.mouse.move(0, 0); // nothing moves under the pointer
@@ -51,6 +85,7 @@ const steps = {
         }
       }
       if (await overflow() > 0) problems.push(`${page.url()} scrolls sideways at ${width} px`);
+      for (const label of await cellOverflows()) problems.push(`${page.url()}: "${label}" sticks out of its table at ${width} px`);
     }
     await page.setViewportSize({ width: 1920, height: 1080 });
     if (await overflow() > 0) problems.push(`${page.url()} scrolls sideways at 1920 px`);
