@@ -175,7 +175,8 @@ func newLiveNodes(f lease.Facts, sessions []lease.Session) *liveNodes {
 }
 
 func isSessionAlive(f lease.Facts, s lease.Session) bool {
-	return s.End == lease.SessionOpen && !f.HasExpired(s)
+	isValid := s.End == lease.SessionOpen && !f.HasExpired(s)
+	return isValid || s.IsReconnecting(f.Pause.ReplicaStartedAt, f.Now)
 }
 
 // areAllSilent reports whether there are patterns, and no live node of the tenant matches one.
