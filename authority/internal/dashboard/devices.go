@@ -10,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/device"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -95,23 +94,6 @@ func (d *Dashboard) submitDrain(r *request) (view, error) {
 		v.Redirect = scopePageURL(r.Value("s"))
 	}
 	return v, err
-}
-
-func isLiftedDrain(a lease.Answer) bool {
-	return a.Reservation != nil && a.Reservation.Kind == reservation.Drain && a.Reservation.State == reservation.Released
-}
-
-// showUndrainResult is the page after a drain was lifted, by this request or by an earlier one.
-func (r *request) showUndrainResult(a lease.Answer) view {
-	drain := a.Reservation
-	switch {
-	case a.Code == lease.AlreadyEnded:
-		text := fmt.Sprintf("%s was undrained already by %s %s", drain.On, actorDisplayName(drain.EndedBy), r.describeDecision(drain.EndedAt, drain.EndDetail))
-		return messageView(http.StatusConflict, "Nothing was changed.", text)
-	case a.Detail != "":
-		return messageView(http.StatusOK, drain.On+" is undrained.", r.Hide(a.Detail))
-	}
-	return view{Redirect: scopePageURL(drain.On)}
 }
 
 // describeDecision returns the time and the reason of a stored decision, as in "at 03:12:43 UTC: “new cable”".

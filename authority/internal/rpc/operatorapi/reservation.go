@@ -88,17 +88,13 @@ func (s *ConcurrencyService) ReleaseReservation(ctx context.Context, r *pb.Relea
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.ReleaseReservation(ctx, p, id, r.GetReservation(), r.GetWhy())
-	hadEnded := a.Code == lease.AlreadyEnded
-	if hadEnded {
+	if a.Code == lease.AlreadyEnded {
 		a.Code = lease.Done
 		a.Detail = "nothing was changed: " + a.Detail
 	}
 	released, err := s.reservationOrRefusal(r.GetReservation(), a, replayed, err)
 	if err != nil {
 		return nil, err
-	}
-	if hadEnded && released != nil {
-		released.Note = "nothing was changed: " + operator.DescribeEarlierEnd(*a.Reservation)
 	}
 	return &pb.ReleaseReservationResponse{Reservation: released}, nil
 }
