@@ -2,17 +2,13 @@ package dashboard
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/lease"
 	waittree "github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -141,63 +137,4 @@ func (j jobData) Start() time.Time {
 		return time.Time{}
 	}
 	return free.Add(j.Turns())
-}
-
-// LacksToMove returns nil if the user may change the priority of the job.
-func (r *request) LacksToMove(j priorityData) *missingRole {
-	for _, s := range j.Scopes {
-		if !operator.MayPrioritize(r.Person, s) {
-			return r.Lacks(access.ManageReservation, s)
-		}
-	}
-	return nil
-}
-
-type priorityData struct {
-	jobData
-	Preview *operator.Forecast // nil until a priority is given
-}
-
-// NewPosition returns the position of the job after the decision, or 0 if it then waits no more.
-func (p priorityData) NewPosition() int {
-	queue := filterRows(p.Preview.Waiting, func(w waitqueue.Waiter) bool { return slices.Contains(w.Scopes(), p.Of.Scope) })
-	return 1 + slices.IndexFunc(queue, func(w waitqueue.Waiter) bool { return w.ID == p.Job.Request })
-}
-
-func (d *Dashboard) showPriorityForm(r *request) (view, error) {
-	job, err := d.loadJobData(r)
-	if err != nil || job.Of == nil {
-		return view{Redirect: pageURL("/job", "id", r.Value("id"))}, err
-	}
-	data := priorityData{jobData: job}
-	if r.IsResent() {
-		var forecast operator.Forecast
-		priority, problem := r.parsePriorityField()
-		if problem == nil {
-			forecast, problem = d.Operator.ForecastPrioritize(r.Context(), r.Person, job.Job.Request, priority)
-		}
-		data.Preview, err = toPreview(r, forecast, problem)
-	}
-	return view{Template: "priority", Nav: "waiting", Data: data}, err
-}
-
-func (r *request) parsePriorityField() (int, error) {
-	priority, err := typed.Int(r.Value("priority"))
-	if err != nil {
-		return 0, &input.Error{Field: "priority", Value: input.Clip(r.Value("priority")), Problem: "must be 0 to " + strconv.Itoa(waitqueue.MaxPriority)}
-	}
-	return priority, nil
-}
-
-func (d *Dashboard) submitPriority(r *request) (view, error) {
-	priority, err := r.parsePriorityField()
-	if err != nil {
-		return view{}, err
-	}
-	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, errorIfRejected(d.Operator.Prioritize(r.Context(), r.Person, operator.NewPriority{
-		CommandID: r.Value("command"),
-		Request:   r.Value("id"),
-		Priority:  priority,
-		Reason:    r.Value("reason"),
-	}))
 }

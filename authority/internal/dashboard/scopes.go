@@ -251,23 +251,6 @@ func (s *scopeData) HasOnlyProxiedWrites() bool {
 	})
 }
 
-// submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.
-func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
-	e, err := r.parseEpochField()
-	if err != nil {
-		return view{}, err
-	}
-	checked := operator.Checked{Scope: r.Value("s"), Epoch: e, NamesAllEffects: r.Value("final") == ""}
-	for _, id := range r.PostForm["call"] {
-		checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: id, Outcome: effect.State(r.Value("outcome-" + id)), Seen: r.Value("seen")})
-	}
-	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(checked))
-	if err == nil {
-		err = errorIfRejected(answers[0].Answer, false, nil)
-	}
-	return reopenedView(answers), err
-}
-
 // Only returns the holder of a scope that has exactly one, or nil.
 func (s *scopeData) Only() *liveLease {
 	if len(s.Holders) != 1 {
