@@ -27,7 +27,7 @@ const (
 // Answer is the response to one request.
 type Answer struct {
 	Code   Code         `json:"code"`
-	Reason lease.Reason `json:"reason,omitempty"` // with Rejected
+	Reason lease.Reason `json:"reason,omitempty"` // with Rejected, and in the response to Resolve
 	Detail string       `json:"detail,omitempty"` // for users
 	Site   string       `json:"site,omitempty"`   // with lease.OtherSite: the one to ask
 	Record *Record      `json:"record,omitempty"` // as it is after this; never one of another request

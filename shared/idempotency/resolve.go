@@ -35,9 +35,13 @@ func Resolve(f lease.Facts, p Policy, c Case, r ResolveRequest) (Change, Answer)
 		return ch, a
 	case rec.Resolution != nil && rec.outcome().Same(r.Outcome) && rec.Resolution.Rerun == r.Rerun:
 		a.Code, a.Detail = Resolved, "it was resolved already, by "+rec.Resolution.By
+		a.Reason = lease.Unchanged
 		return ch, a
 	case rec.State != Unknown:
 		a.Code, a.Detail = NotUnknown, "the outcome is known: "+string(rec.State)
+		if r.contradicts(rec) {
+			a.Reason = lease.OutcomeConflict
+		}
 		return ch, a
 	}
 	rec.setOutcome(f, p, r.Outcome)
@@ -45,6 +49,16 @@ func Resolve(f lease.Facts, p Policy, c Case, r ResolveRequest) (Change, Answer)
 	reason := fmt.Sprintf("attempt %s is %s: %q: %s", rec.Attempt, rec.State, rec.Ref, r.Seen)
 	line := newAuditLine(f, rec, r.Actor, auditaction.IdempotencyResolved, reason)
 	return Change{Record: &rec, Audit: append(ch.Audit, line)}, Answer{Code: Resolved, Record: &rec}
+}
+
+// contradicts reports whether a retry would get something else from r than from the stored outcome.
+func (r ResolveRequest) contradicts(rec Record) bool {
+	if rec.State == InProgress {
+		return false
+	}
+	hasOtherRerun := rec.Resolution != nil && rec.Resolution.Rerun != r.Rerun
+	hasOtherRef := r.Outcome.Ref != "" && r.Outcome.Ref != rec.Ref
+	return rec.State != r.Outcome.State || hasOtherRerun || hasOtherRef
 }
 
 func (r ResolveRequest) checkFields() *Answer {

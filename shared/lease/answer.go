@@ -34,7 +34,7 @@ const (
 	Provisional Code = "provisional"
 )
 
-// Reason refines Rejected and Lost in a word that programs can match. Each constant has a row in reasons.go.
+// Reason refines a Code in a word that programs can match. Each constant has a row in reasons.go.
 type Reason string
 
 const (
@@ -76,6 +76,9 @@ const (
 	ForeignTenant    Reason = "foreign-tenant" // the scope is outside the tenants of the node
 	NotWaiting       Reason = "not-waiting"    // the request that an operator has named is in no queue
 	NoSuccessor      Reason = "no-successor"   // the request that was to get the scope next does not wait for it
+
+	OutcomeConflict Reason = "outcome-conflict" // the outcome contradicts the stored one, which stays
+	Unchanged       Reason = "unchanged"        // with a success: the same was stored before, so nothing was recorded
 )
 
 // Answer is the response to one request. Remaining is counted from the sending

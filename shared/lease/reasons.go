@@ -124,6 +124,10 @@ var reasons = map[Reason]reasonTraits{
 	Unresolved:         {},
 	NotWaiting:         {},
 	SecondPersonNeeded: {},
+	OutcomeConflict:    {},
+
+	// A decision has found nothing to do.
+	Unchanged: {},
 
 	// Packages that import this one declare these reasons.
 	"busy":                {IsBusy: true}, // refusal.Busy

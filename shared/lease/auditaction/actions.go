@@ -33,6 +33,8 @@ const (
 const (
 	ReconcileClaimed = "reconcile-claimed"
 	EffectResolved   = "effect-resolved"
+	// EffectContradicted says that an outcome was refused, because it contradicts the stored one.
+	EffectContradicted = "effect-contradicted"
 	// ReopenScheduled says that the time of a timed block has begun for a lease.
 	ReopenScheduled = "reopen-scheduled"
 	// ReopenCancelled says that a timed block, or the wait for reports after a data loss, has come to need an operator.
@@ -126,6 +128,8 @@ const (
 	IdempotencyResolved = "idempotency-resolved"
 	IdempotencyRetried  = "idempotency-retried"
 	IdempotencyUnknown  = "idempotency-unknown"
+	// IdempotencyContradicted says that an outcome was refused, because it contradicts the stored one.
+	IdempotencyContradicted = "idempotency-contradicted"
 )
 
 // These actions are about nodes, their sessions and join tokens.

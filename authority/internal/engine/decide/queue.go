@@ -430,7 +430,7 @@ func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: moved.Validate().Error()}
 	case w.Priority == r.Priority:
 		detail := fmt.Sprintf("request %s of %s has the priority %d already", w.ID, w.Holder, w.Priority)
-		return lease.Answer{Code: lease.Done, Detail: detail}
+		return lease.Answer{Code: lease.Done, Reason: lease.Unchanged, Detail: detail}
 	}
 	cycle := s.findDeadlockCycle(moved)
 	if cycle != nil && s.findDeadlockCycle(w) == nil { // only a deadlock that the new priority causes counts
