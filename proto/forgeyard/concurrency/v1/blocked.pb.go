@@ -227,12 +227,14 @@ func (x *ReopenScopesResponse) GetRecoveryEnd() *RecoveryEnd {
 
 // RecoveryEnd says what the end of a recovery opens. Every idle scope opens with those in opening.
 type RecoveryEnd struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WasNeeded     bool                   `protobuf:"varint,1,opt,name=was_needed,json=wasNeeded,proto3" json:"was_needed,omitempty"`      // False if no recovery has waited for an operator. The other fields are empty then.
-	Opening       *ScopeNames            `protobuf:"bytes,2,opt,name=opening,proto3" json:"opening,omitempty"`                            // The blocked scopes that open when the nodes have reported.
-	Resetting     *ScopeNames            `protobuf:"bytes,3,opt,name=resetting,proto3" json:"resetting,omitempty"`                        // The blocked scopes that open after their reset.
-	Staying       *ScopeNames            `protobuf:"bytes,4,opt,name=staying,proto3" json:"staying,omitempty"`                            // The scopes that a holder, an unclean end or a quarantine keeps closed.
-	SilentNodes   []string               `protobuf:"bytes,5,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // The nodes whose reports are missing.
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	WasNeeded   bool                   `protobuf:"varint,1,opt,name=was_needed,json=wasNeeded,proto3" json:"was_needed,omitempty"`      // False if no recovery has waited for an operator. The lists are empty then.
+	Opening     *ScopeNames            `protobuf:"bytes,2,opt,name=opening,proto3" json:"opening,omitempty"`                            // The blocked scopes that open when the nodes have reported.
+	Resetting   *ScopeNames            `protobuf:"bytes,3,opt,name=resetting,proto3" json:"resetting,omitempty"`                        // The blocked scopes that open after their reset.
+	Staying     *ScopeNames            `protobuf:"bytes,4,opt,name=staying,proto3" json:"staying,omitempty"`                            // The scopes that a holder, an unclean end or a quarantine keeps closed.
+	SilentNodes []string               `protobuf:"bytes,5,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // The nodes whose reports are missing.
+	// Set if the request has changed nothing. It says so to people, and who has decided before.
+	Unchanged     string `protobuf:"bytes,1000,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -302,6 +304,13 @@ func (x *RecoveryEnd) GetSilentNodes() []string {
 	return nil
 }
 
+func (x *RecoveryEnd) GetUnchanged() string {
+	if x != nil {
+		return x.Unchanged
+	}
+	return ""
+}
+
 // ScopeNames is a group of scopes.
 type ScopeNames struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -357,10 +366,13 @@ func (x *ScopeNames) GetTotal() int32 {
 
 // ReopenedScope is the answer for one scope.
 type ReopenedScope struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	Open          bool                   `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`    // True if this request has opened the scope, or if it was open already.
-	Answer        *Answer                `protobuf:"bytes,3,opt,name=answer,proto3" json:"answer,omitempty"` // If the scope stays closed, this has the reason.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Scope string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	// True if this request has opened the scope, or if it was open already. Always false if an outcome
+	// contradicts the stored one, which has the reason outcome-conflict.
+	Open bool `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`
+	// The reason of a refusal. With the code already-ended, nothing was recorded, and the detail says who has decided before.
+	Answer        *Answer `protobuf:"bytes,3,opt,name=answer,proto3" json:"answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,14 +447,15 @@ const file_forgeyard_concurrency_v1_blocked_proto_rawDesc = "" +
 	"\x11names_all_effects\x18\xe8\a \x01(\bR\x0fnamesAllEffects\"\xa2\x01\n" +
 	"\x14ReopenScopesResponse\x12?\n" +
 	"\x06scopes\x18\x01 \x03(\v2'.forgeyard.concurrency.v1.ReopenedScopeR\x06scopes\x12I\n" +
-	"\frecovery_end\x18\xe8\a \x01(\v2%.forgeyard.concurrency.v1.RecoveryEndR\vrecoveryEnd\"\x93\x02\n" +
+	"\frecovery_end\x18\xe8\a \x01(\v2%.forgeyard.concurrency.v1.RecoveryEndR\vrecoveryEnd\"\xb2\x02\n" +
 	"\vRecoveryEnd\x12\x1d\n" +
 	"\n" +
 	"was_needed\x18\x01 \x01(\bR\twasNeeded\x12>\n" +
 	"\aopening\x18\x02 \x01(\v2$.forgeyard.concurrency.v1.ScopeNamesR\aopening\x12B\n" +
 	"\tresetting\x18\x03 \x01(\v2$.forgeyard.concurrency.v1.ScopeNamesR\tresetting\x12>\n" +
 	"\astaying\x18\x04 \x01(\v2$.forgeyard.concurrency.v1.ScopeNamesR\astaying\x12!\n" +
-	"\fsilent_nodes\x18\x05 \x03(\tR\vsilentNodes\"8\n" +
+	"\fsilent_nodes\x18\x05 \x03(\tR\vsilentNodes\x12\x1d\n" +
+	"\tunchanged\x18\xe8\a \x01(\tR\tunchanged\"8\n" +
 	"\n" +
 	"ScopeNames\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x14\n" +

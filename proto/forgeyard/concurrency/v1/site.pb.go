@@ -952,8 +952,10 @@ func (x *GetDomainRequest) GetPattern() string {
 }
 
 type DomainResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Domain        *Domain                `protobuf:"bytes,1,opt,name=domain,proto3" json:"domain,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Domain *Domain                `protobuf:"bytes,1,opt,name=domain,proto3" json:"domain,omitempty"`
+	// Set if the request has changed nothing. It says so to people, and who has decided before.
+	Unchanged     string `protobuf:"bytes,1000,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -993,6 +995,13 @@ func (x *DomainResponse) GetDomain() *Domain {
 		return x.Domain
 	}
 	return nil
+}
+
+func (x *DomainResponse) GetUnchanged() string {
+	if x != nil {
+		return x.Unchanged
+	}
+	return ""
 }
 
 type ListDomainWarningsRequest struct {
@@ -1683,8 +1692,10 @@ type TakeOverResponse struct {
 	// The blocked and quarantined scopes, which stay closed when their domains are opened. At most 20.
 	ClosedScopes     []*ClosedState `protobuf:"bytes,4,rep,name=closed_scopes,json=closedScopes,proto3" json:"closed_scopes,omitempty"`
 	ClosedScopeCount int32          `protobuf:"varint,5,opt,name=closed_scope_count,json=closedScopeCount,proto3" json:"closed_scope_count,omitempty"` // The number of all of them.
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Set if the request has changed nothing. It says so to people, and who has decided before.
+	Unchanged     string `protobuf:"bytes,1000,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TakeOverResponse) Reset() {
@@ -1750,6 +1761,13 @@ func (x *TakeOverResponse) GetClosedScopeCount() int32 {
 		return x.ClosedScopeCount
 	}
 	return 0
+}
+
+func (x *TakeOverResponse) GetUnchanged() string {
+	if x != nil {
+		return x.Unchanged
+	}
+	return ""
 }
 
 type OpenDomainsRequest struct {
@@ -1821,8 +1839,10 @@ func (x *OpenDomainsRequest) GetCommandId() string {
 }
 
 type OpenDomainsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Domains       []*Domain              `protobuf:"bytes,1,rep,name=domains,proto3" json:"domains,omitempty"` // The domains inside the pattern.
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Domains []*Domain              `protobuf:"bytes,1,rep,name=domains,proto3" json:"domains,omitempty"` // The domains inside the pattern.
+	// Set if the request has changed nothing. It says so to people, and who has decided before.
+	Unchanged     string `protobuf:"bytes,1000,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1862,6 +1882,13 @@ func (x *OpenDomainsResponse) GetDomains() []*Domain {
 		return x.Domains
 	}
 	return nil
+}
+
+func (x *OpenDomainsResponse) GetUnchanged() string {
+	if x != nil {
+		return x.Unchanged
+	}
+	return ""
 }
 
 type WriteQuestionRequest struct {
@@ -2171,9 +2198,10 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\x12\x12\n" +
 	"\x04site\x18\x02 \x01(\tR\x04site\",\n" +
 	"\x10GetDomainRequest\x12\x18\n" +
-	"\apattern\x18\x01 \x01(\tR\apattern\"J\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\"i\n" +
 	"\x0eDomainResponse\x128\n" +
-	"\x06domain\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.DomainR\x06domain\"\x1b\n" +
+	"\x06domain\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.DomainR\x06domain\x12\x1d\n" +
+	"\tunchanged\x18\xe8\a \x01(\tR\tunchanged\"\x1b\n" +
 	"\x19ListDomainWarningsRequest\"a\n" +
 	"\x1aListDomainWarningsResponse\x12C\n" +
 	"\bwarnings\x18\x01 \x03(\v2'.forgeyard.concurrency.v1.DomainWarningR\bwarnings\"=\n" +
@@ -2230,22 +2258,24 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12#\n" +
 	"\n" +
 	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
-	"\v_command_id\"\x8d\x02\n" +
+	"\v_command_id\"\xac\x02\n" +
 	"\x10TakeOverResponse\x12:\n" +
 	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\x12\x12\n" +
 	"\x04from\x18\x02 \x03(\tR\x04from\x12/\n" +
 	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\x12J\n" +
 	"\rclosed_scopes\x18\x04 \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\fclosedScopes\x12,\n" +
-	"\x12closed_scope_count\x18\x05 \x01(\x05R\x10closedScopeCount\"\x8a\x01\n" +
+	"\x12closed_scope_count\x18\x05 \x01(\x05R\x10closedScopeCount\x12\x1d\n" +
+	"\tunchanged\x18\xe8\a \x01(\tR\tunchanged\"\x8a\x01\n" +
 	"\x12OpenDomainsRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04seen\x18\x02 \x01(\tR\x04seen\x12\x12\n" +
 	"\x04keys\x18\x03 \x01(\bR\x04keys\x12#\n" +
 	"\n" +
 	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
-	"\v_command_id\"Q\n" +
+	"\v_command_id\"p\n" +
 	"\x13OpenDomainsResponse\x12:\n" +
-	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\"*\n" +
+	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\x12\x1d\n" +
+	"\tunchanged\x18\xe8\a \x01(\tR\tunchanged\"*\n" +
 	"\x14WriteQuestionRequest\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\"H\n" +
 	"\n" +
