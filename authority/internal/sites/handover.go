@@ -106,7 +106,7 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 	want.IgnorePolicies = w.IgnorePolicies || w.Offline
 	want.Timeout = w.Timeout
 	note := ""
-	state, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	state, unchanged, err := s.decideAsOperator(ctx, want.Pattern, repeatedHandover, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		r, _ := state.Row(want.Pattern)
 		isHandedOver := r.Site == want.Site && r.Standby == state.Site && r.Last.Action == domain.HandedOver
 		if isHandedOver { // the request is a retry
@@ -121,12 +121,14 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 	row, _ := state.Row(want.Pattern)
 	if err == nil && w.DropReservations && row.Handover.To != "" {
 		err = s.dropReservations(ctx, state.Index(), want)
+		unchanged = "" // it may have ended reservations
 	}
 	if err != nil {
 		return Domain{}, err
 	}
 	d, err := s.loadCoveringDomain(ctx, p, want.Pattern)
 	d.State += note
+	d.Unchanged = unchanged
 	return d, err
 }
 
@@ -178,7 +180,7 @@ func (s *Service) CancelHandover(ctx context.Context, p access.Person, text stri
 	if err != nil {
 		return Domain{}, err
 	}
-	return s.changeAndDescribeDomain(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	return s.changeAndDescribeDomain(ctx, p, pattern, repeatedCancel, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.CancelHandover(f, pattern, p.Principal())
 	})
 }
@@ -190,7 +192,7 @@ func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Dom
 	if err != nil {
 		return Domain{}, err
 	}
-	state, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	state, unchanged, err := s.decideAsOperator(ctx, want.Pattern, repeatedStandby, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.NameStandby(f, want)
 	})
 	if err != nil {
@@ -201,7 +203,9 @@ func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Dom
 			s.log.Warn("the new standby was not told yet; the next poll tries again", zap.String("site", want.Site), zap.Error(err))
 		}
 	}
-	return s.loadCoveringDomain(ctx, p, want.Pattern)
+	d, err := s.loadCoveringDomain(ctx, p, want.Pattern)
+	d.Unchanged = unchanged
+	return d, err
 }
 
 // DismissStandby begins to remove the standby of a domain. That site stays the standby until it has
@@ -212,18 +216,21 @@ func (s *Service) DismissStandby(ctx context.Context, p access.Person, text, rea
 	if err != nil {
 		return Domain{}, err
 	}
-	return s.changeAndDescribeDomain(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	return s.changeAndDescribeDomain(ctx, p, pattern, repeatedDismissal, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.Dismiss(f, pattern, p.Principal(), reason)
 	})
 }
 
 // changeAndDescribeDomain runs a rule for an operator, and returns the domain that covers the
 // pattern afterwards.
-func (s *Service) changeAndDescribeDomain(ctx context.Context, p access.Person, pattern domain.Pattern, r rule) (Domain, error) {
-	if _, err := s.changeState(ctx, r); err != nil {
+func (s *Service) changeAndDescribeDomain(ctx context.Context, p access.Person, pattern domain.Pattern, words repeatedDecision, r rule) (Domain, error) {
+	_, unchanged, err := s.decideAsOperator(ctx, pattern, words, r)
+	if err != nil {
 		return Domain{}, err
 	}
-	return s.loadCoveringDomain(ctx, p, pattern)
+	d, err := s.loadCoveringDomain(ctx, p, pattern)
+	d.Unchanged = unchanged
+	return d, err
 }
 
 // Forecast is what a decision about a domain does, found by running its rules on a copy of the state.

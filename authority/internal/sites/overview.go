@@ -65,6 +65,8 @@ type Domain struct {
 	// CopiedUntil is the time of this site up to which it has the freezes, drains, ordinals and keys of
 	// the other one: as the standby, or after a takeover. Zero: it has copied none.
 	CopiedUntil time.Time
+	// Unchanged is set in the response to a decision that has changed nothing. It says who has decided before.
+	Unchanged string
 }
 
 // Away reports whether another site owns the domain.

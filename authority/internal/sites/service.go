@@ -198,18 +198,16 @@ func (s *Service) saveChange(ctx context.Context, r domaincache.Records, f domai
 	return nil
 }
 
-// eventToAuditLine converts an event. It leaves the scope empty for the catch-all domain.Rest, which
-// belongs to no tenant.
+// eventToAuditLine converts an event.
 func eventToAuditLine(at time.Time, e domain.Event) lease.Audit {
 	line := lease.Audit{
 		At:     at.Truncate(time.Microsecond),
 		Actor:  cmp.Or(e.By, lease.Authority),
 		Action: string(e.Action),
-		Scope:  string(e.Pattern),
+		Scope:  auditSubject(e.Pattern),
 		Reason: e.Detail,
 	}
 	if e.Pattern == domain.Rest {
-		line.Scope = ""
 		line.Reason = "domain *: " + e.Detail
 	}
 	return line

@@ -35,6 +35,8 @@ type Taken struct {
 	Pause   time.Duration // until their holders have stopped
 	Domains []Domain
 	Closed  []lease.Record // the scopes that stay closed when the domains are opened, by name
+
+	Unchanged string // without Domains: says so, and who has taken over before
 }
 
 // TakeOver makes this site the owner of domains whose other site is down. Two sites must never grant the same
@@ -50,8 +52,12 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 		return Taken{}, err
 	}
 	rows, err := r.State.Takeable(pattern, t.From, t.Destroyed)
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return Taken{}, err
+	}
+	if len(rows) == 0 {
+		unchanged, err := s.describeUnchanged(ctx, r.State, pattern, repeatedTakeover)
+		return Taken{Unchanged: unchanged}, err
 	}
 	out := Taken{From: otherSitesOf(r.State.Site, rows)}
 	if err := s.checkSitesAreDown(ctx, r, out.From, t); err != nil {
@@ -160,22 +166,28 @@ type Opening struct {
 	Seen         string
 }
 
+// Opened is the response to an Opening.
+type Opened struct {
+	Domains   []Domain // those inside the pattern
+	Unchanged string   // as Domain.Unchanged
+}
+
 // Open opens all at once what a takeover has closed because the other site may have left it unfinished (S10).
-// It returns the domains inside the pattern.
-func (s *Service) Open(ctx context.Context, p access.Person, o Opening) ([]Domain, error) {
+func (s *Service) Open(ctx context.Context, p access.Person, o Opening) (Opened, error) {
 	pattern, err := parseAdminPattern(p, o.Pattern)
 	err = cmp.Or(err, checkReason("seen", &o.Seen))
 	if err != nil {
-		return nil, err
+		return Opened{}, err
 	}
-	_, err = s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	_, unchanged, err := s.decideAsOperator(ctx, pattern, repeatedOpening, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.Open(f, domain.Opening{Pattern: pattern, Scopes: o.Scopes, Keys: o.Keys, By: p.Principal(), Seen: o.Seen})
 	})
 	if err != nil {
-		return nil, err
+		return Opened{}, err
 	}
 	all, err := s.Overview(ctx, p)
-	return slices.DeleteFunc(all.Domains, func(d Domain) bool { return !pattern.Contains(d.Pattern) }), err
+	inside := slices.DeleteFunc(all.Domains, func(d Domain) bool { return !pattern.Contains(d.Pattern) })
+	return Opened{Domains: inside, Unchanged: unchanged}, err
 }
 
 // Limits of an Overlap.

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 )
 
 // KeyQuery selects idempotency records. Zero fields select everything.
@@ -135,10 +136,66 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 	}
 	r, err := c.cfg.Engine.Do(ctx, decide.Command{Action: decide.ResolveKey(c.core.KeyPolicy(rec.Name), found.toResolveRequest(p, rec))})
 	if err == nil {
+		r.Key, err = c.explainUnstoredKey(ctx, p, found, r.Key)
+	}
+	if err == nil {
 		c.cfg.Log.Warn("idempotency key resolved", zap.Stringer("key", rec.Name), zap.String("attempt", found.Attempt),
 			zap.String("actor", p.Principal()), zap.String("reason", found.Seen), zap.String("state", string(r.Key.Code)), zap.String("detail", r.Key.Detail))
 	}
 	return r.Key, err
+}
+
+// explainUnstoredKey adds who has stored the outcome, unless this request has. It writes a contradiction to
+// the audit log.
+func (c *Coordinator) explainUnstoredKey(ctx context.Context, p access.Person, found KeyFinding, a idempotency.Answer) (idempotency.Answer, error) {
+	isKnown := a.Reason == lease.Unchanged || a.Code == idempotency.NotUnknown
+	if !isKnown || a.Record.State == idempotency.InProgress {
+		return a, nil
+	}
+	rec := *a.Record
+	by, outcome, stored := describeKeyOutcome(rec)
+	stored = ViewOf(p).Text(stored)
+	if a.Reason != lease.OutcomeConflict {
+		a.Detail = coordinator.AppendSentence("the outcome is known already, so your text was not recorded", stored)
+		return a, nil
+	}
+	said := formatKeyOutcome(found.Outcome.State, found.Outcome.Ref, found.Rerun)
+	a.Detail = coordinator.ConflictDetail(said, stored)
+	return a, c.core.RecordConflict(ctx, lease.Audit{
+		Actor:  p.Principal(),
+		Action: auditaction.IdempotencyContradicted,
+		Scope:  rec.Name.String(),
+		Node:   rec.Node,
+		Reason: fmt.Sprintf("attempt %s %s, but %s has recorded %s: %s", rec.Attempt, said, by, outcome, found.Seen),
+	})
+}
+
+// describeKeyOutcome returns who has stored which outcome, and a sentence that says so.
+func describeKeyOutcome(rec idempotency.Record) (by, outcome, sentence string) {
+	r := rec.Resolution
+	if r == nil {
+		by = "node " + rec.Node
+		outcome = formatKeyOutcome(rec.State, rec.Ref, false)
+		return by, outcome, by + " reported the outcome " + outcome
+	}
+	by = coordinator.ActorName(r.By)
+	outcome = formatKeyOutcome(rec.State, rec.Ref, r.Rerun)
+	return by, outcome, lease.DescribeDecision(by, "recorded the outcome "+outcome, r.At, r.Seen)
+}
+
+// formatKeyOutcome uses the words of `forgeyard idempotency resolve --outcome`.
+func formatKeyOutcome(state idempotency.State, ref string, rerun bool) string {
+	word := "failed"
+	switch {
+	case state == idempotency.Succeeded:
+		word = "succeeded"
+	case rerun:
+		word = "not-executed"
+	}
+	if ref == "" {
+		return word
+	}
+	return fmt.Sprintf("%s with the result %q", word, ref)
 }
 
 // findReadableAttempt finds the record of an attempt for a user who reads its tenant.

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -55,7 +56,19 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 		c.cfg.Log.Warn("decided by an operator", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.Asks[0].Scope), zap.String("request", w.ID),
 			zap.String("actor", p.Principal()), zap.String("reason", r.Reason), zap.String("state", string(a.Code)), zap.String("detail", a.Detail))
 	}
+	if err == nil && a.Reason == lease.Unchanged {
+		a.Detail, err = c.describeSamePriority(ctx, p, w, a.Detail)
+	}
 	return a, replayed, err
+}
+
+// describeSamePriority adds who has moved the request before, if anybody has.
+func (c *Coordinator) describeSamePriority(ctx context.Context, p access.Person, w waitqueue.Waiter, detail string) (string, error) {
+	line, err := c.core.FindEarlierDecision(ctx, w.Asks[0].Scope.String(), func(line lease.Audit) bool {
+		// An audit line has no field for a request.
+		return line.Action == auditaction.PriorityChanged && strings.HasPrefix(line.Reason, "request "+w.ID+" ")
+	})
+	return ViewOf(p).Text(coordinator.AppendDecision(detail+", so your text was not recorded", line, "moved it")), err
 }
 
 // checkPriorityChange checks rights and values, and finds the request.

@@ -91,6 +91,9 @@ func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonCl
 	if a.Reason == lease.ScopeQuarantined && notAdmin != nil {
 		a.Detail += "; a quarantined scope needs the role " + string(access.Admin) + ", which " + p.Name + " lacks on it"
 	}
+	if err == nil && a.Reason == lease.NotBlocked {
+		a, err = c.explainUnstored(ctx, p, r.Scope, nil, a)
+	}
 	return a, replayed, err
 }
 
@@ -121,7 +124,28 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 	if former, ok := coordinator.ToFormerFinding(found); ok {
 		sum = sum.WithFormer([]any{text, former})
 	}
-	return c.runOperatorDecision(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) decide.Action { return decide.Resolve(s, request) })
+	a, replayed, err := c.runOperatorDecision(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) decide.Action { return decide.Resolve(s, request) })
+	if err == nil {
+		a, err = c.explainUnstored(ctx, p, text, found.Resolutions, a)
+	}
+	return a, replayed, err
+}
+
+// explainUnstored adds what was decided before to an answer that has stored nothing, and refuses a contradiction.
+// The user must have the role to reopen the scope.
+func (c *Coordinator) explainUnstored(ctx context.Context, p access.Person, text string, said []lease.Resolution, a lease.Answer) (lease.Answer, error) {
+	if a.Code == lease.Done || a.Reason == lease.OtherSite {
+		return a, nil
+	}
+	s, err := input.ParseScope("scope", text)
+	if err != nil {
+		return a, err
+	}
+	explained, err := c.core.ExplainUnstored(ctx, coordinator.UnstoredFinding{Scope: s, Actor: p.Principal(), Resolutions: said, Answer: a})
+	if explained.Detail != a.Detail {
+		explained.Detail = ViewOf(p).Text(explained.Detail)
+	}
+	return explained, err
 }
 
 // MaxReopened is how many scopes one decision may name.
@@ -154,7 +178,11 @@ type Reopened struct {
 	Replayed bool
 }
 
-// Open reports whether the scope is open now, by this decision or before it.
+// IsRecorded reports whether this very request has stored the reopening and its text.
+func (r Reopened) IsRecorded() bool { return r.Answer.Code == lease.Done && !r.Replayed }
+
+// Open reports whether the scope is open now, by this decision or before it. It is false after a
+// contradiction, so that no caller goes on as if its outcome were stored.
 func (r Reopened) Open() bool {
 	return r.Answer.Code == lease.Done || r.Answer.Code == lease.AlreadyEnded
 }
@@ -170,7 +198,7 @@ func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) 
 	}
 	out := make([]Reopened, len(scopes))
 	var commands []decide.Command
-	var answers []*Reopened
+	var sent []int // for each command, the index of its scope
 	silent := silentNodeCache{}
 	for i, s := range scopes {
 		out[i].Scope = s.String()
@@ -181,21 +209,30 @@ func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) 
 		case refusal.Code != "":
 			out[i].Answer = refusal
 		default:
-			commands, answers = append(commands, cmd), append(answers, &out[i])
+			commands = append(commands, cmd)
+			sent = append(sent, i)
 		}
 	}
 	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
-		if reply.Err != nil {
-			err = fmt.Errorf("reopen %s: %w", answers[i].Scope, reply.Err)
+		one, failure := &out[sent[i]], reply.Err
+		if failure == nil {
+			one.Replayed = reply.Result.Replayed
+			one.Answer, failure = c.explainReopening(ctx, p, one.Scope, r.Scopes[sent[i]].Resolutions, reply.Result.Answer)
+		}
+		if failure != nil {
+			err = fmt.Errorf("reopen %s: %w", one.Scope, failure)
 			continue
 		}
-		answers[i].Answer, answers[i].Replayed = reply.Result.Answer, reply.Result.Replayed
-		if a := &answers[i].Answer; a.Reason == lease.ScopeQuarantined {
-			a.Detail = "a quarantined scope needs the role " + string(access.Admin) + ", which " + p.Name + " lacks on it"
-		}
-		c.logReopened(p, r.Seen, *answers[i])
+		c.logReopened(p, r.Seen, *one)
 	}
 	return out, err
+}
+
+func (c *Coordinator) explainReopening(ctx context.Context, p access.Person, text string, said []lease.Resolution, a lease.Answer) (lease.Answer, error) {
+	if a.Reason == lease.ScopeQuarantined {
+		a.Detail = "a quarantined scope needs the role " + string(access.Admin) + ", which " + p.Name + " lacks on it"
+	}
+	return c.explainUnstored(ctx, p, text, said, a)
 }
 
 // buildReopenCommand returns the command for one scope, or its refusal.

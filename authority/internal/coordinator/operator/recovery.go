@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -55,7 +56,8 @@ func (c *Coordinator) listIdleClosed(ctx context.Context, of store.Selection, on
 
 // RecoveryEnd says what the end of a recovery opens, beside every idle scope. The lists are sorted by name.
 type RecoveryEnd struct {
-	IsNeeded    bool     // false: no recovery waits for an operator, and the other fields are empty
+	IsNeeded    bool     // false: no recovery waits for an operator, and the lists are empty
+	Unchanged   string   // without IsNeeded: says so, and who has ended the last recovery
 	Opening     []string // scopes that open when the nodes have reported
 	Resetting   []string // scopes that open after their reset
 	Staying     []string // scopes with a holder, an unclean end or a quarantine
@@ -69,7 +71,9 @@ func (c *Coordinator) PreviewRecoveryEnd(ctx context.Context, p access.Person) (
 	}
 	loss := c.cfg.Engine.DataLoss()
 	if !loss.IsManual() {
-		return RecoveryEnd{}, nil
+		line, err := c.core.FindEarlierDecision(ctx, "", coordinator.HasAction(auditaction.RecoveryEnded))
+		const text = "no recovery waits for an operator, so nothing was changed"
+		return RecoveryEnd{Unchanged: coordinator.AppendDecision(text, line, "ended the last one")}, err
 	}
 	closed, err := c.cfg.Store.Closed(ctx, noLimit)
 	if err != nil {

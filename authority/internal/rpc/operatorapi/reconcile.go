@@ -85,6 +85,7 @@ func (s *BlockedService) endRecovery(ctx context.Context, p access.Person, decis
 	}
 	return &pb.ReopenScopesResponse{RecoveryEnd: &pb.RecoveryEnd{
 		WasNeeded:   end.IsNeeded,
+		Unchanged:   end.Unchanged,
 		Opening:     toScopeNames(end.Opening),
 		Resetting:   toScopeNames(end.Resetting),
 		Staying:     toScopeNames(end.Staying),
@@ -209,6 +210,11 @@ func (s *ConcurrencyService) ResolveIdempotency(ctx context.Context, r *pb.Resol
 	}
 	if a.Code == idempotency.Resolved {
 		return &pb.ResolveIdempotencyResponse{Record: wire.ToKeyRecord(a.Record)}, nil
+	}
+	if a.Reason == lease.OutcomeConflict {
+		refusal := lease.Answer{Code: lease.Rejected, Reason: a.Reason, Detail: a.Detail}
+		subject := fmt.Sprintf("attempt %s: %s", r.GetAttempt(), a.Code)
+		return nil, rpc.Refusal(subject, refusal, wire.ToAnswer(refusal, false, s.Coordinator.StoreNow()))
 	}
 	code := codes.FailedPrecondition
 	if a.Code == idempotency.Rejected {

@@ -194,6 +194,7 @@ func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.
 		out := &pb.TakeOverResponse{
 			Domains:          s.toDomains(taken.Domains),
 			From:             taken.From,
+			Unchanged:        taken.Unchanged,
 			Pause:            durationpb.New(taken.Pause),
 			ClosedScopeCount: int32(len(taken.Closed)),
 		}
@@ -208,7 +209,7 @@ func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.
 func (s *SiteService) OpenDomains(ctx context.Context, r *pb.OpenDomainsRequest) (*pb.OpenDomainsResponse, error) {
 	return callAsUser(ctx, func(p access.Person) (*pb.OpenDomainsResponse, error) {
 		opened, err := s.Service.Open(ctx, p, sites.Opening{Pattern: r.GetPattern(), Scopes: true, Keys: r.GetKeys(), Seen: r.GetSeen()})
-		return &pb.OpenDomainsResponse{Domains: s.toDomains(opened)}, err
+		return &pb.OpenDomainsResponse{Domains: s.toDomains(opened.Domains), Unchanged: opened.Unchanged}, err
 	})
 }
 
@@ -216,7 +217,7 @@ func (s *SiteService) OpenDomains(ctx context.Context, r *pb.OpenDomainsRequest)
 func (s *SiteService) callForDomain(ctx context.Context, use func(access.Person) (sites.Domain, error)) (*pb.DomainResponse, error) {
 	return callAsUser(ctx, func(p access.Person) (*pb.DomainResponse, error) {
 		d, err := use(p)
-		return &pb.DomainResponse{Domain: s.toDomain(d)}, err
+		return &pb.DomainResponse{Domain: s.toDomain(d), Unchanged: d.Unchanged}, err
 	})
 }
 
