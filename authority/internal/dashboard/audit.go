@@ -304,6 +304,8 @@ func allAuditTopics() []auditTopic {
 		{"outcome set", [][2]string{
 			{auditaction.EffectResolved, "set the outcome of a write in"},
 			{auditaction.IdempotencyResolved, "set the outcome of"},
+			{auditaction.EffectContradicted, "contradicted the stored outcome of a write in"},
+			{auditaction.IdempotencyContradicted, "contradicted the stored outcome of"},
 		}},
 		{"blocked", [][2]string{
 			{auditaction.ScopeBlockedByLease, "blocked, after an unclean end,"},
