@@ -171,19 +171,6 @@ func (r *request) buildReopenCommand(scopes ...operator.Checked) operator.Reopen
 	return operator.Reopening{CommandID: r.Value("command"), Scopes: scopes, Seen: r.Value("seen"), Without: strings.Fields(r.Value("without"))}
 }
 
-type reopenedData struct{ Open, Closed []operator.Reopened }
-
-func reopenedView(answers []operator.Reopened) view {
-	return view{
-		Template: "reopened",
-		Nav:      "blocked",
-		Data: reopenedData{
-			Open:   filterRows(answers, operator.Reopened.Open),
-			Closed: filterRows(answers, func(a operator.Reopened) bool { return !a.Open() }),
-		},
-	}
-}
-
 // BoardScope returns the Board's entry for a scope that is given as text.
 func (r *request) BoardScope(text string) *overview.Scope {
 	s, _ := scope.Parse(text) // an invalid name reads as a free scope

@@ -99,5 +99,8 @@ func (d *Dashboard) submitResolveKey(r *request) (view, error) {
 	if err == nil && a.Code != idempotency.Resolved {
 		err = refusal{lease.Answer{Detail: cmp.Or(a.Detail, string(a.Code))}}
 	}
+	if err == nil && a.Reason == lease.Unchanged {
+		return r.showUnchanged(a.Detail, d.showCallsPage)
+	}
 	return view{Redirect: "/calls#keys"}, err
 }

@@ -36,7 +36,7 @@ func (f form) handleSubmit(r *request) (view, error) {
 	status := http.StatusBadRequest
 	if why, refused := errors.AsType[refusal](err); why.Reason == lease.KeyConflict { // as when "2h" has become another time
 		r.refreshBoard()
-		return messageView(http.StatusConflict, "This form was sent before.", "its first result stands, and nothing more was changed. The page Audit shows what it did"), nil
+		return sentBeforeView(http.StatusConflict), nil
 	} else if refused {
 		status = http.StatusConflict
 	} else if errors.Is(err, access.ErrDenied) {
@@ -45,15 +45,34 @@ func (f form) handleSubmit(r *request) (view, error) {
 		r.refreshBoard()
 		return v, err
 	}
+	if status == http.StatusConflict { // another decision may have come first
+		r.refreshBoard()
+	}
 	r.Problem = r.Hide(describeError(err))
 	v, err = f.show(r)
-	if errors.Is(err, coordinator.ErrNotFound) { // there is no form to show again
+	isFormGone := errors.Is(err, coordinator.ErrNotFound) || err == nil && v.Redirect != ""
+	if isFormGone { // a redirect would drop the reason
 		v, r.Problem = messageView(status, "Nothing was changed.", r.Problem), ""
 		return v, nil
 	}
-	if err == nil && v.Redirect == "" {
+	if err == nil {
 		v.Status, v.Shape = status, ""
 	}
+	return v, err
+}
+
+// sentBeforeView is the result of a form whose command has been decided before.
+func sentBeforeView(status int) view {
+	return messageView(status, "This form was sent before.", "its first result stands, and nothing more was changed. The page Audit shows what it did")
+}
+
+// showUnchanged is the result of a decision that has found nothing to do: the page of its subject, below the
+// words of the use case.
+func (r *request) showUnchanged(why string, show handler) (view, error) {
+	r.refreshBoard()
+	r.Problem = r.Hide(why)
+	v, err := show(r)
+	v.Shape = "" // an update would load the page without the reason
 	return v, err
 }
 

@@ -1,12 +1,14 @@
 package dashboard
 
 import (
+	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -62,10 +64,19 @@ func (d *Dashboard) submitPriority(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, errorIfRejected(d.Operator.Prioritize(r.Context(), r.Person, operator.NewPriority{
+	a, replayed, err := d.Operator.Prioritize(r.Context(), r.Person, operator.NewPriority{
 		CommandID: r.Value("command"),
 		Request:   r.Value("id"),
 		Priority:  priority,
 		Reason:    r.Value("reason"),
-	}))
+	})
+	switch err := errorIfRejected(a, replayed, err); {
+	case err != nil:
+		return view{}, err
+	case a.Reason == lease.Unchanged:
+		return r.showUnchanged(a.Detail, d.showJobPage)
+	case replayed:
+		return sentBeforeView(http.StatusOK), nil
+	}
+	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, nil
 }

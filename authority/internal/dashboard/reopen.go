@@ -4,6 +4,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"net/http"
 )
 
 // submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.
@@ -21,4 +22,33 @@ func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
 		err = errorIfRejected(answers[0].Answer, false, nil)
 	}
 	return reopenedView(answers), err
+}
+
+// reopenedData sorts the scopes of a reopening by what was stored.
+type reopenedData struct {
+	Recorded   []operator.Reopened // by this request
+	Unchanged  []operator.Reopened // they were open already
+	Refused    []operator.Reopened
+	SentBefore int // scopes that an earlier sending of the form has decided
+}
+
+func reopenedView(answers []operator.Reopened) view {
+	var data reopenedData
+	for _, a := range answers {
+		isReplay := a.Answer.Code == lease.Done && a.Replayed
+		switch {
+		case a.IsRecorded():
+			data.Recorded = append(data.Recorded, a)
+		case isReplay, a.Answer.Reason == lease.KeyConflict:
+			data.SentBefore++
+		case a.Open():
+			data.Unchanged = append(data.Unchanged, a)
+		default:
+			data.Refused = append(data.Refused, a)
+		}
+	}
+	if data.SentBefore == len(answers) {
+		return sentBeforeView(http.StatusOK)
+	}
+	return view{Template: "reopened", Nav: "blocked", Data: data}
 }

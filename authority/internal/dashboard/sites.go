@@ -330,43 +330,58 @@ func (d *Dashboard) submitHandover(r *request) (view, error) {
 		return view{}, err
 	}
 	w, err := r.parseHandoverRequest(p)
-	if err == nil {
-		_, err = d.Sites.Handover(r.Context(), r.Person, w)
+	if err != nil {
+		return view{}, err
 	}
-	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+	stored, err := d.Sites.Handover(r.Context(), r.Person, w)
+	return d.showDomainResult(r, p, stored.Unchanged, err)
+}
+
+// showDomainResult leads to the page of the domain. If the decision has changed nothing, that page says so.
+func (d *Dashboard) showDomainResult(r *request, p domain.Pattern, unchanged string, err error) (view, error) {
+	switch {
+	case err != nil:
+		return view{}, siteErrorToRefusal(err)
+	case unchanged != "":
+		return r.showUnchanged(unchanged, d.showDomainPage)
+	}
+	return view{Redirect: domainPageURL(p)}, nil
 }
 
 func (d *Dashboard) submitCancelHandover(r *request) (view, error) {
 	p, err := r.checkDomainAdmin()
-	if err == nil {
-		_, err = d.Sites.CancelHandover(r.Context(), r.Person, string(p))
+	if err != nil {
+		return view{}, err
 	}
-	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+	stored, err := d.Sites.CancelHandover(r.Context(), r.Person, string(p))
+	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
 
 func (d *Dashboard) submitStandby(r *request) (view, error) {
 	p, err := r.checkDomainConfirmed()
+	var stored sites.Domain
 	switch w := r.buildSiteRequest(p); {
 	case err != nil:
 	case w.Site == noStandby:
-		_, err = d.Sites.DismissStandby(r.Context(), r.Person, w.Pattern, w.Reason)
+		stored, err = d.Sites.DismissStandby(r.Context(), r.Person, w.Pattern, w.Reason)
 	default:
-		_, err = d.Sites.NameStandby(r.Context(), r.Person, w)
+		stored, err = d.Sites.NameStandby(r.Context(), r.Person, w)
 	}
-	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
 
 func (d *Dashboard) submitOpenDomain(r *request) (view, error) {
 	p, err := r.checkDomainConfirmed()
 	o := r.buildOpening(p)
+	var stored sites.Opened
 	switch {
 	case err != nil:
 	case !o.Scopes && !o.Keys:
 		err = &input.Error{Field: "open", Problem: "must be the scopes, the idempotency keys or both"}
 	default:
-		_, err = d.Sites.Open(r.Context(), r.Person, o)
+		stored, err = d.Sites.Open(r.Context(), r.Person, o)
 	}
-	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
 
 // takeOverData is the operator's takeover request, with what its dry run has found.
@@ -423,17 +438,18 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 	}
 	t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
 	switch {
-	case err != nil:
-		return view{}, siteErrorToRefusal(err)
-	case len(t.Domains) == 0: // as when the form is sent again
-		return view{Redirect: domainPageURL(p)}, nil
+	case err != nil, len(t.Domains) == 0: // as when the form is sent again
+		return d.showDomainResult(r, p, t.Unchanged, err)
 	case r.Value("shown") != t.Shown():
+		if r.Value("shown") != "" {
+			r.Problem = "the takeover is no longer the one that you have seen. Read it again, and confirm it"
+		}
 		return view{Template: "take-over-confirm", Nav: "sites", Data: t}, nil
 	}
 	if err := r.checkTypedName("name", t.Down()); err != nil {
 		return view{}, err
 	}
 	t.DryRun = false
-	_, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
-	return view{Redirect: domainPageURL(t.Domains[0].Pattern)}, siteErrorToRefusal(err)
+	stored, err := d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
+	return d.showDomainResult(r, t.Domains[0].Pattern, stored.Unchanged, err)
 }
