@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -79,6 +81,9 @@ func newResolveKeyCommand(a *cli.App) *cobra.Command {
 				got, err := c.ResolveIdempotency(cmd.Context(), r)
 				if err != nil {
 					return err
+				}
+				if got.GetRecord().GetSeen() != strings.TrimSpace(r.GetSeen()) {
+					a.Say("nothing was changed: the same outcome was recorded before, so your text was not")
 				}
 				return a.Print(got, func(g *show.Grid) { writeKeyRows(g, []*pb.IdempotencyRecord{got.GetRecord()}) })
 			})

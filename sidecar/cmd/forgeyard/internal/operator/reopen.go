@@ -54,6 +54,8 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"ordinal. If there are several, give --effect and --outcome for each. The other effects stay unknown.\n\n" +
 			"Every effect needs --effect and --outcome if a node has not reported, if the scope admits several\n" +
 			"holders, after a data loss, and in a quarantine.\n\n" +
+			"If the scope is open already, nothing is recorded, and the command says who has reopened it.\n" +
+			"An outcome that contradicts the stored one is refused with the exit code 118.\n\n" +
 			"A pattern matches only scopes that had no request in flight, and devices that a failed reset has\n" +
 			"quarantined. It leaves out a scope that waits for its reset, or for the time of reopen_after.\n" +
 			"Each scope succeeds or fails separately. The exit code is 118 if one of them stays closed.\n\n" +
@@ -125,6 +127,7 @@ func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, c pb.Concurren
 		r.checked[0].NamesAllEffects = false
 	}
 	if r.omitsEffectID() {
+		r.nameResolvedEffect(ctx, c, args)
 		if err := r.chooseEffects(a, args); err != nil {
 			return err
 		}

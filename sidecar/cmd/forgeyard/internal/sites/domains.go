@@ -131,6 +131,7 @@ func newStandbyCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				sayUnchanged(a, got)
 				return a.Print(got, func(g *show.Grid) { writeStandbyRows(g, got.GetDomain(), none, r.GetOffline()) })
 			})
 		},
@@ -141,6 +142,13 @@ func newStandbyCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().BoolVar(&r.Offline, "offline", false, offlineHelp)
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
+}
+
+// sayUnchanged passes on that a decision has changed nothing, and who has decided before.
+func sayUnchanged(a *cli.App, response interface{ GetUnchanged() string }) {
+	if text := response.GetUnchanged(); text != "" {
+		a.Say("%s", text)
+	}
 }
 
 func writeStandbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
@@ -173,6 +181,7 @@ func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				sayUnchanged(a, got)
 				return a.Print(got, func(g *show.Grid) {
 					writeDomainRows(g, got.GetDomains()...)
 					if !r.GetKeys() && slices.ContainsFunc(got.GetDomains(), (*pb.Domain).GetKeysClosed) {

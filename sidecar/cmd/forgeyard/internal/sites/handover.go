@@ -108,6 +108,7 @@ func (h *handover) cancelHandover(ctx context.Context, c client) error {
 		return newRefusedError("%s is a part of %s, which is being handed over to %s; cancel that as a whole: forgeyard handover %s --cancel",
 			h.request.GetPattern(), d.GetPattern(), to, show.QuoteForShell(d.GetPattern()))
 	}
+	sayUnchanged(h.App, got)
 	return h.Print(got, func(g *show.Grid) {
 		writeDomainRows(g, d)
 		g.Line("%s keeps it.", d.GetSite())
@@ -123,6 +124,7 @@ func (h *handover) startAndFollow(ctx context.Context, c client) error {
 	if err != nil {
 		return err
 	}
+	sayUnchanged(h.App, got)
 	if d := got.GetDomain(); d.GetHandoverTo() != "" && !h.noWait {
 		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), show.QuoteForShell(d.GetPattern()))
 	}

@@ -42,6 +42,7 @@ func newTakeOverCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				sayUnchanged(a, got)
 				return a.Print(got, func(g *show.Grid) {
 					writeTakeOverResult(g, r, got)
 					writeClosedScopeRows(g, got.GetClosedScopes(), got.GetClosedScopeCount())
