@@ -33,6 +33,10 @@ func (f form) handleSubmit(r *request) (view, error) {
 		return v, err
 	}
 	v, err := f.decide(r)
+	if errors.Is(err, errSentBefore) {
+		r.refreshBoard()
+		return sentBeforeView(http.StatusOK), nil
+	}
 	status := http.StatusBadRequest
 	if why, refused := errors.AsType[refusal](err); why.Reason == lease.KeyConflict { // as when "2h" has become another time
 		r.refreshBoard()
@@ -94,12 +98,20 @@ func (r refusal) Error() string {
 	return r.Detail
 }
 
-// errorIfRejected returns err, or a refusal if the answer is rejected or busy.
-func errorIfRejected(a lease.Answer, _ bool, err error) error {
-	if err == nil && (a.Code == lease.Rejected || a.Code == lease.Busy) {
+// errSentBefore says that a form got the stored response of its command, so that this request has changed nothing.
+var errSentBefore = errors.New("the form was sent before")
+
+// errorIfRejected returns err, a refusal if the answer is rejected or busy, or errSentBefore for any other replay.
+func errorIfRejected(a lease.Answer, replayed bool, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case a.Code == lease.Rejected, a.Code == lease.Busy:
 		return refusal{a}
+	case replayed:
+		return errSentBefore
 	}
-	return err
+	return nil
 }
 
 func (r *request) parseEpochField() (epoch.Epoch, error) { return parseEpoch(r.Value("epoch")) }

@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"net/http"
 	"slices"
 	"strconv"
 
@@ -70,13 +69,8 @@ func (d *Dashboard) submitPriority(r *request) (view, error) {
 		Priority:  priority,
 		Reason:    r.Value("reason"),
 	})
-	switch err := errorIfRejected(a, replayed, err); {
-	case err != nil:
-		return view{}, err
-	case a.Reason == lease.Unchanged:
+	if err == nil && a.Reason == lease.Unchanged {
 		return r.showUnchanged(a.Detail, d.showJobPage)
-	case replayed:
-		return sentBeforeView(http.StatusOK), nil
 	}
-	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, nil
+	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, errorIfRejected(a, replayed, err)
 }
