@@ -131,12 +131,14 @@ type resentForm struct {
 	alice, bob []string // the other fields
 	// contradicts is true if bob's answer must be refused, and must reach the audit log.
 	contradicts bool
+	// isAlwaysRecorded is true for a decision that gets an audit line even if it was made before.
+	isAlwaysRecorded bool
 	// waitsForSite is true if the form is refused until the other site has responded, or has been down for long enough.
 	waitsForSite bool
 }
 
 var (
-	saysUnchanged    = regexp.MustCompile(`(?i)nothing (more )?was (changed|recorded)|was sent before|was not recorded`)
+	saysUnchanged    = regexp.MustCompile(`(?i)nothing (more )?was (changed|recorded|ended)|was sent before|was not recorded`)
 	saysTextIsLogged = regexp.MustCompile(`(?i)audit log has your`)
 )
 
@@ -162,11 +164,11 @@ func (o *twoOperators) resend(f resentForm) {
 	require.NotEmpty(o.t, added, "%s: the first decision is stored: %s", path, page)
 
 	page, added = o.send(f, "alice", ofAlice, f.alice)
-	assert.Empty(o.t, added, "%s: the same form decides once: %s", path, page)
+	assert.Equal(o.t, f.isAlwaysRecorded, len(added) > 0, "%s: the same form again: %s", path, page)
 
 	page, added = o.send(f, "bob", ofBob, f.bob)
 	assert.Equal(o.t, f.contradicts, slices.ContainsFunc(added, isContradiction), "%s: %s", path, page)
-	if len(added) == 0 || f.contradicts {
+	if len(added) == 0 || f.contradicts || f.isAlwaysRecorded {
 		assert.Contains(o.t, page, "alice", "%s names who has decided before", path)
 	}
 }
@@ -293,7 +295,10 @@ func resendDrain(o *twoOperators) {
 
 func resendRevocation(o *twoOperators) {
 	name := []string{"name", "node-a"}
-	o.resend(resentForm{open: pageWith("/revoke?n=node-a", "Revoke node-a"), button: "Revoke node-a", textField: "reason", alice: name, bob: name})
+	o.resend(resentForm{
+		open: pageWith("/revoke?n=node-a", "Revoke node-a"), button: "Revoke node-a", textField: "reason",
+		alice: name, bob: name, isAlwaysRecorded: true,
+	})
 }
 
 func resendSiteForms(o *twoOperators) {
