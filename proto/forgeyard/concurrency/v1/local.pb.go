@@ -1059,7 +1059,9 @@ type HoldEvent struct {
 	// For the user, while the request waits: why the store of the authority fails. Absent if it works.
 	StoreFailure *string `protobuf:"bytes,1010,opt,name=store_failure,json=storeFailure,proto3,oneof" json:"store_failure,omitempty"`
 	// The lease is shared, so epoch is 0 and fence is none. It is false for a shared request inside an ordinary lease.
-	Shared        bool `protobuf:"varint,1011,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,1011,opt,name=shared,proto3" json:"shared,omitempty"`
+	// While it waits for more than running jobs: what stands in its way and what then happens to it, for people.
+	Forecast      string `protobuf:"bytes,1012,opt,name=forecast,proto3" json:"forecast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1498,6 +1500,13 @@ func (x *HoldEvent) GetShared() bool {
 		return x.Shared
 	}
 	return false
+}
+
+func (x *HoldEvent) GetForecast() string {
+	if x != nil {
+		return x.Forecast
+	}
+	return ""
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -3660,7 +3669,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\x84\x14\n" +
+	"\x11_expected_version\"\xa1\x14\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3723,7 +3732,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x02by\x18\xf0\a \x01(\tH\x02R\x02by\x88\x01\x01\x12*\n" +
 	"\x10outlasts_silence\x18\xf1\a \x01(\bR\x0foutlastsSilence\x12)\n" +
 	"\rstore_failure\x18\xf2\a \x01(\tH\x03R\fstoreFailure\x88\x01\x01\x12\x17\n" +
-	"\x06shared\x18\xf3\a \x01(\bR\x06shared\x1a;\n" +
+	"\x06shared\x18\xf3\a \x01(\bR\x06shared\x12\x1b\n" +
+	"\bforecast\x18\xf4\a \x01(\tR\bforecast\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +

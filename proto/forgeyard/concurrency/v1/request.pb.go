@@ -67,19 +67,21 @@ func (x *ExplainRequest) GetId() string {
 }
 
 type ExplainResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"` // refused, cancelled, waiting or granted. For the id of a lease it is lease.
-	Job           *Job                   `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
-	Scopes        []string               `protobuf:"bytes,3,rep,name=scopes,proto3" json:"scopes,omitempty"`
-	Scope         string                 `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`                           // If refused or cancelled: the scope that kept it from running.
-	At            *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at,proto3" json:"at,omitempty"`                                 // When it was refused, cancelled or granted.
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                         // For example busy, blocked, frozen, wait-timeout, superseded or deadlock.
-	Detail        string                 `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`                         // An explanation for people.
-	Queued        int32                  `protobuf:"varint,8,opt,name=queued,proto3" json:"queued,omitempty"`                        // If refused or cancelled: how many requests waited for that scope then.
-	Position      int32                  `protobuf:"varint,9,opt,name=position,proto3" json:"position,omitempty"`                    // If waiting: its place in the queue. 1 is next.
-	WaitUntil     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=wait_until,json=waitUntil,proto3" json:"wait_until,omitempty"` // If waiting: when it gives up.
-	Picture       *Picture               `protobuf:"bytes,11,opt,name=picture,proto3" json:"picture,omitempty"`                      // What it waits or waited for. Absent if that is not known.
-	Leases        []*Lease               `protobuf:"bytes,12,rep,name=leases,proto3" json:"leases,omitempty"`                        // Its leases as they are now.
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	State     string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"` // refused, cancelled, waiting or granted. For the id of a lease it is lease.
+	Job       *Job                   `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
+	Scopes    []string               `protobuf:"bytes,3,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	Scope     string                 `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`                           // If refused or cancelled: the scope that kept it from running.
+	At        *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at,proto3" json:"at,omitempty"`                                 // When it was refused, cancelled or granted.
+	Reason    string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                         // For example busy, blocked, frozen, wait-timeout, superseded or deadlock.
+	Detail    string                 `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`                         // An explanation for people.
+	Queued    int32                  `protobuf:"varint,8,opt,name=queued,proto3" json:"queued,omitempty"`                        // If refused or cancelled: how many requests waited for that scope then.
+	Position  int32                  `protobuf:"varint,9,opt,name=position,proto3" json:"position,omitempty"`                    // If waiting: its place in the queue. 1 is next.
+	WaitUntil *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=wait_until,json=waitUntil,proto3" json:"wait_until,omitempty"` // If waiting: when it gives up.
+	Picture   *Picture               `protobuf:"bytes,11,opt,name=picture,proto3" json:"picture,omitempty"`                      // What it waits or waited for. Absent if that is not known.
+	Leases    []*Lease               `protobuf:"bytes,12,rep,name=leases,proto3" json:"leases,omitempty"`                        // Its leases as they are now.
+	// If waiting: all that stands in its way, and what then happens to it, in sentences for people.
+	Forecast      []string `protobuf:"bytes,1000,rep,name=forecast,proto3" json:"forecast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +196,13 @@ func (x *ExplainResponse) GetPicture() *Picture {
 func (x *ExplainResponse) GetLeases() []*Lease {
 	if x != nil {
 		return x.Leases
+	}
+	return nil
+}
+
+func (x *ExplainResponse) GetForecast() []string {
+	if x != nil {
+		return x.Forecast
 	}
 	return nil
 }
@@ -548,7 +557,7 @@ const file_forgeyard_concurrency_v1_request_proto_rawDesc = "" +
 	"\n" +
 	"&forgeyard/concurrency/v1/request.proto\x12\x18forgeyard.concurrency.v1\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1fgoogle/protobuf/timestamp.proto\" \n" +
 	"\x0eExplainRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xc7\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xe4\x03\n" +
 	"\x0fExplainResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12/\n" +
 	"\x03job\x18\x02 \x01(\v2\x1d.forgeyard.concurrency.v1.JobR\x03job\x12\x16\n" +
@@ -563,7 +572,8 @@ const file_forgeyard_concurrency_v1_request_proto_rawDesc = "" +
 	"wait_until\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\twaitUntil\x12;\n" +
 	"\apicture\x18\v \x01(\v2!.forgeyard.concurrency.v1.PictureR\apicture\x127\n" +
-	"\x06leases\x18\f \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\"\xa4\x02\n" +
+	"\x06leases\x18\f \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\x12\x1b\n" +
+	"\bforecast\x18\xe8\a \x03(\tR\bforecast\"\xa4\x02\n" +
 	"\x03Job\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x128\n" +

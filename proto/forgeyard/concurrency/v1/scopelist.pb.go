@@ -163,6 +163,8 @@ type ListedScope struct {
 	LastGrantedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_granted_at,json=lastGrantedAt,proto3" json:"last_granted_at,omitempty"`
 	Shared        bool                   `protobuf:"varint,1000,opt,name=shared,proto3" json:"shared,omitempty"` // True if it is held in shared mode.
 	Keeps         []*Summary             `protobuf:"bytes,1001,rep,name=keeps,proto3" json:"keeps,omitempty"`    // The keeps among its holders, each with who has made it and until when.
+	// What else closes it, beside state: blocked, quarantined, frozen, drained or reserved.
+	OtherStates   []string `protobuf:"bytes,1002,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +248,13 @@ func (x *ListedScope) GetKeeps() []*Summary {
 	return nil
 }
 
+func (x *ListedScope) GetOtherStates() []string {
+	if x != nil {
+		return x.OtherStates
+	}
+	return nil
+}
+
 var File_forgeyard_concurrency_v1_scopelist_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
@@ -261,7 +270,7 @@ const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\x12ListScopesResponse\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ListedScopeR\x06scopes\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xa6\x02\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xca\x02\n" +
 	"\vListedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12:\n" +
@@ -269,7 +278,8 @@ const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\awaiting\x18\x04 \x01(\x05R\awaiting\x12B\n" +
 	"\x0flast_granted_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastGrantedAt\x12\x17\n" +
 	"\x06shared\x18\xe8\a \x01(\bR\x06shared\x128\n" +
-	"\x05keeps\x18\xe9\a \x03(\v2!.forgeyard.concurrency.v1.SummaryR\x05keeps2w\n" +
+	"\x05keeps\x18\xe9\a \x03(\v2!.forgeyard.concurrency.v1.SummaryR\x05keeps\x12\"\n" +
+	"\fother_states\x18\xea\a \x03(\tR\votherStates2w\n" +
 	"\fScopeService\x12g\n" +
 	"\n" +
 	"ListScopes\x12+.forgeyard.concurrency.v1.ListScopesRequest\x1a,.forgeyard.concurrency.v1.ListScopesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
