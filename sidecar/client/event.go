@@ -145,6 +145,7 @@ func (e Event) describeExpiry(now boottime.Instant) string {
 func queuePositionFromProto(m *pb.HoldEvent) ownership.Place {
 	p := ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())}
 	p.BlockID = m.GetBlockId()
+	p.Forecast = m.GetForecast()
 	p.Usual = m.GetUsualDuration().AsDuration()
 	for _, a := range m.GetAhead() {
 		if s, err := scope.Parse(a.GetScope()); err == nil {

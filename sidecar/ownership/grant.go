@@ -93,6 +93,9 @@ type Place struct {
 	BlockID string
 	// Usual is how long the holders of the scope that it waits for usually keep it. Zero is not known.
 	Usual time.Duration
+	// Forecast says for users what is in the way, and what then happens to the job. It is empty if only other jobs
+	// are in the way, or the authority does not say.
+	Forecast string
 }
 
 // Ahead is a request that is served earlier, with the reason.

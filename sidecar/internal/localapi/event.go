@@ -120,6 +120,7 @@ func setQueuePosition(e *pb.HoldEvent, p ownership.Place) {
 	e.Position = int32(p.Position)
 	e.Parked = p.Parked
 	e.ParkedReason = string(p.ParkedFor)
+	e.Forecast = p.Forecast
 	if p.BlockID != "" {
 		e.BlockId = new(p.BlockID)
 	}

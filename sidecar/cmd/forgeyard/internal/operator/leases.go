@@ -252,7 +252,8 @@ func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope, jobs *jobFinder) {
 		for _, keep := range s.GetKeeps()[:min(len(s.GetKeeps()), maxNamedHolders)] {
 			holders += "; kept" + formatKeepMaker(wire.FromHolder(keep.GetKeptBy())) + " until " + show.When(keep.GetUntil())
 		}
-		g.Row(s.GetScope(), s.GetState(), holders, show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()), show.Shared(s.GetShared()))
+		states := strings.Join(append([]string{s.GetState()}, s.GetOtherStates()...), ",")
+		g.Row(s.GetScope(), states, holders, show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()), show.Shared(s.GetShared()))
 		named := s.GetHolders()[:min(len(s.GetHolders()), maxNamedHolders)]
 		jobs.writeHolders(g, s.GetScope(), named)
 	}

@@ -79,6 +79,9 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 		} else if x.GetDetail() != "" {
 			g.Line("  others may pass it: %s", strings.TrimPrefix(x.GetReason()+": "+x.GetDetail(), ": "))
 		}
+		if sentences := x.GetForecast(); len(sentences) > 0 { // an authority of 0.8 sends none
+			g.Line("  if nobody acts: %s", strings.Join(sentences, " "))
+		}
 	default:
 		g.Line("%s asked for %s at %s", formatJob(job), scopes, show.When(job.GetSince()))
 		g.Line("  %s at %s: %s", x.GetState(), show.When(x.GetAt()), strings.TrimSuffix(x.GetReason()+": "+x.GetDetail(), ": "))

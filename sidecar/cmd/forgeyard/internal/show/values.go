@@ -57,5 +57,13 @@ func Number(n int32) string {
 // ShortDuration shows a duration for users: whole seconds, without zeros at its end.
 func ShortDuration(d time.Duration) string { return moment.Short(d.Round(time.Second)) }
 
+// Limit is ShortDuration for a timeout. It does not round 300ms to 0s.
+func Limit(d time.Duration) string {
+	if d < time.Second {
+		return d.Round(time.Millisecond).String()
+	}
+	return ShortDuration(d)
+}
+
 // QuoteForShell returns text as it is typed into a shell.
 func QuoteForShell(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

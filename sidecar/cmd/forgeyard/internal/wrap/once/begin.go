@@ -71,7 +71,7 @@ func (o *onceRun) beginOrWait(ctx context.Context, c *client.Client) (*client.Ex
 			return e, err
 		}
 		if !said {
-			o.app.Say("waiting up to %s: %v", show.ShortDuration(o.flags.wait.Time), err)
+			o.app.Say("waiting up to %s: %v", show.Limit(o.flags.wait.Time), err)
 		}
 		if err := o.waitForOtherExecution(ctx, c, err, until); err != nil {
 			return nil, err

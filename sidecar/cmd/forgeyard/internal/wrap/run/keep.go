@@ -48,14 +48,22 @@ func (r *scopeRun) finishKept(h *client.Hold) error {
 	if !until.IsZero() {
 		r.status.KeptUntil = until
 		if !r.flags.skip.ifBusy { // cron would mail the line
-			r.app.Say("%s is kept for the next job of %s until %s", r.request, r.request.lineage, moment.Format(until))
+			r.app.Say("%s for the next job of %s until %s", r.request.describeKept(), r.request.lineage, moment.Format(until))
 		}
 		return r.finishWithStatus(0, "ended", "")
 	}
 	if refused, ok := errors.AsType[*client.RefusedError](r.unkept); ok {
 		return r.finishWithStatus(cli.ExitRefused, refused.Reason, "the command has succeeded, but "+refused.Detail)
 	}
-	return r.finishWithStatus(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s is kept", r.request))
+	return r.finishWithStatus(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s", r.request.describeKept()))
+}
+
+// describeKept reads "A is kept", or "A + B are kept".
+func (a scopeRequest) describeKept() string {
+	if len(a.scopes) > 1 {
+		return a.String() + " are kept"
+	}
+	return a.String() + " is kept"
 }
 
 // isNotKeptError reports whether a release has worked and made no keep.
@@ -78,10 +86,10 @@ func (r *scopeRun) reportKeepAfterFailure(h *client.Hold, end commandEnd) {
 	refused, wasRefused := errors.AsType[*client.RefusedError](r.unkept)
 	switch {
 	case !h.KeptUntil().IsZero():
-		r.app.Say("the command has failed, and %s is kept for the next job of %s until %s", r.request, r.request.lineage, moment.Format(h.KeptUntil()))
+		r.app.Say("the command has failed, and %s for the next job of %s until %s", r.request.describeKept(), r.request.lineage, moment.Format(h.KeptUntil()))
 	case wasRefused:
 		r.app.Say("%s", refused.Detail)
 	default:
-		r.app.Say("the authority has not confirmed that %s is kept, so another job may get it", r.request)
+		r.app.Say("the authority has not confirmed that %s, so another job may go first", r.request.describeKept())
 	}
 }

@@ -52,6 +52,7 @@ type waitProgress struct {
 
 	printedCauses       printedCauses
 	printedStoreFailure string
+	printedForecast     string
 }
 
 // redrawInterval is the time between two updates of the status lines. The first line waits as
@@ -135,7 +136,7 @@ func (p *waitProgress) printReasonIfChanged() {
 	case p.event.Cause == nextprocess.Cause: // --wait does not limit that
 		what = "waiting"
 	case p.request.wait > 0:
-		what = "waiting up to " + show.ShortDuration(p.request.wait)
+		what = "waiting up to " + show.Limit(p.request.wait)
 	}
 	p.clearStatusLines()
 	p.printWaitLine(what)
@@ -145,6 +146,17 @@ func (p *waitProgress) printReasonIfChanged() {
 		}
 		p.drawStatusLines()
 	}
+}
+
+// printForecastIfChanged prints what the authority expects to happen to the job.
+func (p *waitProgress) printForecastIfChanged() {
+	text := p.event.Place.Forecast
+	if text == "" || text == p.printedForecast {
+		return
+	}
+	p.printedForecast = text
+	p.clearStatusLines()
+	fmt.Fprintln(p.out, plaintext.Visible("forgeyard: if nobody acts: "+text))
 }
 
 // reprintIfDue prints the reason again when the queue position has changed, or after a long silence.
@@ -160,7 +172,7 @@ func (p *waitProgress) reprintIfDue(now boottime.Instant) {
 func (p *waitProgress) formatWaited(now boottime.Instant) string {
 	text := "waited " + show.ShortDuration(now.Sub(p.began))
 	if p.event.Cause != nextprocess.Cause {
-		text += " of " + show.ShortDuration(p.request.wait)
+		text += " of " + show.Limit(p.request.wait)
 	}
 	return text
 }
@@ -240,6 +252,7 @@ func (p *waitProgress) handleTick() {
 		return
 	}
 	p.printReasonIfChanged()
+	p.printForecastIfChanged()
 	p.reprintIfDue(p.clock.Boot())
 	if p.live {
 		p.drawStatusLines()

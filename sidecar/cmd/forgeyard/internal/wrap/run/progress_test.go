@@ -121,3 +121,30 @@ func TestWaitProgress_PrintsAnUnchangedCauseOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitProgress_PrintsEachForecastOnce(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	p := &waitProgress{out: &out}
+	for _, text := range []string{"", "The job starts.", "The job starts.", "", "The job fails."} { // an authority of 0.8 sends none
+		p.event.Place.Forecast = text
+		p.printForecastIfChanged()
+	}
+	require.Equal(t, "forgeyard: if nobody acts: The job starts.\nforgeyard: if nobody acts: The job fails.\n", out.String())
+}
+
+func TestWaitProgress_DoesNotRoundAShortWaitToZero(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	p := &waitProgress{out: &out, clock: clock.System(), request: scopeRequest{wait: 300 * time.Millisecond}}
+	p.printReasonIfChanged()
+	require.Contains(t, out.String(), "waiting up to 300ms")
+}
+
+func TestDescribeKept_AgreesWithTheNumberOfScopes(t *testing.T) {
+	t.Parallel()
+	request := scopeRequest{scopes: []scope.Scope{parse(t, prod)}}
+	require.Equal(t, prod+" is kept", request.describeKept())
+	request.scopes = append(request.scopes, parse(t, "acme/environment:pay"))
+	require.Equal(t, prod+" + acme/environment:pay are kept", request.describeKept())
+}
