@@ -5,12 +5,12 @@ import (
 	"html/template"
 	"slices"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // homeRows limits each list of the first page: timed blocks, decisions and reservations.
@@ -19,8 +19,11 @@ const homeRows = 6
 // maxCaseNames is how many scopes, devices or hosts one case names.
 const maxCaseNames = 10
 
-// maxJobsInRow is how many holders, and how many waiting jobs, the row of a busy scope names.
-const maxJobsInRow = 2
+// How many holders and waiting jobs the row of a busy scope names.
+const (
+	maxHoldersInRow = 5
+	maxJobsInRow    = 2
+)
 
 type homeData struct {
 	Cases        []caseView
@@ -35,7 +38,17 @@ type homeData struct {
 type busyRow struct {
 	overview.BusyScope
 	FirstHeld []*overview.Held
-	FirstJobs []*waitqueue.Waiter
+	FirstJobs []forecast.Job
+	Forecast  forecast.Scope
+}
+
+func newBusyRow(b *overview.Board, s overview.BusyScope) busyRow {
+	row := busyRow{BusyScope: s, Forecast: b.Forecast(s.Scope)}
+	row.FirstHeld = firstN(slices.SortedFunc(slices.Values(s.Held), (*overview.Held).Compare), maxHoldersInRow)
+	for _, w := range firstN(s.Jobs, maxJobsInRow) {
+		row.FirstJobs = append(row.FirstJobs, row.Forecast.Job(*w))
+	}
+	return row
 }
 
 func (d *Dashboard) showHomePage(r *request) (view, error) {
@@ -57,12 +70,7 @@ func buildHomeData(b *overview.Board) homeData {
 	}
 	data.Waiting = overview.WaitingFor(waitedFor)
 	for _, s := range b.Activity.Busy {
-		worstFirst := slices.SortedFunc(slices.Values(s.Held), (*overview.Held).Compare)
-		data.Busy = append(data.Busy, busyRow{
-			BusyScope: s,
-			FirstHeld: firstN(worstFirst, maxJobsInRow),
-			FirstJobs: firstN(s.Jobs, maxJobsInRow),
-		})
+		data.Busy = append(data.Busy, newBusyRow(b, s))
 	}
 	return data
 }
@@ -124,6 +132,11 @@ func (e caseView) Page() template.URL {
 		return "/waiting"
 	}
 	return "/blocked"
+}
+
+// ShowsForecast reports whether the case is about a block or a silent node, whose end a forecast gives.
+func (e caseView) ShowsForecast() bool {
+	return e.Kind == overview.ClosedScopes || e.Kind == overview.UnwellNodes && e.State == overview.Silent
 }
 
 // FirstScopes returns the scopes that the case names.

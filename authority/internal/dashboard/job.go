@@ -2,11 +2,8 @@ package dashboard
 
 import (
 	"slices"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/shared/lease"
-	waittree "github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -39,9 +36,12 @@ func (d *Dashboard) loadJobData(r *request) (data jobData, err error) {
 	return data, nil
 }
 
-// blockingScope returns the scope that is closed to the job, or else the first one that has a
-// blocker.
+// blockingScope returns the scope that decides the forecast. If only other jobs are in the way, it returns the
+// one that has parked the job, or else the first one that has a blocker.
 func (j jobData) blockingScope() scope.Scope {
+	if !j.Forecast.IsRoutine() {
+		return j.Forecast.Scope
+	}
 	if slices.Contains(j.Scopes, j.Scope) {
 		return j.Scope
 	}
@@ -81,60 +81,11 @@ func (j jobData) Behind() []waitqueue.Waiter {
 	return firstN(j.Of.Queue[min(j.Index+1, len(j.Of.Queue)):], shownBehind)
 }
 
-// listEarlierTurns returns the requests that do not start together with the job, but before it.
-func (j jobData) listEarlierTurns() []waitqueue.Waiter {
-	if j.Job.Shared {
-		return waittree.TrimSharedTail(j.Of.Queue[:j.Index])
+// HolderLink returns the page of the job that holds the open scope alone, or "".
+func (j jobData) HolderLink() string {
+	h := j.Of.Only()
+	if h == nil || j.Of.Closure != nil {
+		return ""
 	}
-	return j.Of.Queue[:j.Index]
-}
-
-// AwaitedKeep returns the oldest keep of another pipeline, or nil. A job does not wait for a keep of its own.
-func (j jobData) AwaitedKeep() *lease.Lease {
-	lineage := ""
-	if j.Index < len(j.Of.Queue) {
-		lineage = j.Of.Queue[j.Index].Lineage
-	}
-	at := slices.IndexFunc(j.Of.Held, func(l lease.Lease) bool { return l.IsKeep() && !l.KeptFor(lineage) })
-	if at < 0 {
-		return nil
-	}
-	return &j.Of.Held[at]
-}
-
-// AwaitedJob returns the lease whose end the job probably waits for, or nil. It is never a keep.
-func (j jobData) AwaitedJob() *lease.Lease {
-	jobs := filterRows(j.Of.Held, func(l lease.Lease) bool { return !l.IsKeep() })
-	switch {
-	case len(jobs) == 0:
-		return nil
-	case j.Of.IsShared(): // all of them have to end
-		return &jobs[len(jobs)-1]
-	}
-	return &jobs[0]
-}
-
-// WaitsForBothModes reports whether shared and ordinary jobs go first. The usual time is that of one mode only.
-func (j jobData) WaitsForBothModes() bool {
-	hasOtherMode := func(w waitqueue.Waiter) bool { return w.Options.Shared != j.Of.IsShared() }
-	return len(j.Of.Held) > 0 && slices.ContainsFunc(j.listEarlierTurns(), hasOtherMode)
-}
-
-// Turns is how long those before the job usually take, after the present holder.
-func (j jobData) Turns() time.Duration {
-	return j.Of.Usual.Median * time.Duration(len(j.listEarlierTurns())/max(j.Of.Policy.Slots(), 1))
-}
-
-// Start returns when the job probably starts, or the zero time if nobody can say.
-func (j jobData) Start() time.Time {
-	s := j.Of
-	awaited := j.AwaitedJob()
-	if !s.Usual.Known() || awaited == nil || j.AwaitedKeep() != nil {
-		return time.Time{}
-	}
-	free := awaited.AcquiredAt.Add(s.Usual.Median)
-	if free.Before(s.Window.Now) {
-		return time.Time{}
-	}
-	return free.Add(j.Turns())
+	return h.Origin.Valid().Link
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
@@ -18,6 +19,9 @@ type leaseData struct {
 	operator.LeaseHistory
 	Rows  []lease.Evidence
 	Pager pager
+
+	// Forecast is that of its scope. It is zero if the lease has ended.
+	Forecast forecast.Scope
 }
 
 func (d *Dashboard) showLeasePage(r *request) (view, error) {
@@ -26,9 +30,17 @@ func (d *Dashboard) showLeasePage(r *request) (view, error) {
 		return view{}, err
 	}
 	data := leaseData{LeaseHistory: history}
+	if history.Lease.State != lease.Ended {
+		if data.Forecast, err = d.Operator.ScopeForecast(r.Context(), r.Person, history.Lease.Scope); err != nil {
+			return view{}, err
+		}
+	}
 	data.Rows, data.Pager = paginateRows(r, history.Effects)
 	return view{Template: "lease", Nav: "leases", Shape: fixedShape, Data: data}, nil
 }
+
+// IsSilent reports whether the node of the holder has stopped renewing the lease.
+func (d leaseData) IsSilent() bool { return d.Forecast.LossOf(d.Lease.ID) != nil }
 
 // Rejected returns the number of stale writes.
 func (d leaseData) Rejected() int { return int(d.Lease.RejectedWrites()) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
@@ -68,7 +69,7 @@ func (d *Dashboard) exportScopes(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at", "shared"}}
+	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at", "shared", "other_states"}}
 	return r.streamExport(e, func(ctx context.Context) (rows [][]any, _ error) {
 		scopes, err := all.Next(ctx)
 		for _, s := range scopes {
@@ -87,7 +88,11 @@ func toScopeExportRow(s operator.ListedScope) []any {
 	if !s.LastGranted.IsZero() {
 		lastGranted = s.LastGranted.UTC().Format(time.RFC3339)
 	}
-	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared}
+	otherStates := []string{}
+	for _, state := range s.OtherStates {
+		otherStates = append(otherStates, string(state))
+	}
+	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared, otherStates}
 }
 
 // How many rows of each kind the page of a scope shows.
@@ -111,9 +116,6 @@ type scopeData struct {
 	Device  *operator.Device // on the page of a scope that is in the inventory
 
 	Reopening operator.Forecast // of a closed scope that the user may reopen
-
-	// Silence is set on the page of a scope if the node of a holder is silent.
-	Silence *operator.SilenceForecast
 
 	r *request
 }
@@ -189,9 +191,6 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 	}
 	if s.Closure != nil {
 		return d.showClosedScope(r, s)
-	}
-	if s.Silence, err = d.Operator.ForecastSilence(r.Context(), r.Person, s.Held, s.Sessions); err != nil {
-		return view{}, err
 	}
 	if h := s.Only(); h != nil {
 		s.Calls, err = d.Operator.CallsOf(r.Context(), h.Lease)
@@ -307,6 +306,7 @@ func (s *scopeData) Next() *waitqueue.Waiter {
 // queueRow is a request with its position in the queue of one scope.
 type queueRow struct {
 	waitqueue.Waiter
+	Forecast  forecast.Job
 	Position  int
 	Passed    []string          // holders that came earlier, have a lower priority, and are now behind it
 	PassUntil time.Time         // zero unless it is a set that others may pass now
@@ -324,7 +324,7 @@ func (s *scopeData) Waiters() []queueRow {
 }
 
 func (s *scopeData) buildQueueRow(at int) queueRow {
-	q := queueRow{Waiter: s.Queue[at], Position: at + 1}
+	q := queueRow{Waiter: s.Queue[at], Position: at + 1, Forecast: s.Forecast.Job(s.Queue[at])}
 	if q.LetsPass(s.Scope, s.r.Board.Now) {
 		q.PassUntil = q.Waiter.PassUntil(s.Scope)
 	}

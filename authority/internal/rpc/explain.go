@@ -21,6 +21,7 @@ func ToExplainResponse(x operator.Request, now time.Time) *pb.ExplainResponse {
 		Queued:    int32(x.Queued),
 		Position:  int32(x.Position),
 		WaitUntil: wire.ToTime(x.WaitUntil),
+		Forecast:  x.Forecast.Describe(),
 	}
 	for _, sc := range x.Scopes {
 		out.Scopes = append(out.Scopes, sc.String())

@@ -73,7 +73,7 @@ func TestChromiumShowsWhoHoldsAndWhoWaits(t *testing.T) {
 	b.runStep("see", "no deployments during the sale")
 	b.photographPage("first-page-calm", "3 scopes are held. 3 jobs wait")
 	require.Contains(t, b.readPart("cases"), "Nothing needs you.")
-	require.Regexp(t, `(?s)prod.*web-412.*runner-1\s.*\d\d:\d\d.*web-413.*web-415.*load-test.*1 more holder.*migrate-118`, b.readPart("busy"))
+	require.Regexp(t, `(?s)prod.*web-412.*runner-1\s.*\d\d:\d\d.*web-413.*web-415.*load-test.*3 holders.*load-77.*migrate-118`, b.readPart("busy"))
 	require.NotContains(t, b.readPart("busy"), "staging")
 	require.Contains(t, b.readPart("timed"), "staging reopens at")
 	require.NotContains(t, b.readPart("people"), "join token")

@@ -207,10 +207,10 @@ func TestSilentHolder_PagesNameTheScopeAndWhatWillHappen(t *testing.T) {
 	c.startJobs(healthy, prod, "web-7", "web-8")
 	require.NoError(t, dying.Kill())
 
-	page := c.v.waitForText(scopePage(prod), "If node-b stays silent, web-6 loses its lease at")
+	page := c.v.waitForText(scopePage(prod), "If node node-b stays silent, run:web-6 loses its lease at")
 	require.Contains(t, page.Text(), "The scope is then blocked until an operator has checked")
 	require.NotContains(t, page.Text(), "Let it run")
-	require.Equal(t, outcome{jobsParked: {"web-7", "web-8"}}, onlyPreview(t, page))
+	require.Regexp(t, `(?s)web-7.*The job is rejected at.*web-8.*The job is rejected at`, page.Text())
 
 	home := c.v.waitForText("/", "It holds "+prod)
 	require.Contains(t, home.Text(), "2 jobs wait because of")

@@ -129,7 +129,7 @@ func visitPages(b *browser, n *incidentStack) {
 	b.visitPage("/waiting", "waiting", "Chains of waiting jobs")
 	b.visitPage("/find?q=web", "find", "is in no scope")
 	b.visitPage("/find?q=web-7", "job", "web-7 waits for prod.")
-	b.visitPage("/find?q=billing-api-77", "job-blocked", "It is blocked until an operator has checked it.")
+	b.visitPage("/find?q=billing-api-77", "job-blocked", "The scope is blocked until an operator has checked it.")
 	b.visitPage("/find?q=storefront-912", "job-frozen", "No deployments until Monday.")
 	b.visitPage("/find?q="+n.refusal, "job-refused", "nightly-12 did not get prod.")
 	b.visitPage("/reservations", "reservations", "Nothing new starts in acme/environment:eu-*")

@@ -59,7 +59,7 @@ func TestSharedHolders_EveryViewNamesTheModeAndPromisesNoBlock(t *testing.T) {
 		{"/find?q=test-", "run test-3 (shared)"},
 		{scopePage(prod), "is held by 2 jobs in shared mode"},
 		{"/job?id=" + request, "run test-1 (shared), run test-2 (shared)"},
-		{"/job?id=" + request, "both shared and ordinary jobs go before yours"},
+		{"/job?id=" + request, "both shared and ordinary jobs go before it"},
 	} {
 		t.Run(c.path, func(t *testing.T) {
 			p := visitor{t, v.Client}.waitForText(c.path, c.want)

@@ -30,7 +30,7 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	b.visitPage(scopePage(prod), "scope-timed", "It reopens by itself in about")
 	b.runStep("see", "reopen_after: 30m0s")
 	b.runStep("click", "What its job sees")
-	b.runStep("see", "It reopens in about")
+	b.runStep("see", "the block ends by itself at")
 	require.NotContains(t, b.runStep("run", "document.body.innerText"), "operator")
 	b.visitPage("/", "overview-timed", "Needs you")
 	needsYou := b.readPart("cases")

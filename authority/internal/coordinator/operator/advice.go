@@ -22,7 +22,7 @@ func buildAdvice(x Explanation) advice {
 		plainAdvice(adviseSiteState(x)...),
 		plainAdvice(adviseReservations(x)...),
 		adviseHolders(x),
-		plainAdvice(adviseSilence(x)...),
+		plainAdvice(adviseForecast(x)...),
 		adviseClosed(x),
 		plainAdvice(adviseApproval(x)...),
 		plainAdvice(adviseDevice(x)...),
@@ -325,6 +325,10 @@ func adviseClosed(x Explanation) advice {
 	}
 	step := x.closure.Verdict.Step
 	a := Advise(*x.closure, x.MayReopen)
+	staysClosed := !x.Forecast.OpensAt().Equal(x.closure.ReopensAt)
+	if step == StepAwaitTime && staysClosed { // the forecast says until when
+		a.Status = nil
+	}
 	var out advice
 	switch {
 	case step == StepEndQuarantine:

@@ -44,6 +44,7 @@ type Closure struct {
 	TurnedAway int              // requests that were refused since it closed
 
 	ReopensIn time.Duration // until it reopens by itself under reopen_after; zero: it does not
+	ReopensAt time.Time     // the same as a time. A freeze can keep the scope closed for longer
 
 	AllowsTimedBlocks bool // by its policy
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -105,8 +106,8 @@ type Explanation struct {
 	// NotRenewedFor is zero unless the node of the holder has missed its renewals.
 	NotRenewedFor time.Duration
 
-	// Silence is nil unless the node of a holder is silent.
-	Silence *SilenceForecast
+	// Forecast says what is in the way, and what happens to the waiting jobs.
+	Forecast forecast.Scope
 	// PolicyValues has the keys that the configuration sets for the scope.
 	PolicyValues []policy.Value
 
@@ -180,13 +181,13 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	if x.LastSuccess != nil {
 		*x.LastSuccess = ViewOf(p).Lease(*x.LastSuccess)
 	}
-	if x.Silence, err = c.ForecastSilence(ctx, p, view.Leases, view.Sessions); err != nil {
-		return Explanation{}, err
-	}
 	if x.Forces, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Explanation{}, err
 	}
 	if err := errors.Join(c.explainDevice(ctx, p, view, &x), c.explainBlock(ctx, p, view, &x)); err != nil {
+		return Explanation{}, err
+	}
+	if err := c.explainForecast(ctx, view, &x); err != nil {
 		return Explanation{}, err
 	}
 	if x.State == StateFree && x.First != nil {
@@ -292,6 +293,7 @@ type Situation struct {
 	Promises []reservation.Reservation // alive, with the freezes that cover it
 	Pending  []lease.PendingForce      // wait for a second operator
 	Closure  *Closure                  // nil: it is open
+	Forecast forecast.Scope
 
 	Rejections []lease.Audit // the first stale writes of the latest leases that had one, the newest first
 
@@ -325,6 +327,10 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 	if s.Record.Queued > 0 {
 		s.Queue, err = c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: sc, Limit: coordinator.MostAhead})
 	}
+	if err != nil {
+		return Situation{}, err
+	}
+	err = c.addForecast(ctx, view, &s)
 	return s, err
 }
 
@@ -336,7 +342,7 @@ func (c *Coordinator) addEndedLeases(ctx context.Context, v View, s *Situation) 
 			s.Past = append(s.Past, v.Lease(l))
 		}
 	}
-	s.Usual = coordinator.UsualDuration(slices.Concat(s.Held, s.Past))
+	s.Usual = coordinator.UsualDuration(latest[sc])
 	return err
 }
 

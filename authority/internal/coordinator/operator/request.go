@@ -46,6 +46,11 @@ type Request struct {
 	Position  int  // while it waits; 1 is next
 	WaitUntil time.Time
 	Leases    []lease.Lease // of a granted request, or the one with the id
+
+	// Forecast is nil unless it waits. It is about the scopes that the user reads.
+	Forecast *JobForecast
+
+	waiter waitqueue.Waiter // while it waits
 }
 
 // refusalStoreDelay is the age up to which another replica may not have stored a refusal yet.
@@ -53,6 +58,27 @@ const refusalStoreDelay = 5 * time.Second
 
 // ExplainRequest says what has become of the request or the lease with an id.
 func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id string) (Request, error) {
+	r, err := c.readRequest(ctx, p, id)
+	if err != nil {
+		return Request{}, err
+	}
+	r.Forecast, err = c.forecastRequest(ctx, r, r.Scopes)
+	return r, err
+}
+
+// forecastRequest takes those scopes of r that the reader may see. It returns nil unless r waits for one of them.
+func (c *Coordinator) forecastRequest(ctx context.Context, r Request, scopes []scope.Scope) (*JobForecast, error) {
+	if r.State != RequestWaiting || len(scopes) == 0 {
+		return nil, nil
+	}
+	inputs, err := c.readObstaclesOf(ctx, scopes)
+	if err != nil {
+		return nil, err
+	}
+	return c.forecastJob(ctx, r.waiter, inputs)
+}
+
+func (c *Coordinator) readRequest(ctx context.Context, p access.Person, id string) (Request, error) {
 	if err := checkReadRole(p); err != nil {
 		return Request{}, err
 	}
@@ -135,6 +161,7 @@ func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Wa
 		State:     RequestWaiting,
 		Pictured:  true,
 		WaitUntil: w.WaitUntil,
+		waiter:    w,
 		Record: refusal.Record{
 			Job:    refusal.Requester(w),
 			Scopes: w.Scopes(),
@@ -192,7 +219,7 @@ func (v View) redactRequest(r Request) Request {
 // ExplainNodeRequest is ExplainRequest for the node that made the request. It shows other jobs only on
 // scopes that the node may acquire. An unknown id and the id of another node get the same error.
 func (c *Coordinator) ExplainNodeRequest(ctx context.Context, node string, tenants []string, id string) (Request, error) {
-	r, err := c.ExplainRequest(ctx, nodeAsReader(node, tenants), id)
+	r, err := c.readRequest(ctx, nodeAsReader(node, tenants), id)
 	if errors.Is(err, coordinator.ErrNotFound) || err == nil && r.Job.Node != node {
 		return Request{}, &input.Error{
 			Field: "id",
@@ -212,5 +239,7 @@ func (c *Coordinator) ExplainNodeRequest(ctx context.Context, node string, tenan
 	if r.Reason == lease.Deadlock && r.Picture.Hides() {
 		r.Detail = "the details can concern " + HiddenScope
 	}
-	return r, nil
+	allowed := slices.DeleteFunc(slices.Clone(r.Scopes), func(s scope.Scope) bool { return !mayAcquire(s) })
+	r.Forecast, err = c.forecastRequest(ctx, r, allowed)
+	return r, err
 }

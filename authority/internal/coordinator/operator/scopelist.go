@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
@@ -28,7 +29,8 @@ const (
 // ListedScope is a row of the list of scopes.
 type ListedScope struct {
 	Scope       scope.Scope
-	State       DeviceState // every scope has the states of a device
+	State       DeviceState   // every scope has the states of a device
+	OtherStates []DeviceState // what else closes it
 	Holders     []lease.Holder
 	IsShared    bool             // it is held in shared mode
 	Keeps       []*lease.Summary // of those holders that are keeps
@@ -155,7 +157,9 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 	for i, d := range devices {
 		s := d.Scope
 		rows[i] = ListedScope{Scope: s, Waiting: records.records[s].Queued}
-		rows[i].State, _ = c.collectDeviceFacts(f, records, d).deriveState()
+		facts := c.collectDeviceFacts(f, records, d)
+		rows[i].State, _ = facts.deriveState()
+		rows[i].OtherStates = listOtherStates(facts, rows[i].State)
 		if rows[i].State == DeviceFree && findBlockingSet(queues[s], s, f.Now) != nil {
 			rows[i].State = DeviceKept
 		}
@@ -171,6 +175,25 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 		}
 	}
 	return rows, nil
+}
+
+// listOtherStates returns what closes a scope now, apart from the state that the list shows first.
+func listOtherStates(d deviceFacts, first DeviceState) []DeviceState {
+	if len(d.reservations) == 0 { // a block alone is the first state
+		return nil
+	}
+	var states []DeviceState
+	if d.record.State == lease.Blocked && first != DeviceResetting {
+		states = append(states, DeviceBlocked)
+	}
+	byKind := map[forecast.Kind]DeviceState{forecast.Frozen: DeviceFrozen, forecast.Drained: DeviceDrained, forecast.Reserved: DeviceReserved}
+	for _, o := range forecast.ListClosures(forecast.Input{Rules: d.rules, Record: d.record, Reservations: d.reservations}) {
+		state, isListed := byKind[o.Kind]
+		if isListed && o.From.IsZero() && !slices.Contains(states, state) {
+			states = append(states, state)
+		}
+	}
+	return slices.DeleteFunc(states, func(s DeviceState) bool { return s == first })
 }
 
 // ScopeQuery selects scopes that were ever granted.

@@ -102,6 +102,7 @@ func (f ClosureFacts) Judge() Closure {
 	block, isTimed := f.Rules.FindTimedBlock(f.Policy, f.Record, f.Unsettled)
 	if isTimed {
 		c.ReopensIn = block.ReopensIn(f.Now).Round(time.Second)
+		c.ReopensAt = f.Now.Add(block.ReopensIn(f.Now))
 		c.Verdict.OverdueAt = block.LateAt().Add(block.After)
 	}
 	c.Verdict.dueNode, _ = f.Rules.FindDueReport(f.Record, f.Unsettled)

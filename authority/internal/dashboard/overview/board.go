@@ -58,6 +58,7 @@ type Board struct {
 	scopes    map[scope.Scope]*Scope
 	bySession map[string]*Node
 	byName    map[string][]*Node
+	records   *records
 }
 
 // Scope is a scope that is held, waited for or closed.
@@ -120,7 +121,7 @@ type Held struct {
 }
 
 func newBoard(r *records, p access.Person) *Board {
-	b := &Board{Now: r.now, scopes: make(map[scope.Scope]*Scope, len(r.leases))}
+	b := &Board{Now: r.now, records: r, scopes: make(map[scope.Scope]*Scope, len(r.leases))}
 	reads := operator.ViewOf(p).Reads
 	b.addNodes(r.nodes, p)
 	b.addLeases(r, reads)
@@ -271,7 +272,7 @@ func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 			continue
 		}
 		if s.State == Reopening {
-			s.ReopensAt = b.Now.Add(s.Closure.ReopensIn)
+			s.ReopensAt = s.Closure.ReopensAt
 			b.Reopening = append(b.Reopening, s)
 			continue
 		}

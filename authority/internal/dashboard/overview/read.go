@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -41,6 +42,10 @@ type records struct {
 	pending      []lease.PendingForce
 	faults       []operator.DeviceFault
 	usual        map[scope.Scope]coordinator.Usual
+
+	sessions map[string]lease.Session // of nodes, by id
+	// newForecastInput reads no store.
+	newForecastInput func(lease.Record, *operator.Closure) forecast.Input
 }
 
 func readerOfAllTenants() access.Person {
@@ -48,7 +53,8 @@ func readerOfAllTenants() access.Person {
 }
 
 func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
-	r, s := &records{}, w.store
+	r := &records{newForecastInput: w.coordinator.NewForecastInput}
+	s := w.store
 	var errs [9]error
 	r.leases, errs[0] = s.Leases(ctx, store.LeaseFilter{})
 	if errs[0] != nil { // the other reads would wait for the unreachable store too
@@ -63,6 +69,7 @@ func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	r.pending, errs[6] = w.coordinator.PendingForceReleases(ctx, readerOfAllTenants(), "")
 	r.faults, errs[7] = w.coordinator.ListDeviceFaults(ctx)
 	r.nodes, errs[8] = w.coordinator.Fleet(ctx, readerOfAllTenants()) // last, so that no renewal looks older than it is
+	r.sessions = indexSessions(r.nodes)
 	facts := w.coordinator.Facts()
 	r.now = facts.Now
 	for i, stored := range r.reservations {
@@ -72,6 +79,14 @@ func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 		return nil, fmt.Errorf("read the overview: %w", err)
 	}
 	return r, nil
+}
+
+func indexSessions(nodes []operator.NodeRow) map[string]lease.Session {
+	sessions := make(map[string]lease.Session, len(nodes))
+	for _, n := range nodes {
+		sessions[n.Session.ID] = n.Session
+	}
+	return sessions
 }
 
 // readClosedScopes describes those closed scopes first that are waited for, or that a lease has closed.

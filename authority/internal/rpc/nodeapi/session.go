@@ -323,7 +323,11 @@ func (s *stream) handleWaitingQuery(ctx context.Context, q *pb.WaitingQuery) *pb
 		return &pb.DownFrame{Body: toFault(err)}
 	}
 	blocks := s.service.Coordinator.IdentifyBlocks(ctx, p.Waiter)
-	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: toWaiting(p, blocks, s.service.Coordinator.StoreNow())}}
+	waiting := toWaiting(p, blocks, s.service.Coordinator.StoreNow())
+	if waiting.Forecast, err = s.service.Operator.DescribeWait(ctx, p.Waiter); err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: waiting}}
 }
 
 // toWaiting converts a request for its own node. blocks is the result of IdentifyBlocks.

@@ -368,6 +368,9 @@ func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) 
 	out := &pb.ListScopesResponse{NextPageToken: found.Next, Total: int32(found.Total)}
 	for _, listed := range found.Rows {
 		row := &pb.ListedScope{Scope: listed.Scope.String(), State: string(listed.State), Waiting: int32(listed.Waiting), Shared: listed.IsShared}
+		for _, state := range listed.OtherStates {
+			row.OtherStates = append(row.OtherStates, string(state))
+		}
 		for _, h := range listed.Holders {
 			row.Holders = append(row.Holders, wire.ToHolder(h))
 		}
