@@ -79,7 +79,7 @@ func TestKeep_EveryViewShowsTheSharedJobsBesideIt(t *testing.T) {
 		{"/scopes", "3 holders (shared)"},
 		{"/waiting", "pipeline p and 2 shared holders"},
 		{scopePage(prod), "2 shared jobs run beside the keep"},
-		{"/job?id=" + request, "jobs beside the keep can run for longer"},
+		{"/job?id=" + request, "Its shared jobs can run for longer"},
 	} {
 		t.Run(c.path, func(t *testing.T) { visitor{t, v.Client}.waitForText(c.path, c.want) })
 	}

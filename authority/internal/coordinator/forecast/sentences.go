@@ -66,6 +66,9 @@ func describeObstacles(obstacles []Obstacle) []Sentence {
 			out = append(out, o.describe()...)
 		}
 	}
+	if counts[Kept] > 0 && counts[Shared] > 0 {
+		out = append(out, Sentence{Before: "Its shared jobs can run for longer."})
+	}
 	if unnamed > 0 {
 		out = append(out, Sentence{Before: fmt.Sprintf("More of these: %d.", unnamed)})
 	}
@@ -162,7 +165,6 @@ func (j Job) DescribeOutcome() []Sentence {
 }
 
 func (j Job) describeUnknownCause() string {
-	isKeep := func(o Obstacle) bool { return o.Kind == Kept }
 	hasOpenEnd := func(o Obstacle) bool { return o.isRunningJob() && o.Until.IsZero() }
 	awaitsRunningJob := slices.ContainsFunc(j.Obstacles, hasOpenEnd)
 	switch {
@@ -170,8 +172,6 @@ func (j Job) describeUnknownCause() string {
 		return ": both shared and ordinary jobs go before it"
 	case len(j.Waiter.Asks) > 1:
 		return ": it needs several scopes at once"
-	case awaitsRunningJob && slices.ContainsFunc(j.Obstacles, isKeep):
-		return ": jobs beside the keep can run for longer"
 	case awaitsRunningJob && j.isUsualKnown:
 		return ": a holder takes longer than usual"
 	case awaitsRunningJob:
