@@ -228,7 +228,7 @@ type ListLeasesRequest struct {
 	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // Only this tenant.
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                              // Only this state: granted, live, draining or ended.
 	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                            // Only this holder (kind:id), or all holders of a kind.
-	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, node or id. Case is ignored.
+	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, user, link, node or id. Case is ignored, and * stands for any characters.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`                             // Only leases that had not ended by this time. It implies ended.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                             // Only leases that were acquired before this time. It implies ended.
 	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
@@ -1439,7 +1439,7 @@ type ListWaitersRequest struct {
 	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // Only this tenant.
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                              // Only this state: waiting, parked, granted or left.
 	Holder        string                 `protobuf:"bytes,8,opt,name=holder,proto3" json:"holder,omitempty"`                            // Only this holder (kind:id), or all holders of a kind.
-	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, node or id. Case is ignored.
+	Q             string                 `protobuf:"bytes,9,opt,name=q,proto3" json:"q,omitempty"`                                      // A text to find in scope, holder, user, link, node or id. Case is ignored, and * stands for any characters.
 	SkipTotal     bool                   `protobuf:"varint,1000,opt,name=skip_total,json=skipTotal,proto3" json:"skip_total,omitempty"` // Do not count the rows, which is slow for a long history. The total is then 0.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
