@@ -153,6 +153,7 @@ func (n *queue) notifyParked(r *request, now ownership.Place) {
 		p.Parked = now.Parked
 		p.ParkedFor = now.ParkedFor
 		p.BlockID = now.BlockID
+		p.Forecast = "" // it is out of date until the next poll
 		n.requests.notifyWaiting(r, t.Successor, t.Detail, &p)
 	}
 }

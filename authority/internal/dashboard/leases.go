@@ -69,7 +69,7 @@ func (d *Dashboard) showWaitingPage(r *request) (view, error) {
 		return view{}, err
 	}
 	rows := filterRows(r.Board.Queues, func(s *overview.Scope) bool {
-		return q.matchesAny(s.Name) || slices.ContainsFunc(s.Queue, func(w *waitqueue.Waiter) bool { return q.matchesAny(w.Node) || q.matchesHolder(w.Holder, w.Origin) })
+		return q.matchesAny(s.Name) || slices.ContainsFunc(s.Queue, func(w *waitqueue.Waiter) bool { return q.MatchesWaiter(w, s.Scope) })
 	})
 	sortByRequestedColumn(r, rows, map[string]func(a, b *overview.Scope) int{
 		"waiting": func(a, b *overview.Scope) int { return cmp.Compare(len(b.Queue), len(a.Queue)) },
@@ -93,7 +93,7 @@ func (d waitingData) Arrivals(s *overview.Scope) template.HTML {
 	const minWidth = 1.5 // percent of a narrow column, so that a job that has just arrived is visible
 	arrivals := make([]time.Time, len(s.Queue))
 	for i, w := range s.Queue {
-		arrivals[i] = w.EnqueuedAt
+		arrivals[i] = w.FirstAskedAt()
 	}
 	slices.SortFunc(arrivals, time.Time.Compare)
 	steps := min(len(arrivals), most)

@@ -10,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // pageRows is how many rows of a list one page has.
@@ -86,9 +85,6 @@ func (r *request) SearchForm(label string) searchForm {
 }
 
 func (s search) matchesAny(texts ...string) bool { return s.MatchesText(texts...) }
-
-// matchesHolder accepts a holder in either mode.
-func (s search) matchesHolder(h lease.Holder, o lease.Origin) bool { return s.MatchesJob(h, o, true) }
 
 // filterSelect is a select of a filter. Its first option selects everything.
 type filterSelect struct {

@@ -1,10 +1,11 @@
 package dashboard
 
 import (
+	"net/http"
+
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"net/http"
 )
 
 // submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.

@@ -96,7 +96,7 @@ func (r *request) showReservationResult(a lease.Answer, replayed bool, err error
 	case a.Detail != "" && stored.State.Alive():
 		return messageView(http.StatusOK, "Done, with a warning", r.Hide(a.Detail)+". "+describeStoredPeriod(stored)), nil
 	case a.Detail != "":
-		return messageView(http.StatusOK, "Done, with a warning", r.Hide(a.Detail)), nil
+		return messageView(http.StatusOK, "The "+reservationNoun(stored)+" of "+stored.On+" has ended.", r.Hide(a.Detail)), nil
 	}
 	return view{Redirect: pageURL(reservationsPath, "id", stored.ID)}, nil
 }

@@ -155,7 +155,7 @@ func (s *scopeData) timelineStart(now time.Time) time.Time {
 		times = append(times, l.AcquiredAt)
 	}
 	for _, w := range s.Waiters() {
-		times = append(times, w.EnqueuedAt)
+		times = append(times, w.FirstAskedAt())
 	}
 	if len(s.Past) > 0 && (len(s.Held) == 0 || s.Closure != nil) {
 		times = append(times, s.Past[0].AcquiredAt)
@@ -416,7 +416,7 @@ func (s scopeAtData) chooseWindow(now time.Time) picture.Window {
 		times = append(times, l.AcquiredAt, cmp.Or(l.EndedAt, now))
 	}
 	for _, w := range s.ShownQueue() {
-		times = append(times, w.EnqueuedAt, cmp.Or(w.EndedAt, now))
+		times = append(times, w.FirstAskedAt(), cmp.Or(w.EndedAt, now))
 	}
 	return picture.Around(s.At, times)
 }
@@ -434,7 +434,7 @@ func (s scopeAtData) HolderLane(l lease.Lease, now time.Time) template.HTML {
 
 // WaitLane draws a request from its arrival until it left the queue.
 func (s scopeAtData) WaitLane(w waitqueue.Waiter, now time.Time) template.HTML {
-	return s.Window.Lane(34).Box("wait", s.Window.X(w.EnqueuedAt), s.Window.X(cmp.Or(w.EndedAt, now)), -5, 10).HTML()
+	return s.Window.Lane(34).Box("wait", s.Window.X(w.FirstAskedAt()), s.Window.X(cmp.Or(w.EndedAt, now)), -5, 10).HTML()
 }
 
 // scopeAtURL returns the page of a scope at the grant of a lease.

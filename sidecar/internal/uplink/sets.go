@@ -103,6 +103,7 @@ func fromWaiting(m *pb.Waiting) (node.Standing, error) {
 		Place:  ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
 	}
 	out.BlockID = m.GetBlockId()
+	out.Forecast = m.GetForecast()
 	out.Usual = m.GetUsualDuration().AsDuration()
 	for _, text := range m.GetScopes() {
 		s, err := scope.Parse(text)

@@ -34,7 +34,7 @@ type Loss struct {
 // IsSilent reports whether the session of a holder has expired. Its Loss then depends on Input.Effects.
 func IsSilent(rules lease.Facts, l lease.Lease, sessions map[string]lease.Session) bool {
 	session, hasSession := sessions[l.Session]
-	return hasSession && l.Session != "" && l.State != lease.Draining && !rules.Alive(session)
+	return hasSession && l.Session != "" && l.State != lease.Draining && !rules.AppearsAlive(session)
 }
 
 // forecastLoss runs the rules of package lease at the time at which they end l.

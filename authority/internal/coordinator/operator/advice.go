@@ -51,7 +51,7 @@ func adviseQueue(x Explanation) []string {
 	}
 	next := x.Queue[0].Waiter
 	out := []string{fmt.Sprintf("Waiting requests: %d. The next one is %s on node %s, since %s. List them: forgeyard waiters --scope %s",
-		x.Queued, next.Holder, next.Node, formatTime(next.EnqueuedAt), x.Scope)}
+		x.Queued, next.Holder, next.Node, formatTime(next.FirstAskedAt()), x.Scope)}
 	if next.Parked != "" {
 		out = append(out, "That request cannot be granted yet, and lets others pass: "+next.Parked+".")
 	}
@@ -261,7 +261,7 @@ func describeLastHolder(x Explanation) []string {
 // adviseFirstWaiter names the request that is served first, and the other scopes that it needs.
 func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
 	first := place.Waiter
-	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, formatTime(first.EnqueuedAt))
+	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, formatTime(first.FirstAskedAt()))
 	others := slices.DeleteFunc(ScopesOf(place), func(name string) bool { return name == x.Scope.String() })
 	if len(others) > 0 {
 		text += " when these are free too: " + strings.Join(others, ", ")

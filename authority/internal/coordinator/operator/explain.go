@@ -233,7 +233,8 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 	node := c.readNodeOf(ctx, s)
 	health := node.Health.Assess(s, f.Now)
-	if health.Condition == nodehealth.Uncertain {
+	isReconnecting := health.Condition == nodehealth.Silent && x.Holder.Alive
+	if health.Condition == nodehealth.Uncertain || isReconnecting {
 		x.NotRenewedFor = health.RenewedAgo
 	}
 	if l.State == lease.Draining {

@@ -49,13 +49,14 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuer
 	if err != nil {
 		return none, err
 	}
+	search := store.ParseSearch(q.Search)
 	byKey := make(map[nodeKey]NodeRow, len(rows))
 	for _, n := range rows {
 		key := nodeKey{Name: n.Name, Tenants: strings.Join(n.Tenants, ",")}
 		for byKey[key].Name != "" {
 			key.Twin++
 		}
-		if strings.Contains(store.Fold(n.Name+"\n"+key.Tenants+"\n"+n.Standing.Software+"\n"+n.Via), store.Fold(q.Search)) {
+		if search.MatchesText(n.Name, key.Tenants, n.Standing.Software, n.Via) {
 			byKey[key] = n
 		}
 	}

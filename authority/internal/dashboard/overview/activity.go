@@ -94,9 +94,9 @@ func newBusyScope(s *Scope) BusyScope {
 			continue
 		}
 		if len(busy.Jobs) == 0 {
-			busy.oldestWait = w.EnqueuedAt
+			busy.oldestWait = w.FirstAskedAt()
 		}
-		busy.oldestWait = timeorder.PickEarlier(busy.oldestWait, w.EnqueuedAt)
+		busy.oldestWait = timeorder.PickEarlier(busy.oldestWait, w.FirstAskedAt())
 		busy.Jobs = append(busy.Jobs, w)
 	}
 	return busy

@@ -72,9 +72,6 @@ type Scope struct {
 	Closure *operator.Closure        // nil: it is open, or not among the first MaxClosures
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
 	Usual   coordinator.Usual
-
-	// ReopensAt is when its timed block ends. It is zero without one.
-	ReopensAt time.Time
 }
 
 // Waiting counts the requests that wait for the scope, as WaitingFor does.
@@ -240,8 +237,8 @@ func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool)
 			if len(s.Queue) == 0 {
 				b.Queues = append(b.Queues, s)
 			}
-			if len(s.Queue) == 0 || w.EnqueuedAt.Before(s.Oldest) {
-				s.Oldest = w.EnqueuedAt
+			if len(s.Queue) == 0 || w.FirstAskedAt().Before(s.Oldest) {
+				s.Oldest = w.FirstAskedAt()
 			}
 			if s.IsDeviceQueue() {
 				s.State = DeviceQueue
@@ -272,7 +269,6 @@ func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 			continue
 		}
 		if s.State == Reopening {
-			s.ReopensAt = s.Closure.ReopensAt
 			b.Reopening = append(b.Reopening, s)
 			continue
 		}
