@@ -9,7 +9,7 @@
 //   - A setting that it cannot carry over with the same meaning gives a note with file and line
 //     (TestWhatChangesItsMeaningIsNoted), and so does a key or a step beside a lock that it does not know.
 //     The differences that all jobs have are in docs/guides/migrating.md.
-//   - docs/reference/convert.md says what becomes of each construct (TestTheReferencePageIsTrue).
+//   - Each construct that it knows gets a line, a note or both (TestConvert_GivesEachConstructItsLinesAndNotes).
 //
 // Not guaranteed: settings that a system keeps outside its files.
 package convert
