@@ -15,47 +15,33 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
-const scriptGuide = "../../../docs/guides/scripts.md"
+const (
+	scriptGuide    = "../../../docs/guides/scripts.md"
+	scriptExamples = "../../../docs/examples/scripts"
+)
 
-// guideBlock is a block of code in the guide: a file, or commands.
+// guideBlock is a block of commands in the guide.
 type guideBlock struct {
 	text   string
-	file   string // from the comment with which the block begins
-	prints string // of commands, with ... for any text
+	prints string // with ... for any text
 }
 
-var (
-	blockWithOutput = regexp.MustCompile("(?ms)^```(sh|yaml|sql)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?")
-	fileComment     = regexp.MustCompile(`\A(?:#!.*\n)?(?:#|--) (\S+\.\w+)\n`)
-)
+var blockWithOutput = regexp.MustCompile("(?ms)^```sh\n(.*?)^```\n(?:```text\n(.*?)^```\n)?")
 
 func readGuide(t *testing.T) (blocks []guideBlock) {
 	t.Helper()
 	for _, found := range blockWithOutput.FindAllStringSubmatch(poll.ReadText(scriptGuide), -1) {
-		block := guideBlock{text: found[2], prints: found[3]}
-		if comment := fileComment.FindStringSubmatch(block.text); comment != nil {
-			block.file = comment[1]
-		}
-		require.True(t, block.file != "" || found[1] == "sh", "this block does not name its file:\n%s", block.text)
-		blocks = append(blocks, block)
+		blocks = append(blocks, guideBlock{text: found[1], prints: found[2]})
 	}
 	require.NotEmpty(t, blocks)
 	return blocks
 }
 
-func (b guideBlock) isConfiguration() bool {
-	return b.file == "sidecar.yaml" || b.file == "authority.yaml"
-}
-
 // guideConfiguration returns the keys that the guide sets in a file.
 func guideConfiguration(t *testing.T, file string) (keys map[string]any) {
 	t.Helper()
-	for _, block := range readGuide(t) {
-		if block.file == file {
-			require.NoError(t, yaml.Unmarshal([]byte(block.text), &keys))
-		}
-	}
-	require.NotEmpty(t, keys, "the guide does not print %s", file)
+	require.NoError(t, yaml.Unmarshal([]byte(poll.ReadText(filepath.Join(scriptExamples, file))), &keys))
+	require.NotEmpty(t, keys, "the examples have no %s", file)
 	return keys
 }
 
@@ -76,6 +62,16 @@ forgeyard-authority init --host localhost
 systemctl enable --now forgeyard-authority
 forgeyard token create --tenant acme --join-line | sh`
 
+// toolResults is what the tools of the guide print when they have deployed.
+var toolResults = []string{
+	"v41 is live",
+	"web2.example.com ... ok=2 ... changed=2 ... unreachable=0 ... failed=0",
+	"deployment.apps/worker image updated",
+	"STATUS: deployed",
+	"Apply complete! Resources: 2 added, 0 changed, 0 destroyed.",
+	"ALTER TABLE",
+}
+
 func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 	t.Parallel()
 	m := enterMachine(t)
@@ -91,15 +87,20 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 	})
 	m.runShell(setUpRunner)
+	var printed string
 	for _, block := range readGuide(t) {
-		switch {
-		case block.isConfiguration():
-			setKeys(t, "/etc/forgeyard/"+block.file, guideConfiguration(t, block.file))
-		case block.file == "":
-			out := m.runShell(joinLines(`systemctl() { /usr/local/bin/systemctl "$@"; }`, block.text))
-			t.Logf("$ %s%s", block.text, out)
-			require.Regexp(t, outputPattern(block.prints), out)
+		if strings.Contains(block.text, "systemctl reload") {
+			for _, file := range []string{"sidecar.yaml", "authority.yaml"} {
+				setKeys(t, "/etc/forgeyard/"+file, guideConfiguration(t, file))
+			}
 		}
+		out := m.runShell(joinLines(`systemctl() { /usr/local/bin/systemctl "$@"; }`, block.text))
+		t.Logf("$ %s%s", block.text, out)
+		require.Regexp(t, outputPattern(block.prints), out)
+		printed += out
+	}
+	for _, result := range toolResults {
+		require.Regexp(t, outputPattern(result), printed)
 	}
 	t.Run("200 sessions of psql leave the scope free", func(t *testing.T) { m.forSubtest(t).tryManySessions() })
 	t.Run("a timeout around ssh blocks the scope", func(t *testing.T) { m.forSubtest(t).tryTimeoutAroundSSH() })

@@ -54,16 +54,14 @@ func enterMachine(t *testing.T) *machine {
 	if !ownnet.Enter(t) {
 		return nil
 	}
+	examples, err := filepath.Abs(scriptExamples)
+	require.NoError(t, err)
 	m := &machine{site: newSite(t)}
 	ownnet.CoverFolders(t, "etc", "srv", "usr", "var")
 	m.runShell(ownSystem)
 	m.serveNames()
 	m.startServers()
-	for _, block := range readGuide(t) {
-		if block.file != "" && !block.isConfiguration() {
-			m.writeFile(block.file, block.text)
-		}
-	}
+	m.runShell("cp -R '" + examples + "/.' .")
 	m.prepareTools()
 	return m
 }

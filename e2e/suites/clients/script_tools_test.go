@@ -162,7 +162,7 @@ func (m *machine) prepareTools() {
 			m.writeFile(tool.script, joinLines("#!/bin/sh", "set -eu", tool.text, ""))
 		}
 		script := poll.ReadText(filepath.Join(m.work, tool.script))
-		require.NotEmpty(m.t, script, "the guide does not print %s", tool.script)
+		require.NotEmpty(m.t, script, "the examples have no %s", tool.script)
 		require.NotRegexp(m.t, `(?i)forgeyard|proxy`, script)
 	}
 	m.runShell(teamSetup)

@@ -62,7 +62,7 @@ func TestServicesGuide_RunsAsPrinted(t *testing.T) {
 }
 
 func (g *guideReader) testOwnBuild() {
-	steps := g.takeWorkflow()
+	steps := g.readWorkflow("deploy-and-test.yml")
 	require.Len(g.t, steps, 3)
 	for _, step := range steps[:2] {
 		g.pasteBlock(step, "")
@@ -99,7 +99,7 @@ func (g *guideReader) rollBack() {
 }
 
 func (g *guideReader) waitOnCheapRunner() {
-	steps := g.takeWorkflow()
+	steps := g.readWorkflow("waiting-pool.yml")
 	require.Len(g.t, steps, 3)
 	g.pasteBlock(steps[0], "")
 	g.requireExit("forgeyard run "+prodShop+" -- true", 113)
@@ -123,9 +123,9 @@ var (
 	workflowStep     = regexp.MustCompile(`(?m)^ +- run: (.*)$`)
 )
 
-// takeWorkflow returns a shell block for each `run:` step of the run 77. That of a matrix runs its two jobs at once.
-func (g *guideReader) takeWorkflow() (steps []string) {
-	workflow := strings.ReplaceAll(g.takeBlock("yaml"), "${{ github.run_id }}", "77")
+// readWorkflow returns a shell block for each `run:` step of the run 77. That of a matrix runs its two jobs at once.
+func (g *guideReader) readWorkflow(example string) (steps []string) {
+	workflow := strings.ReplaceAll(readPage(g.t, "docs/examples/ci/"+example), "${{ github.run_id }}", "77")
 	variables := "GITHUB_RUN_ID=77"
 	for _, m := range workflowVariable.FindAllStringSubmatch(workflow, -1) {
 		variables += " " + m[1] + "=" + m[2]

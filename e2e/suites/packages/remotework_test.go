@@ -6,11 +6,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
-const remoteWorkGuide = "../../../docs/guides/remote-work.md"
+const logindRecipe = "../../../docs/examples/scripts/end-with-session.sh"
 
 // remoteWork lasts until the file "gate" exists. It prints nothing, so a closed connection does not end it.
 const remoteWork = `#!/bin/bash
@@ -36,9 +34,9 @@ func TestLogindRecipe_EndsTheCommandOfACancelledJob(t *testing.T) {
 
 	s.requireWorkGoesOn("deploy", "work") // the control
 
-	recipes := archtest.CodeBlocks(readSection(t, remoteWorkGuide, "ssh"), "sh")
-	require.Len(t, recipes, 1)
-	s.runScript(recipes[0])
+	recipe, err := os.ReadFile(logindRecipe)
+	require.NoError(t, err)
+	s.runScript(string(recipe))
 	s.requireWorkEnds("deploy", "work")
 	s.requireWorkEnds("deploy", "setsid nohup work >/dev/null & sleep infinity")
 	s.requireWorkEnds("deploy", "env --ignore-signal=TERM,HUP work")

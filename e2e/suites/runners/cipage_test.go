@@ -128,8 +128,7 @@ func TestCIPage_HostedRunnerCompilesOnceAndFencesAnUneditedScript(t *testing.T) 
 		assert.NoError(t, json.NewEncoder(w).Encode(map[string]string{"value": strings.TrimSpace(string(token))}))
 	}))
 	t.Cleanup(issuer.Close)
-	workflow := strings.ReplaceAll("\n"+readRecipe(t, ciPage, "actions/setup-go"), "\n   ", "\n")
-	workflow = strings.Replace(workflow, "ubuntu-latest", "self-hosted", 1)
+	workflow := strings.Replace(readExample(t, "hosted-runner.yml"), "ubuntu-latest", "self-hosted", 1)
 	addresses := strings.NewReplacer(
 		"authority.example.com:7400", s.Authority.Nodes,
 		"authority.example.com:7401", s.Authority.People,

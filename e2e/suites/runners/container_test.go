@@ -164,6 +164,14 @@ func readRecipe(t *testing.T, name, text string) string {
 	return ""
 }
 
+// readExample returns a pipeline file that the manual links to.
+func readExample(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(root + "docs/examples/ci/" + name)
+	require.NoError(t, err)
+	return string(text)
+}
+
 func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -212,7 +220,7 @@ func TestRecipeForHostedRunners_FailsAtOnceIfItsSidecarIsRefused(t *testing.T) {
 
 func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
 	t.Parallel()
-	workflow := readRecipe(t, "ci.md", "actions/setup-go")
+	workflow := readExample(t, "hosted-runner.yml")
 	find := func(pattern string) string { return regexp.MustCompile(pattern).FindStringSubmatch(workflow)[1] }
 	workspace, programs := t.TempDir(), t.TempDir()
 	checkout, err := filepath.Abs(root)
@@ -237,7 +245,7 @@ func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
 func TestTheRecipeForContainersPassesACancelOn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	steps := regexp.MustCompile(`run: \|\n((?: {10}.*\n)+)`).FindAllStringSubmatch(readRecipe(t, "guides/pipelines.md", "container:"), -1)
+	steps := regexp.MustCompile(`run: \|\n((?: {10}.*\n)+)`).FindAllStringSubmatch(readExample(t, "container.yml"), -1)
 	require.Len(t, steps, 2)
 	j := s.newJob(t)
 	require.NoError(t, os.WriteFile(j.path("repo/deploy.sh"), []byte("#!/bin/sh\ntrap 'echo cleaned up; exit 143' TERM\n"+work), 0o700))

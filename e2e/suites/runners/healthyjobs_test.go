@@ -19,8 +19,8 @@ import (
 const (
 	// patientWait outlasts each healthy job.
 	patientWait = 10 * time.Minute
-	// ownAfterScript finds the job of the guide that cleans up in its after_script.
-	ownAfterScript = "forgeyard renew --lineage"
+	// ownAfterScript is the example whose job cleans up in its after_script.
+	ownAfterScript = "after-script.yml"
 )
 
 // scenario is a row that sets up a team of its own. It calls ready when it begins to wait.
@@ -51,7 +51,7 @@ func newDeploymentOfOwnTeam(t *testing.T) *deployment {
 }
 
 func (d *deployment) readJobWithOwnAfterScript() string {
-	printed := withDefaultTie(readRecipe(d.t, "guides/pipelines.md", ownAfterScript))
+	printed := withDefaultTie(readExample(d.t, ownAfterScript))
 	return strings.ReplaceAll(printed, prod, d.scope)
 }
 

@@ -116,7 +116,7 @@ func (in *manualSession) runShell(line string) string {
 // requireDocumented demands that the manual says to type what was typed so far.
 func (in *manualSession) requireDocumented() {
 	in.t.Helper()
-	page, err := os.ReadFile("../../../docs/guides/reopening.md")
+	page, err := os.ReadFile("../../../docs/examples/scripts/claim.sh")
 	require.NoError(in.t, err)
 	text := regexp.MustCompile(` *\\?\n +`).ReplaceAllString(string(page), " ") // lines that go on
 	for _, line := range in.commands {

@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,22 +27,28 @@ type migrationBench struct {
 // startMigrationBench changes only the address of the database. The suite clients runs the script with its own.
 func startMigrationBench(t *testing.T) *migrationBench {
 	t.Helper()
-	const page = "guides/scripts.md"
-	setUp, command, _ := strings.Cut(readCodeBlock(t, page, "./migrate.sh v41"), "\n")
+	setUp, command, _ := strings.Cut(readCodeBlock(t, "guides/scripts.md", "./migrate.sh v41"), "\n")
 	b := &migrationBench{
 		recipeBench: startRecipeBench(t),
 		database:    pgtest.Database(t),
 		command:     command,
-		v41:         readCodeBlock(t, page, "-- migrations/v41.sql"),
+		v41:         readExampleScript(t, "migrations/v41.sql"),
 	}
-	script := readCodeBlock(t, page, "# migrate.sh")
+	script := readExampleScript(t, "migrate.sh")
 	b.writeFile("migrate.sh", regexp.MustCompile(`host=[^"]+`).ReplaceAllLiteralString(script, b.database))
-	b.writeFile("migrations/v40.sql", readCodeBlock(t, page, "-- migrations/v40.sql"))
+	b.writeFile("migrations/v40.sql", readExampleScript(t, "migrations/v40.sql"))
 	b.writeFile("migrations/v41.sql", b.v41+pauseInTransaction)
 	b.writeFile("migrations/rival.sql", strings.ReplaceAll(b.v41, "note", "rival"))
 	b.query("CREATE TABLE orders (id int)")
 	b.startCaller(0, setUp).requireExit(0)
 	return b
+}
+
+func readExampleScript(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/examples/scripts/" + name)
+	require.NoError(t, err)
+	return string(text)
 }
 
 func (b *migrationBench) startMigration(runner int, name string) *recipeCaller {

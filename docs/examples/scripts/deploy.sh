@@ -1,0 +1,5 @@
+#!/bin/sh
+set -eu
+rsync -a site/ "deploy@web1.example.com:/srv/shop/$1/"
+ssh deploy@web1.example.com "ln -sfn $1 /srv/shop/current && systemctl --user restart shop"
+echo "$1 is live"

@@ -1,0 +1,2 @@
+CALL migrate_from(40);
+ALTER TABLE orders ADD COLUMN note text;
