@@ -88,7 +88,7 @@ func (s *Sidecar) markStoppedIfAsked(ctx context.Context) {
 func (s *Sidecar) newCacheLogReporter() func(error) {
 	works := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_cache_log_works",
-		Help: "1 if the cache has its log, 0 if each write goes to the file, which is slower.",
+		Help: "0 while the cache cannot write its log, which makes acquires and releases slower.",
 	})
 	s.reg.MustRegister(works)
 	failed := false

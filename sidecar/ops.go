@@ -93,7 +93,7 @@ func (s *Sidecar) TrySwitch(ctx context.Context) {
 	}
 	works := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_kill_timer_works",
-		Help: "1 if the kernel ends this sidecar when it is frozen, 0 if requests can then outlive their lease.",
+		Help: "1 if the kernel kills this sidecar when it is frozen. At 0, requests can outlive their lease.",
 	})
 	s.reg.MustRegister(works)
 	if err == nil {
@@ -127,7 +127,7 @@ func (s *Sidecar) newWrongSiteCounter() func(found string) {
 	own := s.cfg.Authority.Site
 	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_wrong_site_total",
-		Help: "Connections that were given up because the authority is not of authority.site. found is its site, or empty if it names none.",
+		Help: "Connections that were closed because the authority belongs to the site `found`, and not to the configured `site`.",
 	}, []string{"site", "found"})
 	s.reg.MustRegister(refused)
 	refused.WithLabelValues(own, "")

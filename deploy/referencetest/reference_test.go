@@ -46,7 +46,7 @@ func TestGeneratedReferenceOfKeys(t *testing.T) {
 	checkFile(t, root+"/docs/reference/configuration.md", renderTemplate(t, "configuration.tmpl", map[string][]*keyTable{
 		"authority": buildTables(files["authority"], "policy"),
 		"policy":    buildTables(files["policy"]),
-		"sidecar":   buildTables(files["sidecar"], "log", "tracing"),
+		"sidecar":   buildTables(files["sidecar"], "log", "tracing", "providers[].routes"),
 		"operator":  buildTables(files["operator"]),
 	}), *update)
 	checkVariables(t, files["authority"], authority.EnvPrefix)
@@ -90,24 +90,48 @@ func policyDefaults() policy.Config {
 	return c
 }
 
+func readCodes(t *testing.T, dir string, matches func(constant) bool) []constant {
+	t.Helper()
+	s, err := parseSource(filepath.Join(root, dir))
+	require.NoError(t, err)
+	codes, err := s.selectCodes(matches)
+	require.NoError(t, err, dir)
+	require.NotEmpty(t, codes, dir)
+	return codes
+}
+
+func TestGeneratedReferenceOfRoutes(t *testing.T) {
+	file, err := readKeys(root, sidecar.DefaultConfig())
+	require.NoError(t, err)
+	tables := slices.DeleteFunc(buildTables(file), func(table *keyTable) bool {
+		return len(table.Paths) == 0 || !strings.HasPrefix(table.Paths[0], "providers[].routes[]")
+	})
+	// A route names a segment of its path with the key segment, and not with a place.
+	isPlace := func(c constant) bool { return c.Type == "Of" && c.Value != "path" }
+	page := renderTemplate(t, "routes.tmpl", map[string]any{
+		"tables":   tables,
+		"places":   readCodes(t, "sidecar/internal/egress/route", isPlace),
+		"safeties": readCodes(t, "shared/effect", func(c constant) bool { return c.Type == "Safety" }),
+	})
+	checkFile(t, root+"/docs/reference/routes.md", page, *update)
+}
+
+func TestGeneratedReferenceOfMetrics(t *testing.T) {
+	sections, err := readMetrics(root)
+	require.NoError(t, err)
+	checkFile(t, root+"/docs/reference/metrics.md", renderTemplate(t, "metrics.tmpl", sections), *update)
+}
+
 func TestGeneratedReferenceOfCodes(t *testing.T) {
-	readCodes := func(dir string, matches func(constant) bool) []constant {
-		s, err := parseSource(filepath.Join(root, dir))
-		require.NoError(t, err)
-		codes, err := s.selectCodes(matches)
-		require.NoError(t, err, dir)
-		require.NotEmpty(t, codes, dir)
-		return codes
-	}
 	isExitCode := func(c constant) bool {
 		_, err := strconv.Atoi(c.Value)
 		return err == nil && strings.HasPrefix(strings.ToLower(c.Name), "exit")
 	}
-	exits := append(readCodes("sidecar/cmd/forgeyard/internal/cli", isExitCode), readCodes("sidecar/cmd/forgeyard/internal/operator", isExitCode)...)
+	exits := append(readCodes(t, "sidecar/cmd/forgeyard/internal/cli", isExitCode), readCodes(t, "sidecar/cmd/forgeyard/internal/operator", isExitCode)...)
 	slices.SortStableFunc(exits, func(a, b constant) int { return cmp.Or(len(a.Value)-len(b.Value), cmp.Compare(a.Value, b.Value)) })
 
-	refusals := readCodes("sidecar/gate", func(c constant) bool { return c.Type == "Code" })
-	reasons := readCodes("sidecar/ownership", func(c constant) bool { return c.Type == "Reason" })
+	refusals := readCodes(t, "sidecar/gate", func(c constant) bool { return c.Type == "Code" })
+	reasons := readCodes(t, "sidecar/ownership", func(c constant) bool { return c.Type == "Reason" })
 	for _, codes := range [][]constant{refusals, reasons} {
 		slices.SortFunc(codes, func(a, b constant) int { return cmp.Compare(a.Value, b.Value) })
 	}

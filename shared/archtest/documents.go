@@ -41,7 +41,7 @@ func CodeBlocks(page, language string) []string {
 }
 
 // ConfigParts returns the parts of a configuration file that the documents show, each with
-// its page. A part begins with the name of the file as a comment.
+// its page or its file in docs/examples. A part begins with the name of the file as a comment.
 func ConfigParts(root, file string) (map[string]string, error) {
 	pages, err := Documents(root)
 	if err != nil {
@@ -53,6 +53,19 @@ func ConfigParts(root, file string) (map[string]string, error) {
 			if strings.HasPrefix(part, "# "+file+"\n") {
 				parts[part] = page
 			}
+		}
+	}
+	examples, err := fs.Glob(os.DirFS(root), "docs/examples/*.yaml")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range examples {
+		text, err := fs.ReadFile(os.DirFS(root), name)
+		if err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(string(text), "# "+file+"\n") {
+			parts[string(text)] = name
 		}
 	}
 	return parts, nil

@@ -28,10 +28,10 @@ type Safety string
 
 // The classes of DESIGN 3, from the safest down.
 const (
-	Idempotent         Safety = "idempotent"
-	ProviderIdempotent Safety = "provider-idempotent"
-	InspectBeforeRetry Safety = "inspect-before-retry"
-	ManualOnly         Safety = "manual-only" // the default for what no route names
+	Idempotent         Safety = "idempotent"           // a retry is safe: twice is the same as once
+	ProviderIdempotent Safety = "provider-idempotent"  // a retry is safe: the service recognises it by `token`
+	InspectBeforeRetry Safety = "inspect-before-retry" // a retry is safe only after a check
+	ManualOnly         Safety = "manual-only"          // an operator decides. This is the default
 )
 
 // Declarable are the classes of effects that their callers declare: no provider sees a

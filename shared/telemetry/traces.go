@@ -14,7 +14,7 @@ import (
 func StartTraces(c otlp.Config, program, instance string, log *zap.Logger, reg prometheus.Registerer) (*otlp.Provider, error) {
 	spans := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_trace_spans_total",
-		Help: "Spans that were sent to the collector, by result: exported or failed.",
+		Help: "Spans that were `exported`, or `failed`.",
 	}, []string{"result"})
 	spans.WithLabelValues("exported")
 	spans.WithLabelValues("failed")

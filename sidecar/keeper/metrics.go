@@ -24,19 +24,19 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	m := metrics{
 		beats: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_heartbeats_total",
-			Help: "Heartbeats by result: renewed, refused or failed.",
+			Help: "Heartbeats: `renewed`, `refused` or `failed`.",
 		}, []string{"result"}),
 		transitions: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_hold_transitions_total",
-			Help: "Changes of state of holds.",
+			Help: "Changes of the state of a hold.",
 		}, []string{"from", "to"}),
 		lost: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_holds_lost_total",
-			Help: "Holds lost, by reason.",
+			Help: "Lost holds.",
 		}, []string{"reason"}),
 		holds: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_sidecar_holds",
-			Help: "Holds that this sidecar knows, lost ones that are still remembered included.",
+			Help: "Holds, including lost ones that are still retained.",
 		}),
 		unknown: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_unknown_effects_total",
@@ -44,20 +44,20 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		}),
 		diskErrors: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_cache_write_errors_total",
-			Help: "Durable writes of the cache that went wrong.",
+			Help: "Failed writes of the cache.",
 		}),
 		conflicts: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_registration_waits_total",
-			Help: "Registrations that had to wait: another process has the node's session.",
+			Help: "Registrations that waited for another process of the node.",
 		}),
 	}
 	m.accounts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_accounts_total",
-		Help: "Accounts of leases that ended without their receipt: settled, unknown (effects are left) or refused.",
+		Help: "Reports about ended leases whose scopes wait for this node: `settled`, `unknown` or `refused`.",
 	}, []string{"result"})
 	owed := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_owed_leases",
-		Help: "Ended leases of this node that keep their scopes blocked, by whether its journal can account for them.",
+		Help: "Ended leases whose scopes are blocked until this node reports on them, by whether its journal has their writes.",
 	}, []string{"journal"})
 	reg.MustRegister(m.beats, m.transitions, m.lost, m.holds, m.unknown, m.diskErrors, m.conflicts, m.accounts, owed)
 	m.covered, m.uncovered = owed.WithLabelValues("covers"), owed.WithLabelValues("does-not-cover")
@@ -123,7 +123,7 @@ func (m *metrics) updateGauges(s *node.Status) {
 func (k *Keeper) registerConfirmedAgeGauge() {
 	k.cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_confirmed_seconds_ago",
-		Help: "Seconds since the request was sent that last confirmed the session; -1: never.",
+		Help: "Age of the last confirmed heartbeat, or -1 before the first.",
 	}, func() float64 {
 		if ago := k.Status().ConfirmedAgo; ago >= 0 {
 			return ago.Seconds()

@@ -31,62 +31,62 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m := &metrics{
 		batch: f.NewHistogram(prometheus.HistogramOpts{
 			Name:    "forgeyard_engine_batch_commands",
-			Help:    "Commands of one transaction.",
+			Help:    "Commands in one transaction.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 10),
 		}),
 		transaction: f.NewHistogram(prometheus.HistogramOpts{
 			Name:    "forgeyard_engine_transaction_seconds",
-			Help:    "Duration of one transaction, failed ones too.",
+			Help:    "Duration of a transaction, also of a failed one.",
 			Buckets: seconds,
 		}),
 		heartbeat: f.NewHistogram(prometheus.HistogramOpts{
 			Name:    "forgeyard_engine_heartbeat_seconds",
-			Help:    "Duration of one statement of heartbeats.",
+			Help:    "Duration of one batch of heartbeats.",
 			Buckets: seconds,
 		}),
 		retries: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_engine_failed_transactions_total",
-			Help: "Transactions that failed, by class of the error.",
+			Help: "Failed transactions. Most are retried. `domains-changed` and `clock-step` are not faults.",
 		}, []string{"class"}),
 		overloaded: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_overloaded_total",
-			Help: "Commands and heartbeats refused because a queue was full.",
+			Help: "Commands and heartbeats that were rejected because of overload.",
 		}),
 		skipped: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_heartbeats_skipped_total",
-			Help: "Heartbeats that found their row locked.",
+			Help: "Heartbeats that found their row locked, and were renewed separately.",
 		}),
 		cached: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_remembered_transactions_total",
-			Help: "Transactions that were decided on what the replica remembered.",
+			Help: "Transactions that were decided from the cache, without reading Postgres first.",
 		}),
 		outdated: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_outdated_decisions_total",
-			Help: "Decisions on what the replica remembered that had to be made again.",
+			Help: "Transactions that were decided from the cache and then retried, because the cache was out of date.",
 		}),
 		followUps: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_engine_second_looks_total",
-			Help: "Queues that a transaction could not serve by itself, by result: served again at once, or left to the sweep.",
+			Help: "Queues that needed another transaction: they were served again at once, or left to the sweep.",
 		}, []string{"result"}),
 		pauses: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_time_pauses_total",
-			Help: "Expiry pauses begun, by cause.",
+			Help: "Expiry pauses: `start`, `stalled`, `parted` (a clock jumped) or `history-cut` (data loss).",
 		}, []string{"cause"}),
 		pause: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_time_pause_seconds",
-			Help: "Rest of the expiry pause for the session with the longest ttl, at the last reading.",
+			Help: "Remaining time of the expiry pause, for the session with the longest ttl.",
 		}),
 		clockUncertainty: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_store_clock_uncertainty_seconds",
-			Help: "Uncertainty of the difference between the clock of the store and boottime.",
+			Help: "Error bound of the replica's estimate of the database clock.",
 		}),
 		generation: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_generation",
-			Help: "Generation of epochs in force.",
+			Help: "Generation of the epochs. With sites, each domain has its own.",
 		}),
 		dataLosses: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_history_cuts_total",
-			Help: "Times that the database may have lost data, by a restore or a failover.",
+			Help: "Data losses that this replica detected while it ran: a restore, or a failover that was not recovered.",
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.

@@ -18,15 +18,15 @@ func newMetrics(s *Service) *metrics {
 	m := &metrics{
 		events: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_site_events_total",
-			Help: "Changes of sites and domains, by the action of their audit line.",
+			Help: "Changes by the action of their audit line, such as `site-came-back`, `handed-over`, `taken-over`, `domain-lost` or `domain-tied`.",
 		}, []string{"action"}),
 		questions: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_site_questions_total",
-			Help: "Questions to other sites, by result.",
+			Help: "Ownership queries from this replica to other sites: `answered` or `failed`.",
 		}, []string{"result"}),
 		ignored: with.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_site_answers_ignored_total",
-			Help: "Responses of other sites to a request that was no longer open.",
+			Help: "Responses of other sites to a query that was no longer pending.",
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.
@@ -62,12 +62,13 @@ func newGauges(s *Service) gauges {
 	return gauges{
 		service: s,
 		serves: desc("forgeyard_site_serves_nodes",
-			"0 while this replica renews no session, because its site does not know what it owns."),
-		in:      desc("forgeyard_site_replica_in", "1 while this replica knows that its site was not down."),
-		starts:  desc("forgeyard_site_starts", "Times that the site has come back."),
-		domains: desc("forgeyard_site_domains", "Domains that the site knows, by condition.", "condition"),
-		heard:   desc("forgeyard_site_heard_seconds_ago", "Age of the last message of another site, or -1 before the first.", "peer"),
-		share:   desc("forgeyard_site_shared_domains", "Domains of which this site and another one are owner and standby.", "peer"),
+			"0 while this replica renews no session, because its site has not confirmed which domains it owns."),
+		in:     desc("forgeyard_site_replica_in", "1 while this replica knows that its site has not been down."),
+		starts: desc("forgeyard_site_starts", "Restarts of the site, as its database counts them."),
+		domains: desc("forgeyard_site_domains", "Domains of this site: `ok`, `unconfirmed` (it waits for a response), `pausing` and `unseen` (after a takeover), `handing-over` or `letting-go`. "+
+			"Of other sites: `elsewhere`, `unfetched` or `arriving`.", "condition"),
+		heard: desc("forgeyard_site_heard_seconds_ago", "Age of the last message of another site, or -1 before the first. Up to 20 is normal.", "peer"),
+		share: desc("forgeyard_site_shared_domains", "Domains that one site owns, with the other as standby. At 0, neither needs the other.", "peer"),
 	}
 }
 

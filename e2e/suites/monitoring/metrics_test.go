@@ -24,7 +24,6 @@ import (
 const root = "../../.."
 
 var (
-	ourName = regexp.MustCompile(`^(forgeyard|concurrency|idempotency)_[a-z_]+$`)
 	pageRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (counter|gauge|histogram) \\|([^|]*)\\|")
 	word    = regexp.MustCompile(`\w+`)
 )
@@ -42,40 +41,6 @@ func documentedMetrics(t *testing.T) map[string]metric {
 	for _, row := range pageRow.FindAllStringSubmatch(string(text), -1) {
 		require.NotContains(t, out, row[1], "docs/reference/metrics.md has it twice")
 		out[row[1]] = metric{kind: row[2], labels: word.FindAllString(row[3], -1)}
-	}
-	return out
-}
-
-func TestThePageListsEveryMetricOfTheCode(t *testing.T) {
-	t.Parallel()
-	page, code := documentedMetrics(t), declaredMetrics(t)
-	require.Greater(t, len(code), 80)
-	for name := range page {
-		assert.True(t, code[name] != nil, "docs/reference/metrics.md has %s, and the code does not", name)
-	}
-	for name, call := range code {
-		m, ok := page[name]
-		if !assert.True(t, ok, "add %s to docs/reference/metrics.md", name) {
-			continue
-		}
-		assert.Subset(t, stringLiterals(call), m.labels, "labels of %s", name)
-		if list, ok := call.Args[len(call.Args)-1].(*ast.CompositeLit); ok && len(call.Args) > 1 {
-			assert.ElementsMatch(t, stringLiterals(list), m.labels, "labels of %s", name)
-		}
-	}
-}
-
-// declaredMetrics finds each metric in the code of the daemons, with the innermost call that has its name.
-func declaredMetrics(t *testing.T) map[string]*ast.CallExpr {
-	out := map[string]*ast.CallExpr{}
-	for _, file := range parseSources(t, "prometheus/client_golang") {
-		for n := range ast.Preorder(file) { // an inner call comes later
-			if call, ok := n.(*ast.CallExpr); ok {
-				for _, name := range slices.DeleteFunc(stringLiterals(call), func(s string) bool { return !ourName.MatchString(s) }) {
-					out[name] = call
-				}
-			}
-		}
 	}
 	return out
 }

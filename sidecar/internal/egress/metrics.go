@@ -22,15 +22,15 @@ func NewMetrics(reg prometheus.Registerer) Metrics {
 	m := Metrics{
 		Refused: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_refused_calls_total",
-			Help: "Calls and declared effects that did not begin, by refusal code.",
+			Help: "Rejected requests, by refusal code.",
 		}, []string{"code"})),
 		Ended: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_effects_total",
-			Help: "Mutations and declared effects that were started, by outcome.",
+			Help: "Effects that were started: writes through the proxy, and those that a job has declared.",
 		}, []string{"outcome"})),
 		Running: registerOrReuse(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_sidecar_running_effects",
-			Help: "Mutations and declared effects between their intent and their outcome.",
+			Help: "Started effects that have no outcome yet.",
 		})),
 	}
 	m.InitSeriesAtZero()

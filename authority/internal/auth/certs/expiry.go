@@ -92,7 +92,7 @@ func (u *InUse) MonitorExpiry(clk clock.Clock, reg prometheus.Registerer, log *z
 		}
 		gauge := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name:        "forgeyard_certificate_expires_seconds",
-			Help:        "Seconds until a certificate of the authority expires; below 0: it has.",
+			Help:        "Time until the certificate `server` or `ca` expires. Negative after that.",
 			ConstLabels: prometheus.Labels{"certificate": cert.metric},
 		}, func() float64 { return u.ListStatic()[i].ExpiresAt.Sub(clk.Now()).Seconds() })
 		if err := reg.Register(gauge); err != nil {

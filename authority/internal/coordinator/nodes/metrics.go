@@ -21,12 +21,12 @@ func newMetrics(r prometheus.Registerer) metrics {
 		return promauto.With(r).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	return metrics{
-		nodeConflicts:   one("concurrency_node_conflicts_total", "Registrations that met a session of another process of the node."),
+		nodeConflicts:   one("concurrency_node_conflicts_total", "Registrations that conflicted with another process of the same node."),
 		invalidReceipts: one("concurrency_invalid_receipts_total", "Registrations with a receipt that this authority has not issued."),
 		enrolRefused:    one("forgeyard_enrolments_refused_total", "Join tokens and identity tokens that were rejected."),
-		refusedNodes:    one("forgeyard_nodes_refused_total", "Registrations of nodes that were revoked or removed."),
+		refusedNodes:    one("forgeyard_nodes_refused_total", "Registrations of revoked or removed nodes."),
 		denied:          one("forgeyard_node_requests_denied_total", "Requests for a scope that no grant of the node covers."),
-		renewals:        one("forgeyard_node_certificates_renewed_total", "Certificates issued to nodes over their connections."),
-		ahead:           one("concurrency_node_ahead_total", "Heartbeats that reported a set ahead of the store."),
+		renewals:        one("forgeyard_node_certificates_renewed_total", "Certificates that nodes have renewed."),
+		ahead:           one("concurrency_node_ahead_total", "Heartbeats of a node that knows newer state than the database has, a sign of a restore."),
 	}
 }

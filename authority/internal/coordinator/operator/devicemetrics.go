@@ -35,11 +35,11 @@ func NewDeviceScanner(core *coordinator.Core) *DeviceScanner {
 	s := &DeviceScanner{operator: New(core)}
 	s.devices = promauto.With(core.Config().Metrics).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "concurrency_devices",
-		Help: "Devices of the inventory, by the state that `forgeyard devices` shows.",
+		Help: "Devices of the inventory, by the state that `forgeyard devices` shows. It can be 10 s behind.",
 	}, []string{"state"})
 	s.down = promauto.With(core.Config().Metrics).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "concurrency_device_down",
-		Help: "1 for each device whose reset keeps failing or whose host is dead, until it is back or drained.",
+		Help: "1 for each device whose reset keeps failing or whose host is dead, until it is back or drained. `nodes` has its first three nodes in the inventory.",
 	}, []string{"scope", "nodes"})
 	s.setCounts(nil)
 	return s

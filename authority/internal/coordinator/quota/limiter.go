@@ -63,11 +63,11 @@ func New(s store.Usages, c clock.Clock, log *zap.Logger, reg prometheus.Register
 		undecided: map[operationID]int{},
 		refusals: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_quota_refusals_total",
-			Help: "Requests that a quota or a rate of a tenant or a node refused.",
+			Help: "Requests that a quota or rate limit rejected.",
 		}, []string{"of", "limit"}),
 		failures: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_quota_recount_failures_total",
-			Help: "Reads of what is held that failed. Quotas then miss the changes of other replicas.",
+			Help: "Failed reads of quota usage. Quotas then miss the changes of other replicas.",
 		}),
 	}
 	for _, limit := range []string{"max_leases", "max_waiting", "rate"} {

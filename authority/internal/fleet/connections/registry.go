@@ -104,7 +104,7 @@ func New(timeout time.Duration, reg prometheus.Registerer) *Registry {
 		nodes:   map[string][]*connection{},
 		count: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_nodes_connected",
-			Help: "Sessions connected to this replica.",
+			Help: "Sessions that are connected to this replica.",
 		}),
 	}
 }

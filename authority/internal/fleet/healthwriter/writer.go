@@ -59,7 +59,7 @@ func New(s Store, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Wr
 		pending: map[pendingKey]store.HealthReport{},
 		results: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_node_health_reports_total",
-			Help: "Health reports of nodes, by the result of their write: stored, or failed and to be tried again.",
+			Help: "Health reports of nodes, by the result of their write. A failed write is retried.",
 		}, []string{"result"}),
 	}
 	w.results.WithLabelValues("stored")

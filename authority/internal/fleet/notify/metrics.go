@@ -19,23 +19,23 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m := &metrics{
 		sent: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_feed_sent_total",
-			Help: "Sessions that other replicas were told of, by result.",
+			Help: "Notifications about sessions, sent to other replicas.",
 		}, []string{"result"}),
 		heard: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_feed_heard_total",
-			Help: "Sessions that other replicas told of, by where their node is connected.",
+			Help: "Notifications about sessions, received from other replicas, by where their node is connected.",
 		}, []string{"node"}),
 		dropped: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_feed_dropped_total",
-			Help: "Sessions not told of because too many were waiting.",
+			Help: "Notifications that were dropped because their queue was full.",
 		}),
 		lost: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_feed_connections_lost_total",
-			Help: "Times that the listening connection was lost or refused.",
+			Help: "Times that the connection for notifications was lost or refused.",
 		}),
 		listening: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_feed_listening",
-			Help: "1 while this replica hears others.",
+			Help: "1 while the connection for notifications is open. The check `notifications` tests that they arrive.",
 		}),
 	}
 	m.sent.WithLabelValues("sent")

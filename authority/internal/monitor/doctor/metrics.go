@@ -38,11 +38,11 @@ func newGauges(d *Doctor) gauges {
 	g := gauges{
 		waiting: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "concurrency_requests_waiting",
-			Help: "Requests in the queues, by the kind of their first scope.",
+			Help: "Requests in the queues.",
 		}, []string{"scope_kind"}),
 		oldest: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "concurrency_oldest_wait_seconds",
-			Help: "Time that the oldest request in the queues has waited; 0: none waits.",
+			Help: "Wait time of the oldest queued request that is no standby, or 0.",
 		}, []string{"scope_kind"}),
 		leases: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "concurrency_leases",
@@ -50,7 +50,7 @@ func newGauges(d *Doctor) gauges {
 		}, []string{"scope_kind"}),
 		nodes: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "forgeyard_nodes",
-			Help: "Nodes whose session has not ended, by whether it is alive or has expired.",
+			Help: "Nodes whose session has not ended: `alive` or `expired`.",
 		}, []string{"state"}),
 	}
 	g.updateFromFacts(&facts{})
@@ -103,7 +103,8 @@ type blockedScopeGauge struct {
 func newBlockedScopeGauge(reg prometheus.Registerer) *blockedScopeGauge {
 	return &blockedScopeGauge{vec: promauto.With(reg).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "concurrency_blocked_scope",
-		Help: "1 for each scope that is blocked or quarantined; at most 100, those with the longest queues.",
+		Help: "1 for each scope that is `blocked` or `quarantined`: at most 100, those with the longest queues. " +
+			"It omits scopes that are blocked only by a takeover or that reopen by themselves, and devices that wait for their reset hook.",
 	}, []string{"scope", "state"})}
 }
 

@@ -56,7 +56,8 @@ func New(cfg Config) *Sweeper {
 		pruned: cfg.Clock.Boot(),
 		rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sweeps_total",
-			Help: "Rounds of the sweeper, by result.",
+			Help: "Rounds of the sweeper: `sweep`, `collect-reports`, `prune` and `sum-trends`, each also with `-failed`. " +
+				"`prune-behind` counts the rounds of pruning that left old records.",
 		}, []string{"result"}),
 	}
 	for _, round := range []string{"sweep", "collect-reports", "sum-trends", "prune"} {

@@ -8,6 +8,6 @@ import (
 func newShedCounter(r prometheus.Registerer) prometheus.Counter {
 	return promauto.With(r).NewCounter(prometheus.CounterOpts{
 		Name: "forgeyard_node_connections_shed_total",
-		Help: "Connections of nodes closed at once because too many handshakes were in progress.",
+		Help: "Connections that were closed because too many handshakes were in progress.",
 	})
 }

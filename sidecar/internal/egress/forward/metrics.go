@@ -10,15 +10,15 @@ func newMetrics(reg prometheus.Registerer) egress.Metrics {
 	m := egress.Metrics{
 		Refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_refused_connections_total",
-			Help: "Raw connections that were not let through, by refusal code.",
+			Help: "Raw connections that were rejected.",
 		}, []string{"code"}),
 		Ended: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_connections_total",
-			Help: "Raw connections that were begun and have ended, by outcome.",
+			Help: "Raw connections that have ended.",
 		}, []string{"outcome"}),
 		Running: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_sidecar_open_connections",
-			Help: "Raw connections between their intent and their outcome.",
+			Help: "Raw connections that are open.",
 		}),
 	}
 	m.InitSeriesAtZero()

@@ -26,19 +26,21 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	m := metrics{
 		proven: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_proven_effects_total",
-			Help: "Unknown effects that a probe settled, by outcome.",
+			Help: "Unknown effects that a probe has resolved.",
 		}, []string{"outcome"}),
 		unprobed: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_unprobed_effects_total",
-			Help: "Unknown effects that got no probe because too many waited for one.",
+			Help: "Unknown effects that got no probe, because too many waited for one.",
 		}),
 		repeats: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_repeated_calls_total",
-			Help: "Calls that repeated an earlier one, by what became of them.",
+			Help: "Retries of a write. `waited`: it waited for an attempt that was still running. " +
+				"`provider`: the write had succeeded, and its response was fetched from the provider. " +
+				"`journal`: it got the recorded response. `settled`: it gave an unknown effect an outcome.",
 		}, []string{"result"}),
 		reads: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_reads_total",
-			Help: "Reads that were passed on.",
+			Help: "Reads that were forwarded.",
 		}),
 	}
 	m.proven.WithLabelValues(string(effect.Succeeded))

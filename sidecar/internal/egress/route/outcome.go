@@ -27,7 +27,7 @@ type Outcome struct {
 	Is     Template       `config:"is"`     // value at that place, with places of the request in braces; default: any
 	Has    string         `config:"has"`    // text of at least one XML element at that place, instead of `is`
 	Starts string         `config:"starts"` // beginning of the value at that place, instead of `is`
-	Says   effect.Verdict `config:"says"`   // outcome of the request; required
+	Says   effect.Verdict `config:"says"`   // outcome of the request. Use `not-begun` only if the service documents that it has changed nothing after such a response; required
 	Why    string         `config:"why"`    // reason that is recorded with the outcome
 	Source string         `config:"source"` // documentation that supports this rule
 }

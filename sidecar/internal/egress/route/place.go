@@ -13,14 +13,14 @@ type Of string
 // the route gives them.
 const (
 	OfPath    Of = "path"
-	OfHeader  Of = "header"
-	OfQuery   Of = "query"
-	OfJSON    Of = "json"    // a value of a JSON body, by JSON Pointer (RFC 6901); "*" is an object's only member, "" the whole body
-	OfKey     Of = "key"     // the name of the only member of an object in a JSON body
-	OfForm    Of = "form"    // a field of a body that is URL-encoded or multipart
-	OfXML     Of = "xml"     // the text of the first element at a path in an XML body: "/Error/Code"
-	OfGraphQL Of = "graphql" // graphql:operation is "query" if a request has only queries, else "mutation"
-	OfBody    Of = "body"    // a digest of the body, or its size
+	OfHeader  Of = "header"  // `header:NAME` is a header
+	OfQuery   Of = "query"   // `query:KEY` is a query parameter
+	OfJSON    Of = "json"    // `json:/POINTER` is a value in a JSON body, by RFC 6901. `*` is an object's only field. It also works for YAML and for the protobuf encoding of Kubernetes, if `Content-Type` names that format
+	OfKey     Of = "key"     // `key:/POINTER` is the name of the only field of a JSON object
+	OfForm    Of = "form"    // `form:KEY` is a field of a form that is URL-encoded or multipart
+	OfXML     Of = "xml"     // `xml:/Error/Code` is an element in the XML body of a response. If there are several, `is` must match all of them, and `has` one
+	OfGraphQL Of = "graphql" // `graphql:operation` is `query` if a GraphQL request has only queries, and otherwise `mutation`
+	OfBody    Of = "body"    // `body:size`, `body:sha256`, `body:md5` and `body:md5-base64` are the size or a hash of the body
 )
 
 // The digests of a body.

@@ -19,8 +19,8 @@ type Report struct {
 	Format string `config:"format"` // format of the body; one of: graphql, git-push, batch
 	// GraphQL errors of this provider, each by its type, its extensions.code or the beginning of
 	// its message. Any other error of a mutation leaves the outcome unknown.
-	Rejected []string `config:"rejected"`  // GraphQL errors which mean that the mutation changed nothing
-	NotBegun []string `config:"not_begun"` // GraphQL errors which mean that the provider executed nothing
+	Rejected []string `config:"rejected"`  // GraphQL errors which mean that the mutation has failed. An entry matches the `type` of an error, its `extensions.code`, or the beginning of its message
+	NotBegun []string `config:"not_begun"` // GraphQL errors which mean that the mutation has not begun. Entries match as in `rejected`
 }
 
 func (r Report) check(kind Kind) error {

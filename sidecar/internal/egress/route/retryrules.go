@@ -15,7 +15,7 @@ type Token struct {
 	Header    string        `config:"header"`     // request header that carries the key
 	MaxLength int           `config:"max_length"` // maximum length of the key, in characters
 	Lifetime  time.Duration `config:"lifetime"`   // how long the provider remembers a key
-	Replays   bool          `config:"replays"`    // the provider replays its first response to a retry
+	Replays   bool          `config:"replays"`    // the provider replays its first response, as Stripe does. The sidecar then forwards each retry, until `token.lifetime` is over or an operator has resolved the outcome
 	Account   []string      `config:"account"`    // headers that name the account, if each account has its own keys
 	Source    string        `config:"source"`     // documentation that supports these values
 }

@@ -31,7 +31,7 @@ type Route struct {
 	Methods []string          `config:"methods"`      // HTTP methods in upper case. `GET` includes `HEAD`; default: all
 	Path    string            `config:"path"`         // path pattern: `{name}` or `*` is one segment, `{name...}` one or more, a final `**` the rest; required
 	Query   map[string]string `config:"query"`        // query parameters that must be present, each with its value or `*`
-	When    []Condition       `config:"when"`         // conditions that must all hold
+	When    []Condition       `config:"when"`         // conditions that must all hold. One fails if the request lacks its place or has the field twice, or if the body is unreadable or above 1 MiB
 	Kind    Kind              `config:"kind"`         // whether the request changes something; required
 	Safety  effect.Safety     `config:"retry_safety"` // whether a mutation with an unknown outcome may be retried; default: `manual-only`
 	Gate    string            `config:"gate"`         // fence a read too, so that it passes only while the scope is held; one of: all
@@ -43,7 +43,7 @@ type Route struct {
 	QuotesURL bool `config:"quotes_url"` // the client writes the URL that it calls into the body, where the sidecar replaces it
 
 	Links        []string     `config:"links"`        // members of a JSON response, at any depth, with URLs that the client will call
-	Done         []int        `config:"done"`         // more statuses that mean success, such as 202
+	Done         []int        `config:"done"`         // more statuses that mean success, such as 202 if the next job need not wait for the work
 	Outcomes     Outcomes     `config:"outcomes"`     // rules for responses whose status alone is misleading. The first match decides
 	Report       Report       `config:"report"`       // how the body of a 2xx response reports the outcome
 	Token        Token        `config:"token"`        // idempotency key by which the provider recognises a retry

@@ -58,7 +58,7 @@ func New(cfg Config) *Runner {
 		wake: make(chan struct{}, 1),
 		runs: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_reset_hooks_total",
-			Help: "Reset hooks that were run, by result.",
+			Help: "Reset hooks that have run.",
 		}, []string{"result"}),
 	}
 	for _, result := range []node.ResetResult{node.ResetDone, node.ResetFailed, node.ResetTimedOut, node.ResetInterrupted} {

@@ -14,13 +14,13 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, left func() time.Duration) metrics {
 	m := metrics{renewals: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_certificate_renewals_total",
-		Help: "Renewals of the node's certificate by result: renewed or failed.",
+		Help: "Renewals of the node's certificate: `renewed` or `failed`.",
 	}, []string{"result"})}
 	m.renewals.WithLabelValues("renewed")
 	m.renewals.WithLabelValues("failed")
 	reg.MustRegister(m.renewals, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_certificate_expires_seconds",
-		Help: "Seconds until the node's certificate expires; below 0: it has.",
+		Help: "Time until the node's certificate expires. Negative after that.",
 	}, func() float64 { return left().Seconds() }))
 	return m
 }

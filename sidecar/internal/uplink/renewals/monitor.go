@@ -83,7 +83,7 @@ func New(cfg Config, now boottime.Instant) *Monitor {
 		}),
 		periods: metrics.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_uncertain_periods_total",
-			Help: "Periods in which the session was uncertain, by cause. They count when they end.",
+			Help: "Periods in which the session was uncertain, when they end.",
 		}, []string{"cause"}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.
