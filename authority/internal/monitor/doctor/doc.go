@@ -1,5 +1,5 @@
 // Package doctor checks the health of an authority. A run gathers facts, passes them to the checks,
-// which are pure functions, and keeps the result. docs/reference/doctor.md describes each check.
+// which are pure functions, and keeps the result. deploy/runbook has a section for each check.
 //
 //   - doctor.go runs the checks on a timer and on request, and serves the routes of the ops port.
 //   - gather.go does all I/O, and keeps what must outlive a run.

@@ -252,17 +252,30 @@ func TestAProgramFitsTheReleaseOfItsAuthorityAndTheOneBefore(t *testing.T) {
 	}
 }
 
-func TestTheManualDescribesEveryCheck(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile("../../../../docs/reference/doctor.md")
+// readFirstColumn returns the words in backticks in the first column of the table that begins with header.
+func readFirstColumn(t *testing.T, page, header string) (words []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../../" + page)
 	require.NoError(t, err)
-	_, table, _ := strings.Cut(string(text), "\n| id |")
+	_, table, _ := strings.Cut(string(text), "\n"+header)
 	table, _, _ = strings.Cut(table, "\n\n")
-	var described []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|").FindAllStringSubmatch(table, -1) {
-		described = append(described, row[1])
+	for _, cell := range regexp.MustCompile(`(?m)^\|[^|]*`).FindAllString(table, -1) {
+		for _, word := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cell, -1) {
+			words = append(words, word[1])
+		}
 	}
-	require.ElementsMatch(t, IDs(), described)
+	require.NotEmpty(t, words, page)
+	return words
+}
+
+func TestTheRunbookNamesEveryCheck(t *testing.T) {
+	t.Parallel()
+	require.Subset(t, readFirstColumn(t, "deploy/runbook/README.md", "| what you see |"), IDs())
+}
+
+func TestTheManualHasOnlyThresholdsOfChecksThatExist(t *testing.T) {
+	t.Parallel()
+	require.Subset(t, IDs(), readFirstColumn(t, "docs/reference/doctor.md", "| id |"))
 }
 
 func TestAFailedSurveyOfALargeFleetKeepsTheLongInterval(t *testing.T) {
