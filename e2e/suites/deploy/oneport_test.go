@@ -18,7 +18,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
-	"github.com/forgeyard/concurrency/shared/archtest"
 	"github.com/forgeyard/concurrency/shared/guard"
 )
 
@@ -35,12 +34,11 @@ func TestDeploymentPage_OneNameOnPort443(t *testing.T) {
 	page := poll.ReadText("../../../docs/operate/deploy.md")
 	require.Contains(t, page, operatorAddress)
 	require.Contains(t, page, joinFlag)
-	recipes := archtest.CodeBlocks(page, "haproxy")
-	require.Len(t, recipes, 1)
+	recipe := poll.ReadText("../../../docs/examples/operate/haproxy.cfg")
 
 	m := newOnePortMachine(t)
 	m.startAuthority()
-	proxy := startHAProxy(t, haproxy, m.dir, recipes[0])
+	proxy := startHAProxy(t, haproxy, m.dir, recipe)
 	m.run("sed -i 's/^address:.*/" + operatorAddress + "/' kim.yaml")
 	m.retry("forgeyard --config kim.yaml status", proxy)
 	sidecar := m.joinRunner(joinFlag)
@@ -59,7 +57,7 @@ func TestDeploymentPage_OneNameOnPort443(t *testing.T) {
 
 	require.NoError(t, proxy.Kill())
 	m.retry("forgeyard sidecar status | grep 'not connected'", sidecar)
-	startHAProxy(t, haproxy, m.dir, recipes[0])
+	startHAProxy(t, haproxy, m.dir, recipe)
 	m.retry("forgeyard sidecar status | grep -w connected | grep -v 'not connected'", sidecar)
 
 	fmt.Fprintln(resume)

@@ -1,9 +1,7 @@
 package monitoring_test
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -13,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/docs/examples/operate/webhook"
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
@@ -160,8 +158,8 @@ func (r *receiver) listen() {
 	server := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
 		m := webhookMessage{received: time.Now()}
 		m.body, _ = io.ReadAll(req.Body)
-		assert.True(r.t, isAuthentic(r.key, req.Header, m.body))
-		assert.False(r.t, isAuthentic(r.key, req.Header, append([]byte(" "), m.body...)))
+		assert.True(r.t, webhook.IsAuthentic(r.key, req.Header, m.body, m.received))
+		assert.False(r.t, webhook.IsAuthentic(r.key, req.Header, append([]byte(" "), m.body...), m.received))
 		assert.NoError(r.t, json.Unmarshal(m.body, &m))
 		r.messages <- m
 	})}
@@ -177,15 +175,4 @@ func (r *receiver) requireMessage(event, scope string) (m webhookMessage) {
 	}
 	require.Equal(r.t, event+" "+scope, m.Type+" "+m.Scope)
 	return m
-}
-
-// docs/operate/notifications.md has this function.
-func isAuthentic(key []byte, h http.Header, body []byte) bool {
-	id, timestamp := h.Get("webhook-id"), h.Get("webhook-timestamp")
-	mac := hmac.New(sha256.New, key)
-	fmt.Fprintf(mac, "%s.%s.%s", id, timestamp, body)
-	want := "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
-	seconds, _ := strconv.ParseInt(timestamp, 10, 64)
-	isRecent := time.Since(time.Unix(seconds, 0)).Abs() < 5*time.Minute
-	return isRecent && hmac.Equal([]byte(h.Get("webhook-signature")), []byte(want))
 }

@@ -2,7 +2,6 @@ package join_test
 
 import (
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -100,12 +99,12 @@ func TestARuleThatFixesNoOwnerKeepsItsNamesAndHidesNoOtherRule(t *testing.T) {
 
 func TestTheRulesOfTheManualAdmitNoFork(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/operate/nodes.md")
+	example, err := os.ReadFile("../../../../docs/examples/operate/join-rules.yaml")
 	require.NoError(t, err)
 	var cfg struct {
 		Join []join.Rule `config:"join"`
 	}
-	require.NoError(t, conffile.Parse(&cfg, regexp.MustCompile("(?m)^join:[^`]*").Find(page)))
+	require.NoError(t, conffile.Parse(&cfg, example))
 	key := jointest.NewKey(t, "one")
 	for i := range cfg.Join {
 		cfg.Join[i].KeysFile = key.WriteSet()
