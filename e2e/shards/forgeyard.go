@@ -18,7 +18,7 @@ import (
 
 const guideSection = "\n## A controller with replicas and shards\n"
 
-// Guide is the controller of the Go guide as printed.
+// Guide is the controller of the Go guide, with the policy and the schema as printed.
 type Guide struct {
 	Program string         // path of the executable
 	Policy  map[string]any // for cluster.Serving
@@ -37,11 +37,10 @@ func BuildGuide(ctx context.Context, dir string) (Guide, error) {
 		return Guide{}, err
 	}
 	_, section, _ := strings.Cut(string(page), guideSection)
-	programs := archtest.CodeBlocks(section, "go")
 	configs := archtest.CodeBlocks(section, "yaml")
 	schemas := archtest.CodeBlocks(section, "sql")
-	if len(programs) == 0 || len(configs) == 0 || len(schemas) == 0 {
-		return Guide{}, fmt.Errorf("the Go guide lacks a program, a policy or a schema under %q", guideSection)
+	if len(configs) == 0 || len(schemas) == 0 {
+		return Guide{}, fmt.Errorf("the Go guide lacks a policy or a schema under %q", guideSection)
 	}
 	var config struct{ Policy map[string]any }
 	if err := yaml.Unmarshal([]byte(configs[0]), &config); err != nil {
@@ -49,11 +48,7 @@ func BuildGuide(ctx context.Context, dir string) (Guide, error) {
 	}
 
 	guide := Guide{Program: filepath.Join(dir, "controller"), Policy: config.Policy, Schema: schemas[0]}
-	source := guide.Program + ".go"
-	if err := os.WriteFile(source, []byte(programs[0]), 0o600); err != nil {
-		return Guide{}, err
-	}
-	out, err = exec.CommandContext(ctx, "go", "-C", root, "build", "-o", guide.Program, source).CombinedOutput()
+	out, err = exec.CommandContext(ctx, "go", "-C", root, "build", "-o", guide.Program, "./docs/examples/shards").CombinedOutput()
 	if err != nil {
 		return Guide{}, fmt.Errorf("build the controller of the Go guide: %w: %s", err, out)
 	}

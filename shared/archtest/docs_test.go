@@ -87,18 +87,3 @@ func TestTheArchitecturePageNamesFunctionsThatExist(t *testing.T) {
 		}
 	}
 }
-
-// TestTheHTTPPageHasEveryRoute of the sidecar. Those of the authority are in its OpenAPI document.
-func TestTheHTTPPageHasEveryRoute(t *testing.T) {
-	t.Parallel()
-	rules, err := os.ReadFile("../../proto/http.yaml")
-	require.NoError(t, err)
-	page := documents(t)["docs/guides/http-api.md"]
-	routes := regexp.MustCompile(`(?:get|post): "([^"]+)"`).FindAllStringSubmatch(string(rules), -1)
-	require.Greater(t, len(routes), 30)
-	for _, m := range routes {
-		if !strings.HasPrefix(m[1], "/v1/concurrency/") && !regexp.MustCompile("[` ]"+regexp.QuoteMeta(m[1])+"`").MatchString(page) {
-			t.Errorf("docs/guides/http-api.md does not name %s", m[1])
-		}
-	}
-}

@@ -35,7 +35,7 @@ func checkDriverImports(t *Tree) []string {
 		library string
 		allowed []string
 	}{
-		{"github.com/jackc/pgx/v5", []string{"authority/store/postgres", "shared/pgtest", "e2e"}},
+		{"github.com/jackc/pgx/v5", []string{"authority/store/postgres", "shared/pgtest", "e2e", "docs/examples/shards"}},
 		{"modernc.org/sqlite", []string{"authority/store/sqlite", "e2e"}},
 		{"go.etcd.io/bbolt", []string{"sidecar/internal/storage/cache", "sidecar/journal", "shared/guard", "e2e"}},
 		{"github.com/hashicorp/yamux", []string{"shared/tunnel", "sidecar/cmd/forgeyard/internal/via"}},

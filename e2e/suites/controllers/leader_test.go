@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"sync"
 	"testing"
 
@@ -16,19 +15,13 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
 // buildSmallController returns the executable of the first controller of the guide.
 func buildSmallController(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/guides/go.md")
-	require.NoError(t, err)
-	_, section, found := strings.Cut(string(page), "\n## One leader and a standby\n")
-	require.True(t, found)
 	program := filepath.Join(t.TempDir(), "leader")
-	require.NoError(t, os.WriteFile(program+".go", []byte(archtest.CodeBlocks(section, "go")[0]), 0o600))
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, program+".go").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "../../../docs/examples/leader").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return program
 }

@@ -163,7 +163,9 @@ func readBlockOf(t *testing.T, guide, title string) string {
 
 func (l *lab) saveGuideScript(name string) {
 	l.t.Helper()
-	require.NoError(l.t, os.WriteFile(filepath.Join(l.Dir, name), []byte(readGuideBlock(l.t, name)), 0o600))
+	script, err := os.ReadFile("../../../docs/examples/adb/" + name)
+	require.NoError(l.t, err)
+	require.NoError(l.t, os.WriteFile(filepath.Join(l.Dir, name), script, 0o600))
 }
 
 // startGuideLab has two phones at the port of the guide. adb would take the first for an emulator.

@@ -80,7 +80,7 @@ func TestTheLoopOfThePythonGuideHealsWithoutAnOperator(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := startStack(t, "clean")
-			loop := s.startPython(s.servePlans(tc.plans, tc.window).Socket, "-c", readExamples(t, "python")[4])
+			loop := s.startPython(s.servePlans(tc.plans, tc.window).Socket, "-c", readExample(t, "loop.py"))
 			hasHealed := poll.Until(waitTimeout, pollInterval, func() bool { return tc.plans.countPasses() >= 2 || loop.hasEnded() })
 			require.True(t, hasHealed && !loop.hasEnded(), loop.output())
 			require.Equal(t, tc.failsPass, strings.Contains(loop.output(), "failed: "), loop.output())
@@ -95,7 +95,7 @@ func TestAPendingProbeIsShownAndOutlastsARestart(t *testing.T) {
 	s := startStack(t, "clean")
 	plans := &planServer{failures: 1, isDown: true}
 	node := s.servePlans(plans, "1m")
-	writer := s.startPython(node.Socket, "-c", readExamples(t, "python")[0])
+	writer := s.startPython(node.Socket, "-c", readFirstExample(t))
 	for view, text := range map[string]string{
 		"the release":  writer.wait(),
 		"the next job": s.startHolder(node.Socket, arguments{"scope": prod}).finish(),

@@ -16,23 +16,31 @@ import (
 	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
-// readExamples returns the code blocks of the guide to the client in this language.
-func readExamples(t *testing.T, language string) []string {
+// readFirstExample returns the program that the guide prints.
+func readFirstExample(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/guides/" + language + ".md")
+	page, err := os.ReadFile("../../../docs/guides/python.md")
 	require.NoError(t, err)
-	return archtest.CodeBlocks(string(page), language)
+	blocks := archtest.CodeBlocks(string(page), "python")
+	require.Len(t, blocks, 1, "put further programs into docs/examples/python")
+	return blocks[0]
+}
+
+// readExample returns a program that the guide links to.
+func readExample(t *testing.T, name string) string {
+	t.Helper()
+	program, err := os.ReadFile("../../../docs/examples/python/" + name)
+	require.NoError(t, err)
+	return string(program)
 }
 
 func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "clean")
-	examples := readExamples(t, "python")
-	require.Len(t, examples, 5, "the tests of several devices and of the loops run the last two")
 	const behindProxy = "import os\nos.environ.update(http_proxy='http://127.0.0.1:1', no_proxy='intranet')\n"
-	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "deploy.py"), []byte(behindProxy+examples[0]), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_apps.py"), []byte(examples[1]), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_firmware.py"), []byte(examples[2]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "deploy.py"), []byte(behindProxy+readFirstExample(t)), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_apps.py"), []byte(readExample(t, "test_apps.py")), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_firmware.py"), []byte(readExample(t, "test_firmware.py")), 0o600))
 
 	tokens := make(chan string, 1)
 	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -21,7 +21,7 @@ func TestTwoPytestWorkersEachGetBothPhones(t *testing.T) {
 	require.Contains(t, string(workers), "gw0")
 	require.Contains(t, string(workers), "gw1")
 
-	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_guide.py"), []byte(readExamples(t, "python")[3]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.Dir, "test_guide.py"), []byte(readExample(t, "test_pairs.py")), 0o600))
 	require.Contains(t, s.startPython(node.Socket, "-m", "pytest", "-n", "2", "test_guide.py").wait(), " 2 passed in ")
 }
 
