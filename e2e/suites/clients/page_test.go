@@ -15,7 +15,7 @@ import (
 var update = flag.Bool("update", false, "write the rows of the clients that pass into the table of "+page)
 
 const (
-	page = "../../../docs/reference/proxy.md"
+	page = "../../../docs/internals/real-tools.md"
 	head = "| client | server | provider has | fenced: refused after a loss | prints | not fenced: works after a loss | does not work |\n" +
 		"|---|---|---|---|---|---|---|\n"
 )
