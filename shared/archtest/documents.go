@@ -55,18 +55,16 @@ func ConfigParts(root, file string) (map[string]string, error) {
 			}
 		}
 	}
-	examples, err := fs.Glob(os.DirFS(root), "docs/examples/*.yaml")
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range examples {
-		text, err := fs.ReadFile(os.DirFS(root), name)
-		if err != nil {
-			return nil, err
+	module := os.DirFS(root)
+	err = fs.WalkDir(module, "docs/examples", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".yaml" {
+			return err
 		}
+		text, err := fs.ReadFile(module, name)
 		if strings.HasPrefix(string(text), "# "+file+"\n") {
 			parts[string(text)] = name
 		}
-	}
-	return parts, nil
+		return err
+	})
+	return parts, err
 }

@@ -1,4 +1,5 @@
-# Join rules for GitHub Actions and GitLab, as a part of authority.yaml. See docs/operate/nodes.md.
+# authority.yaml
+# Join rules for GitHub Actions and GitLab. See docs/operate/nodes.md.
 join:
   - issuer: https://token.actions.githubusercontent.com
     audience: forgeyard

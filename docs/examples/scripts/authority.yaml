@@ -1,4 +1,5 @@
-# Keys for /etc/forgeyard/authority.yaml: a newer deployment can replace a running one.
+# authority.yaml
+# A newer deployment can replace a running one.
 policy:
   version: 2
   rules:

@@ -2,6 +2,7 @@
 # Blocks a scope of the local stack, claims it, and reopens it. Run it in the checkout.
 
 # The service drops its response at answer=lost, so the next run exits with 118.
+# shellcheck disable=SC2016 # the job expands the variable
 forgeyard run --scope acme/environment:billing -- sh -c \
   'curl -sS -X PUT -H "Idempotency-Key: plan-7" -d "plan 7" "$FORGEYARD_URL_PLANS/plans/billing?answer=lost"'
 forgeyard run --scope acme/environment:billing -- true

@@ -1,4 +1,5 @@
-# Keys for /etc/forgeyard/sidecar.yaml: the sidecar reads the requests of kubectl and helm.
+# sidecar.yaml
+# The sidecar reads the requests of kubectl and helm.
 proxy:
   ca_file: /run/forgeyard-sidecar/ca.pem
 providers:
