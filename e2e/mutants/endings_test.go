@@ -45,7 +45,7 @@ func endingGuards() []mutant {
 		{"a declared effect is not read", "sidecar/internal/egress/effects.go", " || l.Effect.Declared {", " {", command + "TestCrash_BlocksNothing"},
 		{"a part of a response is none", forward + "httpcalls.go", " && len(c.pending) == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash beside another unknown effect blocks", "sidecar/keeper/work.go", "if open+unknown != 1 {", "if open+unknown == 0 {", command + "TestCrash_BlocksNothing"},
-		{"a command that was told to end has not crashed", wrap + "run/run.go", " && !end.WasKilled && !end.WasCancelled", "", command + "TestCrash_BlocksNothing"},
+		{"a command that was told to end has not crashed", wrap + "run/commandrunner.go", " && !end.WasKilled && !end.WasCancelled", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after an engine without a fence blocks", "sidecar/internal/confine/socketcall.go", "c.hasGap.Store(true)", "", command + "TestCrash_BlocksAfter"},
 		{"a nested job does not start without the wrapper of ssh", confineFolder + "steps.go", "checkSSHWrapper(sshErr, providers.HasConnectProvider,", "checkSSHWrapper(sshErr, false,", confineTest + "TestCheckNestedRun_"},
 		{"a job that cannot be fenced does not start", "sidecar/internal/confine/steps.go", "if s.isRequired {", "if false {", command + "TestConfineRefusesIfASocket"},

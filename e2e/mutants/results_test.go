@@ -9,7 +9,7 @@ func successGuards() []mutant {
 		overHTTP      = "./sidecar/internal/localapi -run=TestRelease_OverHTTP"
 	)
 	return []mutant{
-		{"a cancelled command has not succeeded", wrap + "run/run.go", "case end.Verdict != nil || end.WasCancelled:", "case end.Verdict != nil:", command + "TestCancel_IsNoSuccess"},
+		{"a cancelled command has not succeeded", wrap + "run/commandend.go", "case end.Verdict != nil || end.WasCancelled:", "case end.Verdict != nil:", command + "TestCancel_IsNoSuccess"},
 		{"a step that Ctrl-C has ended is unknown", wrap + "cancel.go", "case w.WasCancelled() && len(w.cancel.interrupts) > 0:", "case false:", command + "TestCancel_ByCtrlCLeaves"},
 		{"a signal that comes with the exit is a cancel", wrap + "watcher.go", "for len(w.Signals) > 0 {", "for false {", "./sidecar/cmd/forgeyard/internal/wrap -run=TestWatch_TakesASignal"},
 		{"a release after a cancel records no success", wrap + "release/release.go", "if r.succeeded && len(r.cancelledAt) > 0 {", "if false {", command + "TestRelease_RecordsNoSuccess"},
@@ -34,7 +34,7 @@ func leftoverGuards() []mutant {
 		{"what a successful command leaves blocks nothing", wrap + "cancel.go", failed, "true", command + "CountAsCancelled"},
 		{"unfinished work counts as cancelled", wrap + "cancel.go", failed, "w.Group.Code() != 0", command + "CountAsCancelled"},
 		{"the holds around a wrapper learn of its cancels", wrap + "outerholds.go", "if len(w.CancelTimes()) == 0 {", "if true {", command},
-		{"unfinished work fails the run", wrap + "run/run.go", "case end.UnfinishedWork != \"\" || end.wasSudoRefused:\n\t\treturn lease", "case false:\n\t\treturn lease", command + "WithUnfinishedWork"},
+		{"unfinished work fails the run", wrap + "run/commandend.go", "case end.UnfinishedWork != \"\" || end.wasSudoRefused:\n\t\treturn lease", "case false:\n\t\treturn lease", command + "WithUnfinishedWork"},
 		{"unfinished work leaves a step unknown", wrap + "cancel.go", `isAfterFailure || w.unfinishedWork != "":`, "isAfterFailure:", "./sidecar/cmd/forgeyard/internal/wrap -run=TestWhyUnfinished_"},
 		{"a leftover that is starting gets time", wrap + "leftovers.go", "t.leftoversDue = now.Add(startCheckInterval)", "", command + "FailTheRunIfTheyConnect"},
 		{"leftovers are inspected before their KILL", wrap + "watcher.go", "if w.Timeline.exited != 0 && !w.hasLeaseEnded(now) {", "if false {", command + "CountWhenTheyAreKilled"},

@@ -4,7 +4,6 @@ package run
 
 import (
 	"context"
-	"os"
 	"slices"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -14,14 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
-
-// notifySignals returns the signals of this process, among them a SIGTERM for a cancel of its CI job. It also
-// notes a cancel that has come before.
-func (r *scopeRun) notifySignals() (signals <-chan os.Signal, stop func()) {
-	watch := cijob.WatchCancel(r.app)
-	r.startedAfterCancel = watch.StartedAfterCancel
-	return watch.Signals, watch.StopSignals
-}
 
 // jobCancelledError refuses a lease to a job that was cancelled before the request. It counts as errInterrupted.
 type jobCancelledError struct{ scopes string }
@@ -34,24 +25,24 @@ func (e *jobCancelledError) Unwrap() error { return errInterrupted }
 
 // shareLeasesOfJob is sendRequest for a cancelled job. It sends the request only if the job has a lease for each
 // scope, because any other request could wait in the queue, or replace another job.
-func (r *scopeRun) shareLeasesOfJob(ctx context.Context, c *client.Client, parent string, options []client.Option) (*client.Hold, error) {
-	refusal := &jobCancelledError{scopes: r.request.String()}
-	neverShares := r.flags.heir || len(r.request.selectors) > 0
-	hasNoJob := parent == "" && r.job == ""
+func (a *acquirer) shareLeasesOfJob(ctx context.Context, c *client.Client, parent string, options []client.Option) (*client.Hold, error) {
+	refusal := &jobCancelledError{scopes: a.request.String()}
+	neverShares := a.flags.heir || len(a.request.selectors) > 0
+	hasNoJob := parent == "" && a.job == ""
 	if neverShares || hasNoJob {
 		return nil, refusal
 	}
-	holds, err := wrap.ListHolds(ctx, c, &pb.StatusRequest{Scopes: r.request.scopeNames(), HoldKey: parent})
+	holds, err := wrap.ListHolds(ctx, c, &pb.StatusRequest{Scopes: a.request.scopeNames(), HoldKey: parent})
 	if err != nil {
 		return nil, err
 	}
-	holds = r.selectShareableHolds(holds, parent)
-	for _, name := range r.request.scopeNames() {
+	holds = a.selectShareableHolds(holds, parent)
+	for _, name := range a.request.scopeNames() {
 		if !slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetScope() == name }) {
 			return nil, refusal
 		}
 	}
-	hold, err := r.sendRequest(ctx, c, parent, options)
+	hold, err := a.sendRequest(ctx, c, parent, options)
 	if err != nil {
 		return nil, err
 	}
@@ -65,17 +56,17 @@ func (r *scopeRun) shareLeasesOfJob(ctx context.Context, c *client.Client, paren
 }
 
 // selectShareableHolds returns the holds of this job whose lease the sidecar would share with the request.
-func (r *scopeRun) selectShareableHolds(holds []*pb.HoldEvent, parent string) (shareable []*pb.HoldEvent) {
+func (a *acquirer) selectShareableHolds(holds []*pb.HoldEvent, parent string) (shareable []*pb.HoldEvent) {
 	parentLineage := ""
 	if i := slices.IndexFunc(holds, func(h *pb.HoldEvent) bool { return h.GetHoldKey() == parent }); i >= 0 {
 		parentLineage = holds[i].GetLineage()
 	}
 	for _, h := range holds {
-		isAround := lease.PartOf(r.request.lineage, h.GetLineage()) || lease.PartOf(parentLineage, h.GetLineage())
+		isAround := lease.PartOf(a.request.lineage, h.GetLineage()) || lease.PartOf(parentLineage, h.GetLineage())
 		isWorking := wrap.IsHeld(h) && h.GetSupersededBy() == ""
 		grant := ownership.Grant{Fence: ownership.Fence(h.GetFence()), Shared: h.GetShared()}
 		isUsable := isWorking && grant.HasUnit()
-		if isAround && isUsable && r.isOfSameJob(h, parent) {
+		if isAround && isUsable && a.isOfSameJob(h, parent) {
 			shareable = append(shareable, h)
 		}
 	}
@@ -83,10 +74,10 @@ func (r *scopeRun) selectShareableHolds(holds []*pb.HoldEvent, parent string) (s
 }
 
 // isOfSameJob tells the jobs of one lineage apart. The outermost run of a job has no id, but gives out its key.
-func (r *scopeRun) isOfSameJob(h *pb.HoldEvent, parent string) bool {
+func (a *acquirer) isOfSameJob(h *pb.HoldEvent, parent string) bool {
 	other := ownership.Job(h.GetJob())
-	if r.job == "" || other == "" {
+	if a.job == "" || other == "" {
 		return parent != ""
 	}
-	return r.job.Includes(other) || other.Includes(r.job)
+	return a.job.Includes(other) || other.Includes(a.job)
 }

@@ -32,7 +32,7 @@ func TestHandleJobEvent_AsksAgainOnlyForAnotherBlock(t *testing.T) {
 		"the id is back":                {blocked("", "one effect"), blocked("2", "one effect"), true},
 		"the id is lost":                {blocked("1", "one effect"), blocked("", "one effect"), false},
 	} {
-		c := checker{job: &scopeRun{}, result: make(chan checkGrant)} // a request is pending
+		c := checker{job: &acquirer{}, result: make(chan checkGrant)} // a request is pending
 		c.handleJobEvent(t.Context(), client.Event{Place: tc.before})
 		c.askAgain = false
 		c.handleJobEvent(t.Context(), client.Event{Place: tc.now})

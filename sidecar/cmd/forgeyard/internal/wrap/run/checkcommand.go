@@ -30,7 +30,7 @@ const checkOutputTimeout = 10 * time.Second
 
 // runCheckCommand runs the check with the evidence on its standard input. It returns its output if it has
 // succeeded under the lease, and nobody has asked the run to stop.
-func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *client.Hold, evidence *pb.Evidence, signals <-chan os.Signal) (*checkOutput, commandEnd, error) {
+func (r *checkRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *client.Hold, evidence *pb.Evidence, signals <-chan os.Signal) (*checkOutput, commandEnd, error) {
 	var end commandEnd
 	stop := make(chan os.Signal, 1)
 	for _, s := range stoprule.ListCancels() {
@@ -39,7 +39,7 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		}
 	}
 	defer signal.Stop(stop)
-	parts, err := r.collectGrantedScopes(hold)
+	parts, err := collectGrantedScopes(r.app, r.secrets, r.request, hold)
 	if err != nil {
 		return nil, end, err
 	}
@@ -48,26 +48,36 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	if err != nil {
 		return nil, end, err
 	}
-	group, err := r.startCommand(hold, parts, at, signals, func(s *supervise.Spec) { s.Files = files })
+	runner := &commandRunner{
+		invocation: r.invocation,
+		hold:       hold,
+		parts:      parts,
+		at:         at,
+		signals:    signals,
+		report:     &reporter{invocation: r.invocation}, // a check has no status file
+		grace:      &wrap.GraceWait{Say: r.app.Say, Delayed: "the check"},
+		network:    r.network,
+	}
+	group, err := runner.startCommand(func(s *supervise.Spec) { s.Files = files })
 	if err == nil {
-		end = r.watchCommand(group, hold, signals, at)
+		end = runner.watchCommand(group)
 		err = end.Verdict
 	}
-	if refusal := r.checkStarted(); refusal != nil {
-		err = &checkError{scope: hold.Scope(), why: r.describeFenceError(refusal)}
+	if refusal := r.network.checkStarted(); refusal != nil {
+		err = &checkError{scope: hold.Scope(), why: r.flags.fence.describeError(refusal)}
 	}
 	closeFiles()
-	if err == nil && isKilledExitCode(end.Code) && !r.recordUnknownOutcome(ctx, at.Client, parts, wrap.DescribeExitCode(end.Code)) {
+	if err == nil && isKilledExitCode(end.Code) && !runner.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.Code)) {
 		end.skipsRelease = true
 	}
-	result := r.judgeCommand(end)
+	result := judgeCommand(end)
 	switch {
 	case takePendingSignal(stop):
 		return nil, end, errInterrupted
 	case err != nil:
 		return nil, end, err
-	case end.UnfinishedWork != "" || r.undelivered != "":
-		return nil, end, &checkError{scope: hold.Scope(), why: cmp.Or(end.UnfinishedWork, r.undelivered)}
+	case end.UnfinishedWork != "" || end.undelivered != "":
+		return nil, end, &checkError{scope: hold.Scope(), why: cmp.Or(end.UnfinishedWork, end.undelivered)}
 	case result.Status == lease.JobFailed:
 		return nil, end, &checkError{scope: hold.Scope(), why: "the check ended with " + wrap.DescribeExitCode(result.ExitCode)}
 	case result.Status != lease.JobSucceeded: // as after Ctrl-C, which does not reach this process

@@ -1,6 +1,14 @@
 // Package run is `forgeyard run`, which runs a command while it holds scopes. The tests that
 // are named here start the whole program, and are in its package.
 //
+// A run has three steps, which scopeRun calls in order. Each is a type, and returns its result as a value:
+//
+//	acquirer       asks, waits, and runs --check   grant          acquirer.go
+//	commandRunner  starts and watches the command  commandEnd     commandrunner.go
+//	releaser       releases or keeps the scopes    releaseResult  release.go
+//
+// jobNetwork fences the command. reporter writes the status file, and makes the exit code.
+//
 // Guarantees: when a signal interrupts the wait for a scope, nothing is started
 // (TestFC25_InterruptWhileWaitingEndsAtOnceAndStartsNothing). All processes of the command end
 // with the hold, by the clock of this program if the sidecar is dead

@@ -98,15 +98,15 @@ func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) er
 
 // variablesToExport returns what the following steps get. It empties what an earlier hold has left. before are
 // the leases of earlier steps.
-func (f *exportFlags) variablesToExport(r *scopeRun, parts []client.Part, before map[string]string) map[string]string {
-	own := r.holdVariables(parts)
+func (f *exportFlags) variablesToExport(v invocation, parts []client.Part, before map[string]string) map[string]string {
+	own := v.holdVariables(parts)
 	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || isSecretVariable(name) && !f.withKey })
 	for i, part := range parts {
 		if part.IsShared() { // empty, as under run, so that a script with `set -u` can read it
 			own[wrap.VariablePrefix(i)+"EPOCH"] = ""
 		}
 	}
-	for _, line := range r.app.Environ {
+	for _, line := range v.app.Environ {
 		if name, _, _ := strings.Cut(line, "="); own[name] == "" && isOptionalHoldVariable(name) {
 			own[name] = ""
 		}
@@ -120,8 +120,8 @@ func (f *exportFlags) variablesToExport(r *scopeRun, parts []client.Part, before
 	for _, scope := range slices.Sorted(maps.Keys(leases)) {
 		words = append(words, scope+"="+leases[scope])
 	}
-	own[wrap.AcquiredVariable], own[cli.SocketVariable] = strings.Join(words, " "), r.app.Env(cli.SocketVariable, "")
-	maps.Copy(own, wrap.NoProxyVariables(r.app.Environ, own))
+	own[wrap.AcquiredVariable], own[cli.SocketVariable] = strings.Join(words, " "), v.app.Env(cli.SocketVariable, "")
+	maps.Copy(own, wrap.NoProxyVariables(v.app.Environ, own))
 	return own
 }
 

@@ -4,222 +4,191 @@ package run
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"net/netip"
 	"os"
-	"slices"
+	"os/exec"
 	"sync"
 
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
 
-// checkStarted returns a confine.RefusedError if the process has ended before it became the command.
-func (r *scopeRun) checkStarted() error {
-	if r.network == nil {
+// jobNetwork decides which network a command gets, and prepares it before the acquire. networkstart.go starts the
+// command in it.
+type jobNetwork struct {
+	app       *cli.App
+	clock     clock.Clock
+	choice    fenceChoice
+	isVerbose bool
+
+	// prepared is nil unless the command gets a network of its own.
+	prepared *wrap.PreparedNetwork
+	// own is that network. It is nil before the command starts.
+	own *confine.Network
+	// outer is the run with the default fence around this one, if both use one sidecar.
+	outer *control.OuterRun
+
+	// sshFolder has the control sockets of ssh, and the wrappers.
+	sshFolder sshmux.Folder
+	// wrapperErr says why the wrappers are missing. The command's ssh may then share connections with other jobs.
+	wrapperErr error
+}
+
+func newJobNetwork(v invocation) *jobNetwork {
+	return &jobNetwork{app: v.app, clock: v.clock, choice: v.flags.fence, isVerbose: v.flags.verbose}
+}
+
+// needsOwnNetwork is false for a lock, and if the network around the run does all that it asks for. It sets outer.
+func (n *jobNetwork) needsOwnNetwork() (bool, error) {
+	if n.choice.askedMode() == control.Outside {
+		return false, nil
+	}
+	if around := control.FindMode(); around != control.Fenced {
+		return around == control.Outside, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), wrap.OutcomeTimeout) // that run may be paused
+	defer cancel()
+	outer, err := control.AskForOuterRun(ctx)
+	if err != nil {
+		return false, err
+	}
+	n.outer = nil
+	if outer.UsesSidecar(n.app.Socket) {
+		n.outer = &outer
+	}
+	return n.choice == confined || n.outer == nil, nil
+}
+
+// prepareNetwork builds the network if the command needs one. It is called again after the grant, which can come
+// from another sidecar. It may return confine.ErrNoDefaultFence.
+func (n *jobNetwork) prepareNetwork() error {
+	isNeeded, err := n.needsOwnNetwork()
+	if !isNeeded {
+		n.closePrepared()
+		return err
+	}
+	if n.prepared != nil {
 		return nil
 	}
-	return r.network.CheckStarted()
+	mode := n.choice.askedMode()
+	linked := make(chan struct{})
+	go func() {
+		defer close(linked)
+		n.linkWrappers(mode)
+	}()
+	n.prepared, err = wrap.PrepareNetwork(mode, n.app.Environ)
+	<-linked
+	if err == nil && mode == control.Fenced {
+		err = n.checkLosesNothing()
+	}
+	if err == nil {
+		return nil
+	}
+	n.closePrepared()
+	if mode == control.Fenced && n.hasOlderSidecar() {
+		return confine.ErrNoDefaultFence
+	}
+	return err
 }
 
-// command is what startSupervised starts.
-type command struct {
-	hold    *client.Hold
-	parts   []client.Part
-	env     []string
-	keep    uintptr // as in supervise.Spec
-	options []func(*supervise.Spec)
+func (n *jobNetwork) closePrepared() {
+	if n.prepared != nil {
+		n.prepared.Close()
+		n.prepared = nil
+	}
 }
 
-// startSupervised starts the command, with ssh masters of its own that end with it.
-func (r *scopeRun) startSupervised(c command) (*supervise.Group, error) {
-	group, err := r.startInBestNetwork(c)
-	if errors.Is(err, confine.ErrNoDefaultFence) {
-		r.app.Say("%s has a lock but no fence, because %v. Upgrade the sidecar, or add --lock-only", r.request, confine.ErrNoDefaultFence)
-		r.closePrepared()
-		group, err = r.startInOuterNetwork(c)
+func (n *jobNetwork) closeNetworkAndSSH() {
+	var removed sync.WaitGroup
+	removed.Go(n.sshFolder.Remove)
+	defer removed.Wait()
+	if n.own != nil {
+		n.own.Close()
 	}
-	if err != nil {
-		return nil, err
-	}
-	go func(folder sshmux.Folder) {
-		<-group.Exited()
-		folder.StopMasters()
-	}(r.sshFolder)
-	return group, nil
+	n.closePrepared()
 }
 
-func (r *scopeRun) startInBestNetwork(c command) (*supervise.Group, error) {
-	err := r.prepareNetwork()
-	switch {
-	case errors.Is(err, confine.ErrNoDefaultFence):
-		return nil, err
-	case err != nil:
-		return nil, confine.NewRefusedError(err)
-	case r.prepared != nil:
-		return r.startInOwnNetwork(c)
-	}
-	return r.startInOuterNetwork(c)
-}
-
-// startInOuterNetwork starts the command in the network of this process, which may be that of a run around it.
-func (r *scopeRun) startInOuterNetwork(c command) (*supervise.Group, error) {
-	around := control.FindMode()
-	r.linkWrappers(around)
-	env := r.sshFolder.AddAnsibleVariable(c.env)
-	if around != control.Outside {
-		env = r.sshFolder.PutOnPath(env)
-		if err := confine.CheckNestedRun(r.buildNetworkConfig(around, c), r.wrapperErr); err != nil {
-			return nil, err
-		}
-	}
-	return wrap.StartSupervised(r.args, env, c.keep, c.options...)
-}
-
-func (r *scopeRun) startInOwnNetwork(c command) (*supervise.Group, error) {
-	supervisor := wrap.FindSupervisor()
-	env := r.sshFolder.PutOnPath(r.sshFolder.AddAnsibleVariable(c.env))
-	cfg := r.buildNetworkConfig(r.askedMode(), c)
-	cfg.Keeper = r.prepared.Keeper
-	cfg.Outer = r.outer
-	cfg.Supervisor = supervisor.File()
-	if cfg.Mode == control.Confined {
-		direct := wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
-		cfg.HasRemovedProxy = len(direct) < len(env)
-		env = direct
-	}
-	var err error
-	if r.network, err = confine.New(cfg); err != nil {
-		return nil, fmt.Errorf("%s: %w", cfg.Mode.Label(), err)
-	}
-	if err := r.network.CheckSSHWrapper(r.wrapperErr); err != nil {
-		return nil, err
-	}
-	r.reportNamespaces()
-	return r.prepared.Start(r.network, supervisor, r.args, env, c.keep, c.options...)
-}
-
-func (r *scopeRun) buildNetworkConfig(mode control.Mode, c command) confine.Config {
-	cfg := confine.Config{Mode: mode, Socket: r.app.Socket, Env: c.env, Clock: r.clock, Say: r.app.Say}
-	cfg.Inherited = control.ParseAddresses(wrap.ListAddressesInEnv(c.env))
-	cfg.ReportSetup = r.reportConfinement
-	cfg.IsUncertain = func() bool { return c.hold.Current().State == ownership.Uncertain }
-	cfg.Providers = map[string]string{}
-	var own []string
-	for _, p := range c.parts {
-		maps.Copy(cfg.Providers, p.Addresses())
-		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
-		hosts, _ := p.Hosts()
-		cfg.Holds = append(cfg.Holds, confine.Hold{Hosts: hosts, Key: p.Key()})
-	}
-	cfg.Addresses = control.ParseAddresses(own)
-	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
-		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
-	}
-	return cfg
-}
-
-// findFence says which connections of the command lead through a sidecar, under h or under a hold around it.
-func (r *scopeRun) findFence(h *client.Hold) leftover.Fence {
-	fence := wrap.FindInheritedFence(r.app.Process)
-	for _, p := range h.Parts() {
-		fence.Addresses = appendAddresses(fence.Addresses, p.BaseURLs(), p.Addresses())
-	}
-	if r.network != nil {
-		fence.HasOwnNetwork = true
-		fence.Addresses = append(fence.Addresses, r.network.ListProviderSocketNames()...)
-	}
-	return fence
-}
-
-// isAllFenced reports whether the command was confined, and had no known way out except through the sidecar.
-func (r *scopeRun) isAllFenced(ctx context.Context) bool {
-	if r.network != nil {
-		return r.network.IsAllFenced()
-	}
-	if r.wrapperErr != nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, wrap.MinOutcomeTimeout) // the run around this one may be paused
-	defer cancel()
-	return control.IsAllFenced(ctx)
-}
-
-// drainNetwork keeps the release from overtaking what a fenced command has sent.
-// The end of the hold and a signal end that wait.
-func (r *scopeRun) drainNetwork(c *client.Client, h *client.Hold, signals <-chan os.Signal) {
-	if r.network == nil {
+// linkWrappers does nothing the second time.
+func (n *jobNetwork) linkWrappers(mode control.Mode) {
+	if n.sshFolder != "" {
 		return
 	}
-	ctx, cut := context.WithCancel(context.Background())
-	defer cut()
-	drained := make(chan *undelivered.Failure, 1)
-	go func() { drained <- r.network.Drain(ctx) }()
-	holdEnded := h.Ended()
-	for {
-		select {
-		case <-holdEnded:
-			holdEnded = nil
-			cut()
-		case <-signals:
-			r.wasSignalledAfterCommand = true
-			go func() {
-				_ = clock.Wait(ctx, r.clock, wrap.CutDelay) // an error says that the wait has ended already
-				cut()
-			}()
-		case failure := <-drained:
-			if failure != nil {
-				r.undelivered = failure.Error()
-				cutDelivery(c, h)
-			}
-			return
-		}
+	n.sshFolder = sshmux.NewFolder()
+	if mode == control.Outside {
+		return
+	}
+	program := wrap.FindSupervisor().File()
+	n.wrapperErr = n.sshFolder.LinkClients(n.app.Environ, program)
+	if n.wrapperErr == nil {
+		n.wrapperErr = n.sshFolder.Link(n.app.Environ, program, toolwrap.ListTools(mode == control.Fenced)...)
 	}
 }
 
-// cutDelivery keeps the release from waiting for the same provider again.
-func cutDelivery(c *client.Client, h *client.Hold) {
-	ctx, cancel := context.WithTimeout(context.Background(), wrap.CutDelay)
+// checkLosesNothing refuses the default fence where it would change the results of a script.
+func (n *jobNetwork) checkLosesNothing() error {
+	if n.wrapperErr != nil {
+		return confine.RefuseWithoutWrappers(n.wrapperErr)
+	}
+	if !n.hasUserNamespace() {
+		return nil
+	}
+	if confine.WouldLoseGroups() {
+		return fmt.Errorf("the job would lose the further groups of its user, because %w", n.prepared.WhyNoKeeper)
+	}
+	if _, err := exec.LookPath("sudo"); err == nil && !toolwrap.HasNoNewPrivileges() {
+		return fmt.Errorf("the job would lose sudo, because %w. A job that needs no sudo can have --confine", n.prepared.WhyNoKeeper)
+	}
+	return nil
+}
+
+// hasUserNamespace reports whether the command of an ordinary user sees only its own user and group.
+func (n *jobNetwork) hasUserNamespace() bool { return n.prepared.Keeper == nil && os.Geteuid() != 0 }
+
+func (n *jobNetwork) hasOlderSidecar() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), wrap.MinOutcomeTimeout)
 	defer cancel()
-	_ = c.CutDelivery(ctx, h.Key()) // the run fails either way
+	return confine.LacksDefaultFence(ctx, n.app.Socket)
 }
 
-func (r *scopeRun) closeNetworkAndSSH() {
-	var removed sync.WaitGroup
-	removed.Go(r.sshFolder.Remove)
-	defer removed.Wait()
-	if r.network != nil {
-		r.network.Close()
+func (n *jobNetwork) explainRefusedSudo() string {
+	if n.prepared != nil && n.hasUserNamespace() {
+		return toolwrap.ExplainRefusedSudo(n.prepared.WhyNoKeeper)
 	}
-	r.closePrepared()
+	return toolwrap.ExplainRefusedSudo(nil)
 }
 
-func appendAddresses(to []string, baseURLs, addresses map[string]string) []string {
-	return slices.AppendSeq(slices.AppendSeq(to, maps.Values(baseURLs)), maps.Values(addresses))
+// reportNamespaces tells of what the job loses. It leads the reader of a verbose run to all differences.
+func (n *jobNetwork) reportNamespaces() {
+	if n.isVerbose {
+		n.app.Say("%s", n.describeNamespaces())
+	}
+	for _, fd := range confine.ListInheritedConnections() {
+		n.app.Say("%s: descriptor %d is a TCP connection from before the run, so it is not fenced. Let the command open it", n.choice.askedMode().Label(), fd)
+	}
+	switch {
+	case !n.hasUserNamespace():
+	case confine.WouldLoseGroups():
+		n.app.Say("--confine: the job cannot give files to the further groups of its user, and sees no files of other processes in /proc, "+
+			"because %v", n.prepared.WhyNoKeeper)
+	case n.choice == defaultFence && joblog.HasReader(n.app):
+		n.app.Say("fence: the job sees the files of other users as those of nobody, and no files of other processes in /proc, "+
+			"because %v", n.prepared.WhyNoKeeper)
+	}
 }
 
-func listHoldAddresses(ctx context.Context, socket string) ([]netip.AddrPort, error) {
-	c, err := client.Dial(socket)
-	if err != nil {
-		return nil, err
+// reportNamespacesAfterFailure leads any other reader to the differences, because one of them may be the cause.
+func (n *jobNetwork) reportNamespacesAfterFailure() {
+	if n.own != nil && !n.isVerbose && joblog.HasReader(n.app) {
+		n.app.Say("%s", n.describeNamespaces())
 	}
-	defer c.Close()
-	holds, err := wrap.ListHolds(ctx, c, &pb.StatusRequest{}) // the relay also drops the addresses that no hold has any more
-	var values []string
-	for _, h := range holds {
-		values = appendAddresses(values, h.GetBaseUrls(), h.GetAddresses())
-	}
-	return control.ParseAddresses(values), err
+}
+
+func (n *jobNetwork) describeNamespaces() string {
+	return confine.DescribeNamespaces(n.choice.askedMode(), n.prepared.Keeper != nil)
 }

@@ -43,7 +43,7 @@ func (f *runFlags) keepOptions() ([]client.Option, error) {
 
 // finishKept ends a run whose command has succeeded and that was to keep its scopes. Without the keep
 // it fails, so that the pipeline stops before somebody approves a plan that nothing protects.
-func (r *scopeRun) finishKept(h *client.Hold) error {
+func (r *reporter) finishKept(h *client.Hold, released releaseResult) error {
 	until := h.KeptUntil()
 	if !until.IsZero() {
 		r.status.KeptUntil = until
@@ -52,7 +52,7 @@ func (r *scopeRun) finishKept(h *client.Hold) error {
 		}
 		return r.finishWithStatus(0, "ended", "")
 	}
-	if refused, ok := errors.AsType[*client.RefusedError](r.unkept); ok {
+	if refused, ok := errors.AsType[*client.RefusedError](released.notKeptError()); ok {
 		return r.finishWithStatus(cli.ExitRefused, refused.Reason, "the command has succeeded, but "+refused.Detail)
 	}
 	return r.finishWithStatus(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s", r.request.describeKept()))
@@ -73,17 +73,17 @@ func isNotKeptError(err error) bool {
 }
 
 // mayKeepAfterFailure reports whether the release after a failed command may ask for a keep. The sidecar decides.
-func (r *scopeRun) mayKeepAfterFailure(end commandEnd) bool {
-	return r.flags.keep.despiteFailure && end.result.Status == lease.JobFailed
+func (v invocation) mayKeepAfterFailure(end commandEnd) bool {
+	return v.flags.keep.despiteFailure && end.result.Status == lease.JobFailed
 }
 
 // reportKeepAfterFailure says whether --keep-despite-failure has kept the scopes. The exit code stays that of the failure.
-func (r *scopeRun) reportKeepAfterFailure(h *client.Hold, end commandEnd) {
+func (r *reporter) reportKeepAfterFailure(h *client.Hold, end commandEnd, released releaseResult) {
 	if !r.mayKeepAfterFailure(end) || h.LostBeforeRelease() != nil {
 		return
 	}
 	r.status.KeptUntil = h.KeptUntil()
-	refused, wasRefused := errors.AsType[*client.RefusedError](r.unkept)
+	refused, wasRefused := errors.AsType[*client.RefusedError](released.notKeptError())
 	switch {
 	case !h.KeptUntil().IsZero():
 		r.app.Say("the command has failed, and %s for the next job of %s until %s", r.request.describeKept(), r.request.lineage, moment.Format(h.KeptUntil()))

@@ -30,20 +30,23 @@ import (
 // that command stay on the other machine, so a repeat is recognised by the command itself. Jobs must not come
 // to share a lease that way, so isLoan is narrow.
 
+// borrower finds the earlier loan of a request.
+type borrower struct{ invocation }
+
 // namesBorrower reports whether the request is only for devices, and has no other identity than the holder
 // and the lineage of its flags.
-func (r *scopeRun) namesBorrower() bool {
+func (b borrower) namesBorrower() bool {
 	isNoDevice := func(s scope.Scope) bool { return s.Kind() != scope.Device }
-	if slices.ContainsFunc(r.request.scopes, isNoDevice) {
+	if slices.ContainsFunc(b.request.scopes, isNoDevice) {
 		return false
 	}
-	return r.flags.holder != "" && r.flags.lineage != "" && !wrap.HasJobIdentity(r.app.Process)
+	return b.flags.holder != "" && b.flags.lineage != "" && !wrap.HasJobIdentity(b.app.Process)
 }
 
 // isLoan is false in a script or an interactive shell. That may want a second device, or start several jobs
 // with the same flags.
-func (f *acquireFlags) isLoan(r *scopeRun) bool {
-	return r.namesBorrower() && f.pid == 0 && isOnlyCommandOfSession()
+func (f *acquireFlags) isLoan(v invocation) bool {
+	return borrower{v}.namesBorrower() && f.pid == 0 && isOnlyCommandOfSession()
 }
 
 // isOnlyCommandOfSession reports whether this process is all that its session was started for. sshd starts
@@ -67,17 +70,17 @@ func isSimpleCommandOf(program, line string) bool {
 }
 
 // loanSuffix ends the id of a loan's job. It is the same for each repeat of one user's command.
-func (r *scopeRun) loanSuffix() string {
-	origin, _ := r.flags.from.resolveOrigin(r.app.Process) // newRun has checked it
-	who := []string{fmt.Sprint(os.Getuid()), r.request.holder.String(), r.request.lineage, origin.Link, origin.By}
-	return loanid.NewSuffix(fmt.Sprintf("%q %q %q", who, r.request.scopeNames(), r.request.selectors))
+func (b borrower) loanSuffix() string {
+	origin, _ := b.flags.from.resolveOrigin(b.app.Process) // newRun has checked it
+	who := []string{fmt.Sprint(os.Getuid()), b.request.holder.String(), b.request.lineage, origin.Link, origin.By}
+	return loanid.NewSuffix(fmt.Sprintf("%q %q %q", who, b.request.scopeNames(), b.request.selectors))
 }
 
 // continueLoan returns the run that extends the earlier loan of the same command, or r if there is none. That
 // run names the devices of the loan, and has the variables that the first command has printed.
 // It fails if that loan still waits or has lost a device, and with client.ErrUnreachable.
 func (f *acquireFlags) continueLoan(ctx context.Context, r *scopeRun) (*scopeRun, error) {
-	loan, err := r.findSettledLoan(ctx)
+	loan, err := borrower{r.invocation}.findSettledLoan(ctx)
 	if len(loan.holds) == 0 {
 		return r, err
 	}
@@ -129,15 +132,15 @@ func (e *pendingLoanError) Error() string {
 }
 
 // findSettledLoan is findLoan, but waits a little for a pending loan: the user may just have ended that command.
-func (r *scopeRun) findSettledLoan(ctx context.Context) (foundLoan, error) {
+func (b borrower) findSettledLoan(ctx context.Context) (foundLoan, error) {
 	for attempt := 1; ; attempt++ {
-		loan, err := r.findLoan(ctx)
+		loan, err := b.findLoan(ctx)
 		_, isPending := errors.AsType[*pendingLoanError](err)
 		if !isPending || attempt == pendingLoanAttempts {
 			return loan, err
 		}
 		if attempt == 1 {
-			r.app.Say("the same command of %s has asked before; waiting a moment for it to end", r.request.holder)
+			b.app.Say("the same command of %s has asked before; waiting a moment for it to end", b.request.holder)
 		}
 		if clock.Wait(ctx, clock.System(), pendingLoanInterval) != nil {
 			return loan, err
@@ -146,13 +149,13 @@ func (r *scopeRun) findSettledLoan(ctx context.Context) (foundLoan, error) {
 }
 
 // findLoan also asks the sidecars of other sites, because the first command may have followed there.
-func (r *scopeRun) findLoan(ctx context.Context) (foundLoan, error) {
-	loan, err := r.findLoanAt(ctx, r.app.Socket, wrap.ListHolds)
-	for _, at := range r.app.SidecarRoute().Others() {
+func (b borrower) findLoan(ctx context.Context) (foundLoan, error) {
+	loan, err := b.findLoanAt(ctx, b.app.Socket, wrap.ListHolds)
+	for _, at := range b.app.SidecarRoute().Others() {
 		if len(loan.holds) > 0 {
 			break
 		}
-		loan, _ = r.findLoanAt(ctx, at.At, wrap.ListHoldsOnce) // a site that is down must not stop a new loan
+		loan, _ = b.findLoanAt(ctx, at.At, wrap.ListHoldsOnce) // a site that is down must not stop a new loan
 	}
 	return loan, err
 }
@@ -160,13 +163,13 @@ func (r *scopeRun) findLoan(ctx context.Context) (foundLoan, error) {
 // holdLister is wrap.ListHolds or wrap.ListHoldsOnce.
 type holdLister func(context.Context, *client.Client, *pb.StatusRequest) ([]*pb.HoldEvent, error)
 
-func (r *scopeRun) findLoanAt(ctx context.Context, socket string, listHolds holdLister) (foundLoan, error) {
+func (b borrower) findLoanAt(ctx context.Context, socket string, listHolds holdLister) (foundLoan, error) {
 	c, err := client.Dial(socket)
 	if err != nil {
 		return foundLoan{}, err
 	}
 	defer c.Close()
-	suffix := r.loanSuffix()
+	suffix := b.loanSuffix()
 	holds, err := listHolds(ctx, c, &pb.StatusRequest{JobSuffix: suffix})
 	if err != nil {
 		return foundLoan{}, err
@@ -180,34 +183,34 @@ func (r *scopeRun) findLoanAt(ctx context.Context, socket string, listHolds hold
 		if err != nil {
 			return foundLoan{}, fmt.Errorf("%w: %w", client.ErrUnreachable, err)
 		}
-		if parts := append([]*pb.HoldEvent{first}, first.GetMore()...); r.isWholeLoan(parts) {
+		if parts := append([]*pb.HoldEvent{first}, first.GetMore()...); b.isWholeLoan(parts) {
 			return foundLoan{socket: socket, job: ownership.Job(h.GetJob()), holds: parts}, nil
 		}
 	}
-	return foundLoan{}, r.checkNoPartOfLoan(holds)
+	return foundLoan{}, b.checkNoPartOfLoan(holds)
 }
 
-func (r *scopeRun) isWholeLoan(parts []*pb.HoldEvent) bool {
+func (b borrower) isWholeLoan(parts []*pb.HoldEvent) bool {
 	hasEnded := func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) }
-	return len(parts) == len(r.request.scopes)+len(r.request.selectors) && !slices.ContainsFunc(parts, hasEnded)
+	return len(parts) == len(b.request.scopes)+len(b.request.selectors) && !slices.ContainsFunc(parts, hasEnded)
 }
 
 // checkNoPartOfLoan rejects the repeat of a loan that cannot be extended, because it would take further devices.
-func (r *scopeRun) checkNoPartOfLoan(holds []*pb.HoldEvent) error {
+func (b borrower) checkNoPartOfLoan(holds []*pb.HoldEvent) error {
 	if i := slices.IndexFunc(holds, isAcquiredAndHeld); i >= 0 {
 		return fmt.Errorf("the loan of %s has lost a device, and still has %s. Release it, and borrow again: forgeyard release --lineage %s",
-			r.request.holder, holds[i].GetScope(), show.QuoteForShell(r.request.lineage))
+			b.request.holder, holds[i].GetScope(), show.QuoteForShell(b.request.lineage))
 	}
-	if slices.ContainsFunc(holds, isRequested) || slices.ContainsFunc(holds, r.isJustGranted) {
-		return &pendingLoanError{holder: r.request.holder}
+	if slices.ContainsFunc(holds, isRequested) || slices.ContainsFunc(holds, b.isJustGranted) {
+		return &pendingLoanError{holder: b.request.holder}
 	}
 	return nil
 }
 
 // isJustGranted reports whether a command of the borrower has a hold, and has not left it to the sidecar yet.
-func (r *scopeRun) isJustGranted(h *pb.HoldEvent) bool {
+func (b borrower) isJustGranted(h *pb.HoldEvent) bool {
 	isAttached := wrap.IsHeld(h) && h.GetDetachedFor() == nil
-	return isAttached && wire.FromHolder(h.GetOwner()) == r.request.holder
+	return isAttached && wire.FromHolder(h.GetOwner()) == b.request.holder
 }
 
 func isRequested(h *pb.HoldEvent) bool {
@@ -217,13 +220,13 @@ func isRequested(h *pb.HoldEvent) bool {
 func isAcquiredAndHeld(h *pb.HoldEvent) bool { return h.GetDetachedFor() != nil && wrap.IsHeld(h) }
 
 // sayOtherDevicesOfBorrower tells a user who may have meant to extend a loan that the request does not.
-func (r *scopeRun) sayOtherDevicesOfBorrower(ctx context.Context, c *client.Client) {
-	filter := &pb.StatusRequest{Lineage: r.request.lineage}
+func (b borrower) sayOtherDevicesOfBorrower(ctx context.Context, c *client.Client) {
+	filter := &pb.StatusRequest{Lineage: b.request.lineage}
 	holds, _ := wrap.ListHoldsOnce(ctx, c, filter) // the request that follows reports a sidecar that is down
 	for _, h := range holds {
-		isOfBorrower := h.GetLineage() == r.request.lineage && wire.FromHolder(h.GetOwner()) == r.request.holder
+		isOfBorrower := h.GetLineage() == b.request.lineage && wire.FromHolder(h.GetOwner()) == b.request.holder
 		if isOfBorrower && isAcquiredAndHeld(h) {
-			r.app.Say("%s has %s already, and this request is for another lease. `forgeyard acquire --help` says how to extend one", r.request.holder, h.GetScope())
+			b.app.Say("%s has %s already, and this request is for another lease. `forgeyard acquire --help` says how to extend one", b.request.holder, h.GetScope())
 		}
 	}
 }

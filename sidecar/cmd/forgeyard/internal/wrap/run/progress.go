@@ -65,19 +65,19 @@ const (
 	lineAbove = "\x1b[A" + clearLine
 )
 
-func (r *scopeRun) newProgress() *waitProgress {
-	began := r.clock.Boot()
-	out, log := r.app.Err, joblog.Of(r.app.Process)
-	if r.flags.skip.ifBusy { // a slow response must not make cron send a mail
+func (a *acquirer) newProgress() *waitProgress {
+	began := a.clock.Boot()
+	out, log := a.app.Err, joblog.Of(a.app.Process)
+	if a.flags.skip.ifBusy { // a slow response must not make cron send a mail
 		out, log = io.Discard, joblog.Log{}
 	}
 	return &waitProgress{
 		out:      out,
 		log:      log,
-		request:  r.request,
-		live:     r.app.Env("TERM", "dumb") != "dumb" && !cijob.IsJob(r.app.Process) && isForegroundTerminal(out),
-		clock:    r.clock,
-		timer:    r.clock.NewTimer(redrawInterval),
+		request:  a.request,
+		live:     a.app.Env("TERM", "dumb") != "dumb" && !cijob.IsJob(a.app.Process) && isForegroundTerminal(out),
+		clock:    a.clock,
+		timer:    a.clock.NewTimer(redrawInterval),
 		began:    began,
 		repeatAt: began.Add(wrap.MaxSilence),
 	}
@@ -317,13 +317,13 @@ const countTimeout = 10 * time.Second
 type fencedCounts map[string]int64
 
 // countFencedRequests asks the sidecar, if -v is given. It returns no counts if that fails.
-func (r *scopeRun) countFencedRequests(ctx context.Context, c *client.Client, parts []client.Part) fencedCounts {
+func (r *commandRunner) countFencedRequests() fencedCounts {
 	if !r.flags.verbose {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	ctx, cancel := context.WithTimeout(r.hold.Context(), countTimeout)
 	defer cancel()
-	status, _ := c.API().Status(ctx, newLeaseFilter(parts)) // the counts are then reported as unknown
+	status, _ := r.at.API().Status(ctx, newLeaseFilter(r.parts)) // the counts are then reported as unknown
 	counts := fencedCounts{}
 	for _, h := range status.GetHolds() {
 		if h.FencedRequests != nil {
@@ -343,11 +343,11 @@ func newLeaseFilter(parts []client.Part) *pb.StatusRequest {
 }
 
 // reportScopes prints the providers of each scope, and warns of a scope that may be misspelt.
-func (r *scopeRun) reportScopes(parts []client.Part) {
+func (r *commandRunner) reportScopes() {
 	if !r.flags.verbose {
 		return
 	}
-	for i, p := range parts {
+	for i, p := range r.parts {
 		if p.Token().Counter() == 1 { // the counter begins again in each generation
 			r.app.Say("%s: first use of this scope, or the first since a restore or failover of the authority. If you expected others to use it, check its name", p.Scope())
 		}
@@ -380,16 +380,16 @@ func formatProviders(p client.Part, prefix string) string {
 
 // reportFencedRequests prints the hosts that the command has reached, and how many requests were fenced.
 // It subtracts the counts of before, because a nested run shares its lease with earlier steps.
-func (r *scopeRun) reportFencedRequests(parts []client.Part, before, after fencedCounts) {
+func (r *commandRunner) reportFencedRequests(before, after fencedCounts) {
 	if !r.flags.verbose {
 		return
 	}
-	if r.network != nil {
-		for _, host := range r.network.ListReachedHosts() {
+	if r.network.own != nil {
+		for _, host := range r.network.own.ListReachedHosts() {
 			r.app.Say("reached %s", host)
 		}
 	}
-	for _, p := range parts {
+	for _, p := range r.parts {
 		first, knewFirst := before[p.Lease()]
 		last, knowsLast := after[p.Lease()]
 		switch {

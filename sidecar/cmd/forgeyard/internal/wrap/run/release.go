@@ -3,14 +3,11 @@
 package run
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -19,16 +16,69 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/via"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
+// releaser ends one hold.
+type releaser struct {
+	invocation
+	hold    *client.Hold
+	signals <-chan os.Signal
+	// isRemote is true if the command is the job of `forgeyard run --via`.
+	isRemote bool
+	// printedStoreFailure is the cause that the wait has printed, which the release does not repeat.
+	printedStoreFailure string
+	// releaseFile stores a release that no sidecar takes, for the next sidecar. It is nil if there is no such file.
+	releaseFile atomic.Pointer[os.File]
+}
+
+// releaseResult is the result of the release. It is zero if none was sent.
+type releaseResult struct {
+	err error
+	// isNotKept is true if err only says why the release has made no keep.
+	isNotKept      bool
+	unknownEffects int
+	// undelivered says why a provider has not got all that the command has sent. It is empty if nothing is lost.
+	undelivered string
+	// wasSignalled is true if a signal has come during the release.
+	wasSignalled bool
+	// detachedUntil is the end of the time for which --keep-on-failure has left the hold to the sidecar.
+	detachedUntil time.Time
+}
+
+// notKeptError returns why the release has made no keep, if the sidecar has said so.
+func (r releaseResult) notKeptError() error {
+	if r.isNotKept {
+		return r.err
+	}
+	return nil
+}
+
+// releaseAfterCommand ends the hold in the way that the end of its command calls for. That can be without a release.
+func (r *releaser) releaseAfterCommand(ctx context.Context, end commandEnd) releaseResult {
+	switch {
+	case end.hasLostHold():
+		if !end.mayRelease() || isKilledExitCode(end.Code) {
+			return releaseResult{}
+		}
+	case end.result.Status == lease.JobSucceeded:
+		return r.release(ctx, end, r.buildSuccessOptions()...)
+	case isKilledExitCode(end.CodeOfWork()):
+		if end.skipsRelease {
+			return releaseResult{}
+		}
+	case end.Verdict == nil:
+		if until, isDetached := r.keepAfterFailure(ctx, end); isDetached {
+			return releaseResult{detachedUntil: until}
+		}
+	}
+	return r.release(ctx, end)
+}
+
 // buildSuccessOptions returns the options for the release after a success. They record the ordinal, make the keep,
 // and name the next request.
-func (r *scopeRun) buildSuccessOptions() []client.Ending {
+func (r *releaser) buildSuccessOptions() []client.Ending {
 	var out []client.Ending
 	if r.flags.ordinal > 0 || r.flags.keep.period.Given {
 		out = append(out, client.Succeeded())
@@ -42,39 +92,37 @@ func (r *scopeRun) buildSuccessOptions() []client.Ending {
 	return out
 }
 
-// releaseHold releases a scope under which no command has run.
-func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-chan os.Signal) {
-	r.releaseAfterCommand(ctx, h, signals, commandEnd{})
-}
-
-// releaseAfterCommand releases the scope and reports unknown outcomes. It waits for what the job has sent, and for the
+// release releases the scope and reports unknown outcomes. It waits for what the job has sent, and for the
 // effects that are under way, but not for longer than the lease lives. A keep needs the response of the authority,
 // so it also waits for the grace. A signal ends this wait.
-func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, signals <-chan os.Signal, end commandEnd, how ...client.Ending) {
-	grace := r.graceOfKeep(h.Current(), end)
+func (r *releaser) release(ctx context.Context, end commandEnd, how ...client.Ending) (result releaseResult) {
+	grace := r.graceOfKeep(r.hold.Current(), end)
 	ctx, cancelWait := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelWait()
 	timeout := r.clock.NewTimer(wrap.OutcomeTimeout + grace)
 	defer timeout.Stop()
-	delivery := wrap.WatchDelivery(ctx, h.Client(), h.Key(), r.app.Say)
-	released := make(chan error, 1)
+	delivery := wrap.WatchDelivery(ctx, r.hold.Client(), r.hold.Key(), r.app.Say)
+	type response struct {
+		unknownEffects int
+		err            error
+	}
+	released := make(chan response, 1)
 	go func() {
-		unknown, err := r.releaseOrKeep(ctx, h, end.WasCancelled, append(how, r.withEndOfCommand(end)))
-		r.status.Unknown = unknown
-		released <- err
+		unknown, err := r.releaseOrStore(ctx, end.WasCancelled, append(how, r.withEndOfCommand(end)))
+		released <- response{unknown, err}
 	}()
 	endAfterSignal := sync.OnceFunc(func() {
-		go wrap.CutDeliveryAfterSignal(ctx, h.Client(), h.Key())
+		go wrap.CutDeliveryAfterSignal(ctx, r.hold.Client(), r.hold.Key())
 		go func() {
 			_ = clock.Wait(ctx, r.clock, wrap.ReleaseTimeAfterSignal) // an error says that the wait has ended already
 			cancelWait()
 		}()
 	})
-	if r.wasSignalledAfterCommand {
+	if end.wasSignalled {
 		endAfterSignal()
 	}
 	least := r.clock.Boot().Add(wrap.MinOutcomeTimeout)
-	left := func() time.Duration { return max(h.Current().Deadline.Add(grace), least).Sub(r.clock.Boot()) } // each confirmation moves it
+	left := func() time.Duration { return max(r.hold.Current().Deadline.Add(grace), least).Sub(r.clock.Boot()) } // each confirmation moves it
 	waiting := wrap.GraceWait{Say: r.app.Say, Delayed: "--keep-for"}
 	timer := r.clock.NewTimer(left() - grace)
 	defer timer.Stop()
@@ -89,16 +137,19 @@ func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, sign
 		case <-delivery.Waiting:
 			timeout.Reset(wrap.OutcomeTimeout + grace)
 			least = r.clock.Boot().Add(wrap.MinOutcomeTimeout)
-		case err := <-released:
-			r.releaseErr = err
-			r.undelivered = cmp.Or(r.undelivered, delivery.FindFailure(err))
-			if h.LostBeforeRelease() == nil && r.undelivered == "" { // else the last line tells that
-				r.reportRelease(err, left() <= 0, hasTimedOut)
+		case got := <-released:
+			result.err = got.err
+			result.unknownEffects = got.unknownEffects
+			result.undelivered = delivery.FindFailure(got.err)
+			isAllDelivered := end.undelivered == "" && result.undelivered == ""
+			if r.hold.LostBeforeRelease() == nil && isAllDelivered { // else the last line tells that
+				result.isNotKept = isNotKeptError(got.err)
+				r.reportRelease(got.err, left() <= 0, hasTimedOut)
 			}
-			r.reportUnknownOutcomes(ctx, h)
-			return
-		case <-signals:
-			r.wasSignalledAfterCommand = true
+			r.reportUnknownOutcomes(ctx, got.unknownEffects)
+			return result
+		case <-r.signals:
+			result.wasSignalled = true
 			endAfterSignal()
 		case <-timeout.C():
 			hasTimedOut = true
@@ -115,12 +166,7 @@ func (r *scopeRun) releaseAfterCommand(ctx context.Context, h *client.Hold, sign
 	}
 }
 
-// finishUndelivered ends a run whose bytes have not all arrived. A command that has failed keeps its code.
-func (r *scopeRun) finishUndelivered(code int) error {
-	return r.finishWithStatus(cmp.Or(code, via.ExitUnfinishedWork), string(ownership.Undelivered), r.undelivered)
-}
-
-func (r *scopeRun) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse, err error) {
+func (r *releaser) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse, err error) {
 	err = r.app.Local(func(c pb.LocalServiceClient) (callErr error) {
 		s, callErr = c.Status(ctx, &pb.StatusRequest{OmitHolds: true})
 		return callErr
@@ -129,12 +175,12 @@ func (r *scopeRun) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse,
 }
 
 // withEndOfCommand reports the result, when processes were told to end, and whether a cancel of the job was the reason.
-func (r *scopeRun) withEndOfCommand(end commandEnd) client.Ending {
+func (r *releaser) withEndOfCommand(end commandEnd) client.Ending {
 	return func(request *pb.LocalReleaseRequest) {
 		wrap.WithResult(end.result)(request)
 		r.withRemoteEnd(request)
 		request.Crashed = end.hasCrashed
-		request.Bypassed = r.isConfined() && end.mayHaveBypassed
+		request.Bypassed = r.flags.fence.isConfined() && end.mayHaveBypassed
 		if isKilledExitCode(end.Code) {
 			request.KilledAt = wire.ToTime(end.ExitedAt)
 		}
@@ -148,8 +194,13 @@ func (r *scopeRun) withEndOfCommand(end commandEnd) client.Ending {
 	}
 }
 
+// withRemoteEnd is right for every release, because WatchRemote returns only when the job can work no more.
+func (r *releaser) withRemoteEnd(request *pb.LocalReleaseRequest) {
+	request.RemoteEnded = r.isRemote
+}
+
 // graceOfKeep returns how long the release after this end may wait beyond the hard deadline.
-func (r *scopeRun) graceOfKeep(e client.Event, end commandEnd) time.Duration {
+func (r *releaser) graceOfKeep(e client.Event, end commandEnd) time.Duration {
 	keepsSuccess := r.flags.keep.period.Given && end.result.Status == lease.JobSucceeded
 	keepsFailure := r.mayKeepAfterFailure(end) && !end.WasCancelled
 	keeps := keepsSuccess || keepsFailure
@@ -160,11 +211,10 @@ func (r *scopeRun) graceOfKeep(e client.Event, end commandEnd) time.Duration {
 }
 
 // reportRelease prints a failure. over says that the lease has expired.
-func (r *scopeRun) reportRelease(err error, over, hasTimedOut bool) {
+func (r *releaser) reportRelease(err error, over, hasTimedOut bool) {
 	switch {
-	case isNotKeptError(err):
-		r.unkept = err
-	case errors.Is(err, errReleaseKept):
+	case isNotKeptError(err): // the report of the keep says it
+	case errors.Is(err, errReleaseStored):
 		r.app.Say("%s: %v", r.request, err)
 	case err != nil && over:
 		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
@@ -176,121 +226,31 @@ func (r *scopeRun) reportRelease(err error, over, hasTimedOut bool) {
 }
 
 // reportUnknownOutcomes prints why the release has blocked scopes, or else what it has left unknown.
-func (r *scopeRun) reportUnknownOutcomes(ctx context.Context, h *client.Hold) {
-	blocks := h.Blocks()
+func (r *releaser) reportUnknownOutcomes(ctx context.Context, count int) {
+	blocks := r.hold.Blocks()
 	for _, notice := range blocks {
 		r.app.Say("%s", notice)
 	}
-	if len(blocks) > 0 || r.status.Unknown == 0 {
+	if len(blocks) > 0 || count == 0 {
 		return
 	}
 	var left []effect.Effect
 	_ = r.app.Local(func(c pb.LocalServiceClient) error { // without the sidecar, the count is printed
-		left = wrap.ReadUnknownEffects(ctx, c, h.Scope().String(), h.Lease())
+		left = wrap.ReadUnknownEffects(ctx, c, r.hold.Scope().String(), r.hold.Lease())
 		return nil
 	})
-	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left, r.status.Shared))
-}
-
-// finishSucceeded ends a run whose command has succeeded.
-func (r *scopeRun) finishSucceeded(ctx context.Context, h *client.Hold) error {
-	switch {
-	case r.flags.keep.period.Given:
-		return r.finishKept(h)
-	case r.flags.ordinal > 0:
-		return r.finishWithOrdinal(ctx, h)
-	}
-	return r.finishWithCommandCode(0)
-}
-
-// finishCancelled ends a run whose command was told to end, and has exited with 0. It prints nothing unless a flag
-// depends on a success, because a service ends like this at each stop.
-func (r *scopeRun) finishCancelled() error {
-	const detail = "the command was told to end, so its exit code 0 is no success"
-	needsSuccess := r.flags.ordinal > 0 || r.flags.keep.period.Given || r.flags.handOnTo != ""
-	if needsSuccess {
-		r.app.Say("%s: no ordinal is recorded, and %s is neither kept nor handed on. Run the job again to finish its work", detail, r.request)
-	}
-	return r.finishWithStatus(0, "ended", detail)
-}
-
-// finishWithOrdinal ends a run with an ordinal whose command has succeeded. It fails unless the sidecar has
-// stored that success, because an older build could otherwise run after it unnoticed (FC-38).
-func (r *scopeRun) finishWithOrdinal(ctx context.Context, h *client.Hold) error {
-	err := r.confirmSuccessStored(ctx, h)
-	if err == nil {
-		return r.finishWithCommandCode(0)
-	}
-	code, reason := cli.ExitUnreachable, "unreachable"
-	if h.LostBeforeRelease() != nil {
-		code, reason = cli.ExitLost, "lost"
-	}
-	return r.finishWithStatus(code, reason, fmt.Sprintf(
-		"the command has succeeded, but ordinal %d may not be recorded, so an older build can still get %s: %v. Run this build again", r.flags.ordinal, r.request, err))
+	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), count, left, r.hold.IsShared()))
 }
 
 // confirmSuccessStored repeats a release that has failed, without waiting for the authority. The sidecar
 // reports a stored success by itself when the authority is back.
-func (r *scopeRun) confirmSuccessStored(ctx context.Context, h *client.Hold) error {
-	refused, _ := errors.AsType[*client.RefusedError](r.releaseErr)
-	if r.releaseErr == nil || refused != nil && refused.Reason == string(ownership.NoSuccessor) {
+func (r *releaser) confirmSuccessStored(ctx context.Context, released releaseResult) error {
+	refused, _ := errors.AsType[*client.RefusedError](released.err)
+	if released.err == nil || refused != nil && refused.Reason == string(ownership.NoSuccessor) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.MinOutcomeTimeout)
 	defer cancel()
-	_, err := h.Release(ctx, client.Succeeded(), client.NoWait(), r.withRemoteEnd)
+	_, err := r.hold.Release(ctx, client.Succeeded(), client.NoWait(), r.withRemoteEnd)
 	return err
-}
-
-// lastSignal is the highest number of a signal on Linux.
-const lastSignal = 64
-
-// isKilledExitCode reports whether an exit code says that a signal ended the command, or a program
-// that it waited for: a shell, docker and kubectl exit with 128+n then. A command that was asked to
-// end could clean up, and counts as ended by itself.
-func isKilledExitCode(code int) bool {
-	n := code - shell.ExitOfSignal
-	_, asked := wrap.DescribeStopSignal(syscall.Signal(n))
-	return 0 < n && n <= lastSignal && !asked
-}
-
-// recordUnknownOutcome records for each scope that the outcome of a killed command is unknown. If it returns
-// false, the scopes must not be released: then the end of this process says the same.
-func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, parts []client.Part, why string) bool {
-	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)
-	defer cancelWait()
-	for _, p := range parts {
-		e, err := c.BeginUnder(ctx, p.Key(), client.Undertaking{Provider: effect.CommandProvider, Operation: commandName(r.args[0])})
-		if err == nil {
-			err = e.Finish(ctx, effect.Unknown, why)
-		}
-		if err != nil {
-			return false
-		}
-	}
-	return true
-}
-
-// hasSentNothing reports whether the sidecar knows that it has admitted no request under the leases of h.
-func hasSentNothing(c *client.Client, h *client.Hold) bool {
-	status, _ := c.API().Status(h.Context(), newLeaseFilter(h.Parts())) // after an error no lease is known
-	unused := map[string]bool{}
-	for _, listed := range status.GetHolds() {
-		unused[listed.GetLease()] = listed.FencedRequests != nil && listed.GetFencedRequests() == 0
-	}
-	return !slices.ContainsFunc(h.Parts(), func(p client.Part) bool { return !unused[p.Lease()] })
-}
-
-// earlyReportTimeout is how long a sidecar that does not respond may delay a signal to the command.
-const earlyReportTimeout = 250 * time.Millisecond
-
-// reportCancelEarly goes on in the background after earlyReportTimeout. It ignores a failure, because the release
-// names the same time.
-func reportCancelEarly(c *client.Client, h *client.Hold, at time.Time) {
-	wait, stopWaiting := context.WithTimeout(context.Background(), earlyReportTimeout)
-	go func() {
-		defer stopWaiting()
-		_ = c.ReportCancel(context.WithoutCancel(h.Context()), h.Key(), at) // the end of the hold may be the reason
-	}()
-	<-wait.Done()
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -33,17 +34,16 @@ func holdProd(t *testing.T) (*sidecartest.Sidecar, *client.Hold) {
 	return s, h
 }
 
-// releaseAfterSignal uses a run that has nothing but the hold, as a check and `forgeyard acquire` do.
+// releaseAfterSignal uses a releaser that has nothing but the hold, as a check and `forgeyard acquire` do.
 func releaseAfterSignal(t *testing.T, h *client.Hold, c clock.Clock) error {
-	r := &scopeRun{app: &cli.App{}, clock: c}
-	r.app.Err = t.Output()
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGTERM
-	r.releaseHold(t.Context(), h, signals)
-	return r.releaseErr
+	r := &releaser{invocation: invocation{app: &cli.App{}, clock: c}, hold: h, signals: signals}
+	r.app.Err = t.Output()
+	return r.release(t.Context(), commandEnd{}).err
 }
 
-func TestReleaseHold_ReachesTheSidecarAfterALateSignal(t *testing.T) {
+func TestRelease_ReachesTheSidecarAfterALateSignal(t *testing.T) {
 	t.Parallel()
 	s, h := holdProd(t)
 
@@ -52,7 +52,7 @@ func TestReleaseHold_ReachesTheSidecarAfterALateSignal(t *testing.T) {
 }
 
 // A slow release asks the sidecar whether it waits for a provider, and cuts that wait after a signal.
-func TestReleaseHold_GivesUpOnASilentAuthorityAfterASignal(t *testing.T) {
+func TestRelease_GivesUpOnASilentAuthorityAfterASignal(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
 	s, h := holdProd(t)
@@ -67,7 +67,7 @@ func TestReconcileScope_ReportsASignalDuringItsRelease(t *testing.T) {
 	exectest.SkipIfShort(t)
 	s, h := holdProd(t)
 	s.Authority.SetSilent(true)
-	r := &scopeRun{app: &cli.App{}, clock: clock.System()}
+	r := newCheckRun(invocation{app: &cli.App{}, clock: clock.System()}, redact.Process{})
 	r.app.Err = t.Output()
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGTERM

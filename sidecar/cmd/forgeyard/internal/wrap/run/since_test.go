@@ -28,16 +28,16 @@ func TestTheWaitCountsTowardsForOnlyWithSince(t *testing.T) {
 		"a clock is late":  {started: -3 * time.Hour, left: 50 * time.Minute},
 	} {
 		var said strings.Builder
-		r := &scopeRun{app: &cli.App{Process: cli.Process{Err: &said}}, clock: clock.System()}
+		v := invocation{app: &cli.App{Process: cli.Process{Err: &said}}, clock: clock.System()}
 		f := acquireFlags{limit: cli.Period{Time: time.Hour}}
 		if c.started != 0 {
 			require.NoError(t, f.parseSince(time.Now().Add(-c.started).UTC().Format(time.RFC3339)), name)
 		}
-		endsAt := f.findEndOfLease(r)
+		endsAt := f.findEndOfLease(v)
 		if endsAt != 0 {
 			endsAt = endsAt.Add(-wait)
 		}
-		left, err := f.remainingTime(r, endsAt)
+		left, err := f.remainingTime(v, endsAt)
 		require.Equal(t, c.left == 0, err != nil, name)
 		require.InDelta(t, c.left, left, float64(time.Minute), name)
 		require.Contains(t, said.String(), c.said, name)

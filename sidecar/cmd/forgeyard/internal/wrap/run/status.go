@@ -72,8 +72,45 @@ type HeldScope struct {
 	Epoch string `json:"epoch"`
 }
 
+// reporter has the status file of a run. Its finish methods write that for the last time, and return the exit code.
+type reporter struct {
+	invocation
+	status Status
+}
+
+// recordRequest writes the id of the pending request, if that is new.
+func (r *reporter) recordRequest(id string) {
+	if id != "" && id != r.status.Request {
+		r.status.Request = id
+		r.writeStatusOrWarn()
+	}
+}
+
+// forgetRequest is for a request that has ended, and is followed by another one.
+func (r *reporter) forgetRequest() { r.status.Request = "" }
+
+// recordGrant notes the chosen devices, and the lease and the epoch of each scope.
+func (r *reporter) recordGrant(g grant) {
+	r.request = g.request
+	r.status.Scope = g.request.firstName()
+	for i, part := range g.parts {
+		if i == 0 {
+			r.status.Lease = part.Lease()
+			r.status.Epoch = wrap.FormatToken(part.Token())
+			r.status.Shared = part.IsShared()
+		} else {
+			r.status.More = append(r.status.More, HeldScope{Scope: part.Scope().String(), Lease: part.Lease(), Epoch: wrap.FormatToken(part.Token())})
+		}
+	}
+}
+
+func (r *reporter) recordRelease(released releaseResult) {
+	r.status.Unknown = released.unknownEffects
+	r.status.KeptUntil = released.detachedUntil
+}
+
 // reportRunning writes to the status file that the command has started, and in which cgroup.
-func (r *scopeRun) reportRunning(g *supervise.Group) {
+func (r *reporter) reportRunning(g *supervise.Group) {
 	r.status.Reason = "running"
 	dir, err := g.Cgroup()
 	r.status.Cgroup = dir
@@ -89,7 +126,7 @@ func (r *scopeRun) reportRunning(g *supervise.Group) {
 
 // finishWithStatus writes the status file and makes the exit code. Our own codes come
 // with a line on standard error.
-func (r *scopeRun) finishWithStatus(code int, reason, detail string) error {
+func (r *reporter) finishWithStatus(code int, reason, detail string) error {
 	r.status.ExitCode = &code
 	r.status.Reason = reason
 	r.status.Detail = detail
@@ -100,13 +137,13 @@ func (r *scopeRun) finishWithStatus(code int, reason, detail string) error {
 	return &cli.ExitError{Code: code, Text: detail}
 }
 
-func (r *scopeRun) writeStatusOrWarn() {
+func (r *reporter) writeStatusOrWarn() {
 	if err := r.writeStatusFile(); err != nil {
 		r.app.Say("%v", err)
 	}
 }
 
-func (r *scopeRun) writeStatusFile() error {
+func (r *reporter) writeStatusFile() error {
 	if r.flags.statusFile == "" {
 		return nil
 	}
@@ -121,7 +158,7 @@ func (r *scopeRun) writeStatusFile() error {
 }
 
 // finishRefused maps the end of a request to its code.
-func (r *scopeRun) finishRefused(err error) error {
+func (r *reporter) finishRefused(err error) error {
 	busy := findNamedHolder(err)
 	var refused *client.RefusedError
 	r.status.Cause = string(causeOf(err))
@@ -154,7 +191,7 @@ func (r *scopeRun) finishRefused(err error) error {
 }
 
 // finishWaitTimeout ends a run that has waited for as long as --wait allows.
-func (r *scopeRun) finishWaitTimeout(err error, scope string) error {
+func (r *reporter) finishWaitTimeout(err error, scope string) error {
 	text := err.Error()
 	var refused *client.RefusedError
 	if errors.As(err, &refused) {
@@ -164,7 +201,7 @@ func (r *scopeRun) finishWaitTimeout(err error, scope string) error {
 }
 
 // finishNotStarted maps what happened between the grant and the start of the command to its code.
-func (r *scopeRun) finishNotStarted(err error) error {
+func (r *reporter) finishNotStarted(err error) error {
 	var lost *client.LostError
 	var superseded *client.SupersededError
 	var refused *confine.RefusedError
@@ -185,14 +222,14 @@ func (r *scopeRun) finishNotStarted(err error) error {
 }
 
 // finishSuperseded ends a run that a newer one has replaced. fate is what became of its command.
-func (r *scopeRun) finishSuperseded(s *client.SupersededError, fate string) error {
+func (r *reporter) finishSuperseded(s *client.SupersededError, fate string) error {
 	r.status.Holder = lease.HolderOf(s.By).String()
 	r.status.Cause = string(lease.Superseded)
 	return r.finishWithStatus(cli.ExitSuperseded, string(ownership.Superseded), fmt.Sprintf("%s was superseded by %s%s", s.Scope, r.status.Holder, fate))
 }
 
 // finishLost maps the loss of a hold to its code.
-func (r *scopeRun) finishLost(err error) error {
+func (r *reporter) finishLost(err error) error {
 	var lost *client.LostError
 	if errors.As(err, &lost) {
 		r.status.Cause = lost.Cause
@@ -210,14 +247,14 @@ func (r *scopeRun) finishLost(err error) error {
 // finishInvalidArguments ends a run whose arguments are wrong. The status file must not keep the
 // result of an earlier run.
 func finishInvalidArguments(f runFlags, err error) error {
-	r := scopeRun{flags: f, status: Status{ExitCode: new(cli.ExitUsage), Reason: "invalid-argument", Detail: err.Error()}}
+	r := reporter{invocation: invocation{flags: f}, status: Status{ExitCode: new(cli.ExitUsage), Reason: "invalid-argument", Detail: err.Error()}}
 	_ = r.writeStatusFile() // the file itself may be what is wrong
 	return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 }
 
 // finishWithCommandCode names an unexpected signal, because the shell sees only an exit code, and
 // prints neither "Killed" nor "Segmentation fault".
-func (r *scopeRun) finishWithCommandCode(code int) error {
+func (r *reporter) finishWithCommandCode(code int) error {
 	_ = r.finishWithStatus(code, "ended", describeSignalExit(code))
 	switch {
 	case code == 0:
@@ -238,7 +275,7 @@ func describeSignalExit(code int) string {
 }
 
 // finishSkipped ends a run whose scope is busy. Only the status file says why.
-func (r *scopeRun) finishSkipped(why error) error {
+func (r *reporter) finishSkipped(why error) error {
 	code := cli.ExitWaitTimeout
 	if given := r.flags.skip.code; given != nil {
 		code = *given

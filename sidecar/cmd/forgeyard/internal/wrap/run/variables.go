@@ -16,27 +16,27 @@ import (
 )
 
 // buildCommandEnv is the command's environment. It replaces what a run around this one has set.
-func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
+func (r *commandRunner) buildCommandEnv() []string {
 	hasOuterScope := r.app.Env(cli.OwnPrefix+"SCOPE", "") != ""
 	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
 		name, _, _ := strings.Cut(line, "=")
 		isOuterLabel := isLabelVariable(name) && hasOuterScope
 		return isExtraScopeVariable(name) || isOuterLabel
 	})
-	return cli.With(env, r.commandVariables(h, parts))
+	return cli.With(env, r.commandVariables())
 }
 
-func (r *scopeRun) commandVariables(h *client.Hold, parts []client.Part) map[string]string {
-	own := r.holdVariables(parts)
-	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
+func (r *commandRunner) commandVariables() map[string]string {
+	own := r.holdVariables(r.parts)
+	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(r.hold.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
 	return own
 }
 
 // holdVariables describes the operation and its scopes.
-func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
-	own := map[string]string{wrap.LineageVariable: r.request.lineage}
-	own[client.JobVariable] = string(cmp.Or(r.job, wrap.NewJob(r.app.Process)))
-	r.flags.from.addToEnv(own)
+func (v invocation) holdVariables(parts []client.Part) map[string]string {
+	own := map[string]string{wrap.LineageVariable: v.request.lineage}
+	own[client.JobVariable] = string(cmp.Or(v.job, wrap.NewJob(v.app.Process)))
+	v.flags.from.addToEnv(own)
 	for i, part := range parts {
 		addScopeVariables(own, wrap.VariablePrefix(i), part)
 	}

@@ -20,54 +20,54 @@ import (
 )
 
 const (
-	// keepReleaseAfter is how long a release may take before it is kept on disk. A shutdown may kill this
+	// storeReleaseAfter is how long a release may take before it is stored on disk. A shutdown may kill this
 	// process long before it would give up.
-	keepReleaseAfter = 200 * time.Millisecond
+	storeReleaseAfter = 200 * time.Millisecond
 	// restartTime is how long a cancelled run then waits for a sidecar that is away. The run around it, or the
 	// shutdown, waits for its end.
 	restartTime = 2 * time.Second
 )
 
 var (
-	errReleaseKept   = errors.New("the sidecar is away, so the release is kept for its next start. Until then the next job cannot get the scope")
+	errReleaseStored = errors.New("the sidecar is away, so the release is kept for its next start. Until then the next job cannot get the scope")
 	errNoReleaseFile = errors.New("the sidecar has passed no file for the release")
 )
 
 // requestReleaseFile works in the background, so that it delays no command.
-func (r *scopeRun) requestReleaseFile(h *client.Hold) {
+func (r *releaser) requestReleaseFile() {
 	socket := r.app.Socket
 	go func() {
-		file, _ := jobnet.RequestReleaseFile(h.Context(), socket, h.Key()) // writeRelease reports a missing file.
+		file, _ := jobnet.RequestReleaseFile(r.hold.Context(), socket, r.hold.Key()) // writeRelease reports a missing file.
 		r.releaseFile.Store(file)
 	}()
 }
 
-// releaseOrKeep is Hold.Release, and keeps a release that the sidecar may not have. It returns errReleaseKept if
+// releaseOrStore is Hold.Release, and stores a release that the sidecar may not have. It returns errReleaseStored if
 // that is left to the next sidecar.
-func (r *scopeRun) releaseOrKeep(ctx context.Context, h *client.Hold, wasCancelled bool, how []client.Ending) (unknown int, _ error) {
+func (r *releaser) releaseOrStore(ctx context.Context, wasCancelled bool, how []client.Ending) (unknown int, _ error) {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	keep := sync.OnceValue(func() error { return writeRelease(r.releaseFile.Load(), h, how) })
+	store := sync.OnceValue(func() error { return writeRelease(r.releaseFile.Load(), r.hold, how) })
 	go func() {
-		if clock.Wait(ctx, r.clock, keepReleaseAfter) != nil {
+		if clock.Wait(ctx, r.clock, storeReleaseAfter) != nil {
 			return
 		}
-		keepErr := keep()
-		if keepErr != nil || !wasCancelled {
+		storeErr := store()
+		if storeErr != nil || !wasCancelled {
 			return
 		}
 		if clock.Wait(ctx, r.clock, restartTime) == nil && r.isSidecarAway() {
 			giveUp()
 		}
 	}()
-	unknown, err := h.Release(ctx, how...)
+	unknown, err := r.hold.Release(ctx, how...)
 	hasNoResponse := errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil
 	if err == nil || !hasNoResponse {
 		return unknown, err
 	}
-	keepErr := keep()
-	if keepErr == nil && r.isSidecarAway() {
-		return 0, errReleaseKept
+	storeErr := store()
+	if storeErr == nil && r.isSidecarAway() {
+		return 0, errReleaseStored
 	}
 	return unknown, err
 }
@@ -88,7 +88,7 @@ func writeRelease(file *os.File, h *client.Hold, how []client.Ending) error {
 }
 
 // isSidecarAway is false for a sidecar that is paused, or that waits for the authority.
-func (r *scopeRun) isSidecarAway() bool {
+func (r *releaser) isSidecarAway() bool {
 	conn, err := net.Dial("unix", r.app.Socket)
 	if err == nil {
 		conn.Close()
