@@ -33,13 +33,13 @@ func deviceRules() []mutant {
 		{"a device that has outlasted a stall counts", passing, " || hasOutlastedStall", " || hasOutlastedStall && false", "./authority/inmemory -run=TestPassing_StallsASession"},
 		{"only a pass that needs it ends a stall", passing, "endsStall := needsStall && ", "endsStall := (needsStall || isTaken) && ", "./authority/inmemory -run=TestPassing_EndsAStallWhile"},
 		{"each stall is longer", passing, "p.Stalls++", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
-		{"the end of a stall is due", decide + "devicepassing.go", "s.scheduleQueueCheck(w.Asks[0].Scope, inventory.FindEndOfStall(waiter))", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
+		{"the end of a stall is due", decide + "devicepassing.go", "s.tx.scheduleQueueCheck(w.Asks[0].Scope, inventory.FindEndOfStall(waiter))", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
 		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},
-		{"I9: a lost follow-up leaves its device due", decide + "queue.go", "appendMissing(queued, s.listDueDevices()...)", "queued", lab},
+		{"I9: a lost follow-up leaves its device due", decide + "queue.go", "appendMissing(queued, s.devices.listDueDevices()...)", "queued", lab},
 		{"a change that may concern other waiters gets a recheck", decide + "devicerecheck.go", "if s.leavesWaitersInDoubt(f, queue, waiting) {", "if false {", lab},
-		{"a device waits for its former name", decide + "terms.go", "if mayBeInUse && alias.Withholds(", "if mayBeInUse && false && alias.Withholds(", reloads},
-		{"a reset gets the labels of the use before it", decide + "terms.go", "return rec.Listing", `return ""`, reloads},
+		{"a device waits for its former name", decide + "devicelisting.go", "if mayBeInUse && alias.Withholds(", "if mayBeInUse && false && alias.Withholds(", reloads},
+		{"a reset gets the labels of the use before it", decide + "devicelisting.go", "return rec.Listing", `return ""`, reloads},
 		{"a replica notices a grant under another inventory", decide + "devicelocks.go", " && survey.Version == stored {", " {", reloads},
 	}
 }

@@ -129,7 +129,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 		index++
 	}
 	if len(st.missingLocks) > 0 {
-		return store.Changes{}, Outcome{}, &MoreLocksError{Scopes: st.missingLocks, Whole: st.missingQueues, demands: st.listPossibleDemands()}
+		return store.Changes{}, Outcome{}, &MoreLocksError{Scopes: st.missingLocks, Whole: st.missingQueues, demands: st.devices.listPossibleDemands()}
 	}
 	st.serveAllQueues(f)
 	if st.devices.surveyNeeded != nil {
@@ -152,9 +152,9 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	out.Lost = st.lostKeys
 	out.EndedKeys = st.endedKeys
 	out.Passed = st.queues.passed
-	out.Devices = st.observeDevices(f)
+	out.Devices = st.devices.observeDevices(f)
 	out.DeviceLine = st.devices.lastLine
-	out.EndedAliases = st.listEndedAliases()
+	out.EndedAliases = st.devices.listEndedAliases()
 	return changes, out, nil
 }
 

@@ -90,52 +90,51 @@ func appendMissing(to []scope.Scope, more ...scope.Scope) []scope.Scope {
 // that match its selectors, and that its node can reach. The other devices stay unlocked (DESIGN 3, Devices).
 
 // areCandidatesLocked reports whether the transaction knows the state of every device that the requests could get.
-func (s *txState) areCandidatesLocked(requests ...waitqueue.Waiter) bool {
+func (s *txDevices) areCandidatesLocked(requests ...waitqueue.Waiter) bool {
 	lacksLock := func(demand inventory.Demand) bool { return !s.isDemandLocked(demand) }
-	return !slices.ContainsFunc(s.currentInventory().ListDemands(requests...), lacksLock)
+	return !slices.ContainsFunc(s.inventory.ListDemands(requests...), lacksLock)
 }
 
-func (s *txState) isDemandLocked(demand inventory.Demand) bool {
-	isLocked, isKnown := s.devices.lockedDemands[demand]
+func (s *txDevices) isDemandLocked(demand inventory.Demand) bool {
+	isLocked, isKnown := s.lockedDemands[demand]
 	if isKnown {
 		return isLocked
 	}
 	isLocked = true
-	for d := range s.currentInventory().ListCandidates(demand) {
+	for d := range s.inventory.ListCandidates(demand) {
 		if !s.isLocked(d) {
 			isLocked = false
 			break
 		}
 	}
-	if s.devices.lockedDemands == nil {
-		s.devices.lockedDemands = map[inventory.Demand]bool{}
+	if s.lockedDemands == nil {
+		s.lockedDemands = map[inventory.Demand]bool{}
 	}
-	s.devices.lockedDemands[demand] = isLocked
+	s.lockedDemands[demand] = isLocked
 	return isLocked
 }
 
 // canDecideExactly reports whether the whole queue is loaded, and all candidates of the requests are locked.
-func (s *txState) canDecideExactly(queue scope.Scope, requests []waitqueue.Waiter) bool {
+func (s *txDevices) canDecideExactly(queue scope.Scope, requests []waitqueue.Waiter) bool {
 	return s.isWholeQueueLoaded(queue) && s.areCandidatesLocked(requests...)
 }
 
 // lockCandidates runs the transaction again with what canDecideExactly needs.
-func (s *txState) lockCandidates(queue scope.Scope, requests []waitqueue.Waiter) {
-	inv := s.currentInventory()
-	s.missingLocks = append(s.missingLocks, queue)
-	s.missingLocks = append(s.missingLocks, inv.ListCandidateScopes(inv.ListDemands(requests...))...)
-	s.missingQueues = append(s.missingQueues, queue)
+func (s *txDevices) lockCandidates(queue scope.Scope, requests []waitqueue.Waiter) {
+	s.tx.missingLocks = append(s.tx.missingLocks, queue)
+	s.tx.missingLocks = append(s.tx.missingLocks, s.inventory.ListCandidateScopes(s.inventory.ListDemands(requests...))...)
+	s.tx.missingQueues = append(s.tx.missingQueues, queue)
 }
 
 // listRequestsBehindRefusal returns the requests on whose candidates the refusal of w depends. The others
 // count only if a device for w is free, because one of them may keep it without need.
-func (s *txState) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) []waitqueue.Waiter {
+func (s *txDevices) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) []waitqueue.Waiter {
 	queue := w.Asks[0].Scope
 	offer := s.offerDevices(f, queue)
 	for _, ask := range w.Devices {
 		for d := range offer.listFitting(ask.Wanted()) {
-			if s.decider.Devices.MayUse(w, d) {
-				return s.waitersFor([]scope.Scope{queue})
+			if s.known.MayUse(w, d) {
+				return s.tx.waitersFor([]scope.Scope{queue})
 			}
 		}
 	}
@@ -144,36 +143,36 @@ func (s *txState) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) [
 
 // lockForRecheck makes a Serve that names only a queue of devices lock the candidates of all its waiters, if
 // their recheck is due. The sweeper also serves that queue for a waiter that has timed out or is silent.
-func (s *txState) lockForRecheck(f lease.Facts, scopes []scope.Scope) {
+func (s *txDevices) lockForRecheck(f lease.Facts, scopes []scope.Scope) {
 	queue := scopes[0]
 	if len(scopes) > 1 || !device.IsQueue(queue) {
 		return
 	}
-	if s.loaded.Scopes[s.scopeID(queue)].DueAt.After(f.Now) {
+	if s.tx.loaded.Scopes[s.tx.scopeID(queue)].DueAt.After(f.Now) {
 		return
 	}
-	waiting := s.waitersFor(scopes)
+	waiting := s.tx.waitersFor(scopes)
 	if s.areCandidatesLocked(waiting...) {
 		return
 	}
 	s.lockCandidates(queue, waiting)
 	// If the next attempt lacks devices again, other replicas are adding waiters. They must not make it fail.
-	s.devices.demands = append(s.devices.demands, inventory.Demand{Queue: queue})
+	s.demands = append(s.demands, inventory.Demand{Queue: queue})
 }
 
 // listPossibleDemands covers the devices that a later attempt can lack, whatever state it finds them in.
-func (s *txState) listPossibleDemands() []inventory.Demand {
-	demands := slices.Clone(s.devices.demands)
-	for _, queue := range s.devices.queues {
-		if !slices.Contains(s.missingLocks, queue) {
+func (s *txDevices) listPossibleDemands() []inventory.Demand {
+	demands := slices.Clone(s.demands)
+	for _, queue := range s.queues {
+		if !slices.Contains(s.tx.missingLocks, queue) {
 			continue
 		}
 		var waiting []waitqueue.Waiter
-		loaded := s.loaded.Queues[s.scopeID(queue)]
+		loaded := s.tx.loaded.Queues[s.tx.scopeID(queue)]
 		for _, id := range slices.Concat(loaded.Next, loaded.Parked) {
-			waiting = append(waiting, s.loaded.Waiters[id])
+			waiting = append(waiting, s.tx.loaded.Waiters[id])
 		}
-		demands = append(demands, s.currentInventory().ListDemands(waiting...)...)
+		demands = append(demands, s.inventory.ListDemands(waiting...)...)
 		if !s.isWholeQueueLoaded(queue) {
 			demands = append(demands, inventory.Demand{Queue: queue})
 		}
@@ -240,22 +239,21 @@ func nextVersion(stored, digest string) string {
 }
 
 // requireSurvey fails the transaction unless the replica knows all aliases of d.
-func (s *txState) requireSurvey(f lease.Facts, d *inventory.Device) {
-	if s.decider.Devices.Surveys == nil {
+func (s *txDevices) requireSurvey(f lease.Facts, d *inventory.Device) {
+	if s.known.Surveys == nil {
 		return
 	}
-	inv := s.currentInventory()
-	queue := inv.QueueOf(d)
-	survey := s.decider.Devices.Surveys[queue]
-	stored := s.scopeRecord(queue).Listing
-	if survey.Inventory == inv && survey.Generation == f.Generation && survey.Version == stored {
+	queue := s.inventory.QueueOf(d)
+	survey := s.known.Surveys[queue]
+	stored := s.tx.scopeRecord(queue).Listing
+	if survey.Inventory == s.inventory && survey.Generation == f.Generation && survey.Version == stored {
 		return
 	}
-	s.devices.surveyNeeded = &SurveyNeededError{
+	s.surveyNeeded = &SurveyNeededError{
 		Queue:      queue,
 		Generation: f.Generation,
 		Stored:     stored,
-		Needed:     nextVersion(stored, inv.DigestOf(queue)),
+		Needed:     nextVersion(stored, s.inventory.DigestOf(queue)),
 	}
 }
 
@@ -282,11 +280,11 @@ func (d Devices) RecordEndedAliases(ended []scope.Scope) {
 }
 
 // listEndedAliases returns the locked aliases that are not in use under an outdated listing any more.
-func (s *txState) listEndedAliases() []scope.Scope {
+func (s *txDevices) listEndedAliases() []scope.Scope {
 	var out []scope.Scope
-	for _, queue := range s.devices.queues {
-		aliases := s.decider.Devices.aliasesIn(queue)
-		for sc := range s.ids {
+	for _, queue := range s.queues {
+		aliases := s.known.aliasesIn(queue)
+		for sc := range s.tx.ids {
 			if aliases.Has(sc) && !s.hasOutdatedListing(sc) {
 				out = append(out, sc)
 			}

@@ -40,76 +40,76 @@ func RequestRecheck(queue scope.Scope) Action {
 }
 
 // schedulePoolRecheck sets the time at which a queue of devices is due. Call it after the queue was served.
-func (s *txState) schedulePoolRecheck(f lease.Facts, queue scope.Scope) {
-	if s.scopeRecord(queue).Queued == 0 {
+func (s *txDevices) schedulePoolRecheck(f lease.Facts, queue scope.Scope) {
+	if s.tx.scopeRecord(queue).Queued == 0 {
 		return
 	}
-	s.scheduleQueueCheck(queue, f.Now.Add(idleRecheck))
+	s.tx.scheduleQueueCheck(queue, f.Now.Add(idleRecheck))
 	if f.Domains.HandsOver() { // its steps lock no device
 		s.scheduleRecheck(f, queue)
 	}
-	for _, d := range s.devices.byQueue[queue] {
+	for _, d := range s.byQueue[queue] {
 		s.scheduleTimedRechecks(f, queue, d)
 	}
-	waiting := s.waitersFor([]scope.Scope{queue})
+	waiting := s.tx.waitersFor([]scope.Scope{queue})
 	s.scheduleSetAsideRechecks(f, queue, waiting)
 	if s.canDecideExactly(queue, waiting) {
 		return
 	}
-	s.scheduleQueueCheck(queue, cmp.Or(s.loaded.Scopes[s.scopeID(queue)].DueAt, store.AtOnce()))
+	s.tx.scheduleQueueCheck(queue, cmp.Or(s.tx.loaded.Scopes[s.tx.scopeID(queue)].DueAt, store.AtOnce()))
 	if s.leavesWaitersInDoubt(f, queue, waiting) {
 		s.scheduleRecheck(f, queue)
 	}
 }
 
-func (s *txState) scheduleRecheck(f lease.Facts, queue scope.Scope) {
-	s.scheduleQueueCheck(queue, f.Now.Add(poolRecheck))
+func (s *txDevices) scheduleRecheck(f lease.Facts, queue scope.Scope) {
+	s.tx.scheduleQueueCheck(queue, f.Now.Add(poolRecheck))
 }
 
 // scheduleRecheckIfPaused takes the response of a device to w. No transaction marks the end of a pause.
-func (s *txState) scheduleRecheckIfPaused(f lease.Facts, w waitqueue.Waiter, a lease.Answer) {
+func (s *txDevices) scheduleRecheckIfPaused(f lease.Facts, w waitqueue.Waiter, a lease.Answer) {
 	if a.Code == lease.Busy && a.Reason != lease.NoReason {
 		s.scheduleRecheck(f, w.Asks[0].Scope)
 	}
 }
 
 // scheduleTimedRechecks covers the changes of a locked device for which no transaction will lock it.
-func (s *txState) scheduleTimedRechecks(f lease.Facts, queue scope.Scope, d *inventory.Device) {
+func (s *txDevices) scheduleTimedRechecks(f lease.Facts, queue scope.Scope, d *inventory.Device) {
 	if s.findWithholdReason(d.Scope) != "" { // the release of an alias does not lock the queue
 		s.scheduleRecheck(f, queue)
 	}
-	rec, p := s.scopeRecord(d.Scope), s.policyOf(d.Scope)
-	if by, expectsReports := s.findReportDeadline(f, d.Scope); expectsReports { // after that it needs an operator
-		s.scheduleQueueCheck(queue, by)
+	rec, p := s.tx.scopeRecord(d.Scope), s.tx.policyOf(d.Scope)
+	if by, expectsReports := s.tx.findReportDeadline(f, d.Scope); expectsReports { // after that it needs an operator
+		s.tx.scheduleQueueCheck(queue, by)
 	}
-	reservations := s.reservationsOf(Action{Scope: d.Scope})
+	reservations := s.tx.reservationsOf(Action{Scope: d.Scope})
 	if len(reservations) == 0 {
 		return
 	}
 	rec.Queued++ // NextReservationChange ignores the freezes of a scope for which nobody waits
 	if at := f.NextReservationChange(p, lease.Case{Scope: rec, Promises: reservations}); !at.IsZero() {
-		s.scheduleQueueCheck(queue, at)
+		s.tx.scheduleQueueCheck(queue, at)
 	}
 }
 
 // leavesWaitersInDoubt reports whether the changes of this transaction may let a recheck grant, park or
 // unpark a waiter. The usual ones do not: a device goes to the next waiter, or a waiter leaves.
-func (s *txState) leavesWaitersInDoubt(f lease.Facts, queue scope.Scope, waiting []waitqueue.Waiter) bool {
-	for _, w := range s.queues.changed.all() {
+func (s *txDevices) leavesWaitersInDoubt(f lease.Facts, queue scope.Scope, waiting []waitqueue.Waiter) bool {
+	for _, w := range s.tx.queues.changed.all() {
 		isInQueue := w.AsksForDevices() && w.Asks[0].Scope == queue
 		if isInQueue && s.mayWaiterNeedRecheck(w, waiting) {
 			return true
 		}
 	}
-	hasChangedReservation := len(s.reservations.order) > 0
-	return slices.ContainsFunc(s.devices.byQueue[queue], func(d *inventory.Device) bool {
-		return hasChangedReservation || s.hasScopeChanged(f, d.Scope) && s.mayDeviceNeedRecheck(f, d, waiting)
+	hasChangedReservation := len(s.tx.reservations.order) > 0
+	return slices.ContainsFunc(s.byQueue[queue], func(d *inventory.Device) bool {
+		return hasChangedReservation || s.tx.hasScopeChanged(f, d.Scope) && s.mayDeviceNeedRecheck(f, d, waiting)
 	})
 }
 
 // mayWaiterNeedRecheck is about a waiter that has joined its queue, has moved in it, or has left it.
-func (s *txState) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue.Waiter) bool {
-	_, wasStored := s.loaded.Waiters[w.ID]
+func (s *txDevices) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue.Waiter) bool {
+	_, wasStored := s.tx.loaded.Waiters[w.ID]
 	switch {
 	case w.AsksForSeveralDevices(): // devices may be set aside for it
 		return true
@@ -127,15 +127,15 @@ func (s *txState) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue.W
 }
 
 // waitsLike reports whether a new waiter for one device is behind a stored one that can get the same devices.
-func (s *txState) waitsLike(w, earlier waitqueue.Waiter) bool {
-	_, wasStored := s.loaded.Waiters[earlier.ID]
+func (s *txDevices) waitsLike(w, earlier waitqueue.Waiter) bool {
+	_, wasStored := s.tx.loaded.Waiters[earlier.ID]
 	isAhead := wasStored && earlier.Parked == "" && isEarlierKey(earlier.Key(), w.Key())
 	mayPassOthers := w.Nested || w.Finishing || w.Continues
 	if !isAhead || mayPassOthers || !slices.Equal(w.Selectors(), earlier.Selectors()) {
 		return false
 	}
-	for d := range s.currentInventory().OfferPool(w.Asks[0].Scope)(w.Devices[0].Wanted()) {
-		if s.decider.Devices.MayUse(w, d) != s.decider.Devices.MayUse(earlier, d) {
+	for d := range s.inventory.OfferPool(w.Asks[0].Scope)(w.Devices[0].Wanted()) {
+		if s.known.MayUse(w, d) != s.known.MayUse(earlier, d) {
 			return false
 		}
 	}
@@ -143,18 +143,18 @@ func (s *txState) waitsLike(w, earlier waitqueue.Waiter) bool {
 }
 
 // mayDeviceNeedRecheck is about a locked device that has changed.
-func (s *txState) mayDeviceNeedRecheck(f lease.Facts, d *inventory.Device, waiting []waitqueue.Waiter) bool {
-	if s.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope}) { // it may have been the last one in service
+func (s *txDevices) mayDeviceNeedRecheck(f lease.Facts, d *inventory.Device, waiting []waitqueue.Waiter) bool {
+	if s.tx.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope}) { // it may have been the last one in service
 		return true
 	}
-	queue := s.currentInventory().QueueOf(d)
-	mayLackParked := len(s.loaded.Queues[s.scopeID(queue)].Parked) >= store.Heads
+	queue := s.inventory.QueueOf(d)
+	mayLackParked := len(s.tx.loaded.Queues[s.tx.scopeID(queue)].Parked) >= store.Heads
 	if mayLackParked && !s.isWholeQueueLoaded(queue) {
 		return true
 	}
 	hasRoom := s.mayHaveRoom(f, d)
 	return slices.ContainsFunc(waiting, func(w waitqueue.Waiter) bool {
-		if !d.FitsAnySelector(w) || !s.decider.Devices.MayUse(w, d) {
+		if !d.FitsAnySelector(w) || !s.known.MayUse(w, d) {
 			return false
 		}
 		// A waiter that has not taken a free device may lack another one, which the free list has missed.
@@ -163,11 +163,11 @@ func (s *txState) mayDeviceNeedRecheck(f lease.Facts, d *inventory.Device, waiti
 }
 
 // listDueDevices returns the locked devices that a follow-up transaction has to offer to the rest of their queue.
-func (s *txState) listDueDevices() []scope.Scope {
+func (s *txDevices) listDueDevices() []scope.Scope {
 	var due []scope.Scope
-	for _, queue := range s.devices.queues {
-		for _, d := range s.devices.byQueue[queue] {
-			if s.queues.dueNow[s.scopeID(d.Scope)] {
+	for _, queue := range s.queues {
+		for _, d := range s.byQueue[queue] {
+			if s.tx.queues.dueNow[s.tx.scopeID(d.Scope)] {
 				due = append(due, d.Scope)
 			}
 		}

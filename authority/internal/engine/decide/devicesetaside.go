@@ -21,8 +21,8 @@ const maxResetDelay = 30 * time.Second
 
 // newDeviceLine expects the best of a device that is not locked. So a transaction may set too much aside, until
 // the next recheck, but it never denies the first waiter its devices.
-func (s *txState) newDeviceLine(f lease.Facts, waiting []waitqueue.Waiter) *inventory.Line {
-	return inventory.NewLine(s.currentInventory(), s.decider.Devices.Rules, f.Now, waiting, func(w waitqueue.Waiter, d *inventory.Device) bool {
+func (s *txDevices) newDeviceLine(f lease.Facts, waiting []waitqueue.Waiter) *inventory.Line {
+	return inventory.NewLine(s.inventory, s.known.Rules, f.Now, waiting, func(w waitqueue.Waiter, d *inventory.Device) bool {
 		if !s.isLocked(d) {
 			return true
 		}
@@ -39,10 +39,10 @@ type passedWaiter struct {
 // listUncheckedDevices returns the devices that must be locked before choice goes to a request behind passed.
 // The free list may be outdated. If it lists a held device, a waiter keeps that one and loses a free one. If
 // it lacks a free device, a waiter seems to wait for it, and later ones seem not to be first in line.
-func (s *txState) listUncheckedDevices(passed []passedWaiter, choice inventory.Choice) []scope.Scope {
+func (s *txDevices) listUncheckedDevices(passed []passedWaiter, choice inventory.Choice) []scope.Scope {
 	last := -1 // the last waiter that could use a chosen device
 	for i, p := range passed {
-		if slices.ContainsFunc(choice, func(d *inventory.Device) bool { return s.decider.Devices.CouldServe(d, p.waiter) }) {
+		if slices.ContainsFunc(choice, func(d *inventory.Device) bool { return s.known.CouldServe(d, p.waiter) }) {
 			last = i
 		}
 	}
@@ -62,7 +62,7 @@ func (s *txState) listUncheckedDevices(passed []passedWaiter, choice inventory.C
 
 // listDoubtfulCandidates returns the devices that p seems to lack, unless they are locked. There is no doubt
 // if it lacks only one kind, because it would not wait otherwise.
-func (s *txState) listDoubtfulCandidates(p passedWaiter) []scope.Scope {
+func (s *txDevices) listDoubtfulCandidates(p passedWaiter) []scope.Scope {
 	lacking := p.waiter
 	lacking.Devices = nil
 	for i, d := range p.free {
@@ -70,36 +70,36 @@ func (s *txState) listDoubtfulCandidates(p passedWaiter) []scope.Scope {
 			lacking.Devices = append(lacking.Devices, p.waiter.Devices[i])
 		}
 	}
-	demands := s.currentInventory().ListDemands(lacking)
+	demands := s.inventory.ListDemands(lacking)
 	if len(demands) < 2 {
 		return nil
 	}
-	return s.currentInventory().ListCandidateScopes(slices.DeleteFunc(demands, s.isDemandLocked))
+	return s.inventory.ListCandidateScopes(slices.DeleteFunc(demands, s.isDemandLocked))
 }
 
-func (s *txState) isNamedByEarlierRequest(w waitqueue.Waiter, d *inventory.Device) bool {
-	first := s.firstWaiter(d.Scope)
+func (s *txDevices) isNamedByEarlierRequest(w waitqueue.Waiter, d *inventory.Device) bool {
+	first := s.tx.firstWaiter(d.Scope)
 	return first != nil && isEarlierKey(first.Key(), w.Key())
 }
 
 // isInService reports whether a locked device needs at most a release and a routine reset to become free.
-func (s *txState) isInService(f lease.Facts, d *inventory.Device) bool {
+func (s *txDevices) isInService(f lease.Facts, d *inventory.Device) bool {
 	return !s.isClosedUntilOperator(f, d) && s.findOutage(f, d) == nil
 }
 
-func (s *txState) isClosedUntilOperator(f lease.Facts, d *inventory.Device) bool {
-	return f.CheckOwnedHere(d.Scope) != nil || s.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope})
+func (s *txDevices) isClosedUntilOperator(f lease.Facts, d *inventory.Device) bool {
+	return f.CheckOwnedHere(d.Scope) != nil || s.tx.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope})
 }
 
 // findOutage says why a locked device is out of service for a time that no operator has to end, or returns nil.
-func (s *txState) findOutage(f lease.Facts, d *inventory.Device) *lease.Answer {
-	policy := s.policyOf(d.Scope)
-	id := s.scopeID(d.Scope)
-	c := lease.Case{Scope: s.scopeRecord(d.Scope), Leases: s.leasesOf(id), Unsettled: s.remnantsOf(id).unsettled}
+func (s *txDevices) findOutage(f lease.Facts, d *inventory.Device) *lease.Answer {
+	policy := s.tx.policyOf(d.Scope)
+	id := s.tx.scopeID(d.Scope)
+	c := lease.Case{Scope: s.tx.scopeRecord(d.Scope), Leases: s.tx.leasesOf(id), Unsettled: s.tx.remnantsOf(id).unsettled}
 	if why := describeLongBlock(f, policy, c); why != "" {
 		return &lease.Answer{Reason: lease.ScopeCleaning, Detail: why}
 	}
-	reservations := s.reservationsOf(Action{Scope: d.Scope})
+	reservations := s.tx.reservationsOf(Action{Scope: d.Scope})
 	at := slices.IndexFunc(reservations, f.IsInForce)
 	if at >= 0 && policy.Slots() == 1 {
 		return &lease.Answer{Reason: lease.ScopeReserved, Detail: reservations[at].String()}
@@ -161,14 +161,14 @@ func (d Devices) mayNeedOutages(loaded store.Loaded) bool {
 // parkDuringOutage parks a waiter for several devices if too few of them are in service. Its job waits on.
 // The stored waiter tells the transactions that lock none of these devices that it cannot start next. All
 // of its candidates must be locked. It returns w unparked if there is no outage.
-func (s *txState) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
-	if !w.AsksForSeveralDevices() || s.queues.newRequests[w.ID] { // a new request that is parked would be refused
+func (s *txDevices) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+	if !w.AsksForSeveralDevices() || s.tx.queues.newRequests[w.ID] { // a new request that is parked would be refused
 		return w.Unpark()
 	}
 	queue := w.Asks[0].Scope
 	var missing *inventory.Device
-	choice := inventory.Match(w.Devices, s.currentInventory().OfferPool(queue), func(d *inventory.Device) bool {
-		if !s.decider.Devices.MayUse(w, d) || s.isClosedUntilOperator(f, d) {
+	choice := inventory.Match(w.Devices, s.inventory.OfferPool(queue), func(d *inventory.Device) bool {
+		if !s.known.MayUse(w, d) || s.isClosedUntilOperator(f, d) {
 			return false
 		}
 		if s.findOutage(f, d) != nil {
@@ -187,16 +187,16 @@ func (s *txState) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.
 
 // unparkAfterOutage unparks w if this transaction ends the long block of one of its devices. Until the next
 // recheck a later request would get that device, so w could starve behind a reset that often fails.
-func (s *txState) unparkAfterOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+func (s *txDevices) unparkAfterOutage(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
 	if w.ParkedFor != lease.ScopeCleaning {
 		return w
 	}
-	for _, d := range s.devices.byQueue[w.Asks[0].Scope] {
-		id := s.scopeID(d.Scope)
-		before := lease.Case{Scope: s.loaded.Scopes[id], Leases: s.loaded.Leases[id], Unsettled: s.loaded.Unsettled[id]}
-		wasOut := describeLongBlock(f, s.policyOf(d.Scope), before) != ""
-		if wasOut && s.scopeRecord(d.Scope).State == lease.Open && s.decider.Devices.CouldServe(d, w) {
-			return s.storeParking(w, w.Unpark())
+	for _, d := range s.byQueue[w.Asks[0].Scope] {
+		id := s.tx.scopeID(d.Scope)
+		before := lease.Case{Scope: s.tx.loaded.Scopes[id], Leases: s.tx.loaded.Leases[id], Unsettled: s.tx.loaded.Unsettled[id]}
+		wasOut := describeLongBlock(f, s.tx.policyOf(d.Scope), before) != ""
+		if wasOut && s.tx.scopeRecord(d.Scope).State == lease.Open && s.known.CouldServe(d, w) {
+			return s.tx.storeParking(w, w.Unpark())
 		}
 	}
 	return w
@@ -204,13 +204,13 @@ func (s *txState) unparkAfterOutage(f lease.Facts, w waitqueue.Waiter) waitqueue
 
 // scheduleSetAsideRechecks covers the changes of a device that can cost a waiter for several devices its turn.
 // What was set aside for that waiter then goes to later ones, and only a recheck finds them.
-func (s *txState) scheduleSetAsideRechecks(f lease.Facts, queue scope.Scope, waiting []waitqueue.Waiter) {
+func (s *txDevices) scheduleSetAsideRechecks(f lease.Facts, queue scope.Scope, waiting []waitqueue.Waiter) {
 	var collecting []waitqueue.Waiter
 	for _, w := range waiting {
 		if w.AsksForSeveralDevices() && w.Parked == "" {
 			collecting = append(collecting, w)
 		}
-		_, wasStored := s.loaded.Waiters[w.ID]
+		_, wasStored := s.tx.loaded.Waiters[w.ID]
 		if w.AsksForSeveralDevices() && !wasStored { // this transaction may lack the leases that show an outage
 			s.scheduleRecheck(f, queue)
 		}
@@ -220,9 +220,9 @@ func (s *txState) scheduleSetAsideRechecks(f lease.Facts, queue scope.Scope, wai
 		return
 	}
 	hasRivals := len(collecting) > 1 || !isWhole
-	for _, d := range s.devices.byQueue[queue] {
-		awaitsReset := len(s.remnantsOf(s.scopeID(d.Scope)).unsettled) > 0
-		if !awaitsReset && !s.hasScopeChanged(f, d.Scope) {
+	for _, d := range s.byQueue[queue] {
+		awaitsReset := len(s.tx.remnantsOf(s.tx.scopeID(d.Scope)).unsettled) > 0
+		if !awaitsReset && !s.tx.hasScopeChanged(f, d.Scope) {
 			continue
 		}
 		isWanted := slices.ContainsFunc(collecting, d.FitsAnySelector)
@@ -237,20 +237,20 @@ func (s *txState) scheduleSetAsideRechecks(f lease.Facts, queue scope.Scope, wai
 
 // hasNewClaimant reports whether this transaction has put a request in line for d, perhaps ahead of a waiter that
 // keeps other devices. That is a request by name, or a rival of that waiter which lacks d after its grant.
-func (s *txState) hasNewClaimant(d *inventory.Device, hasRivals bool) bool {
-	id := s.scopeID(d.Scope)
-	wasNamed := s.scopeRecord(d.Scope).Queued > s.loaded.Scopes[id].Queued
-	wasGranted := len(s.leasesOf(id)) > len(s.loaded.Leases[id])
+func (s *txDevices) hasNewClaimant(d *inventory.Device, hasRivals bool) bool {
+	id := s.tx.scopeID(d.Scope)
+	wasNamed := s.tx.scopeRecord(d.Scope).Queued > s.tx.loaded.Scopes[id].Queued
+	wasGranted := len(s.tx.leasesOf(id)) > len(s.tx.loaded.Leases[id])
 	return wasNamed || (wasGranted && hasRivals)
 }
 
 // scheduleOutageRecheck covers an outage of d that has just begun, or that begins when its reset is late.
-func (s *txState) scheduleOutageRecheck(f lease.Facts, queue scope.Scope, d *inventory.Device) {
-	if s.hasScopeChanged(f, d.Scope) && s.findOutage(f, d) != nil {
+func (s *txDevices) scheduleOutageRecheck(f lease.Facts, queue scope.Scope, d *inventory.Device) {
+	if s.tx.hasScopeChanged(f, d.Scope) && s.findOutage(f, d) != nil {
 		s.scheduleRecheck(f, queue)
 	}
-	due := findResetDeadline(s.remnantsOf(s.scopeID(d.Scope)).unsettled)
+	due := findResetDeadline(s.tx.remnantsOf(s.tx.scopeID(d.Scope)).unsettled)
 	if due.After(f.Now) {
-		s.scheduleQueueCheck(queue, due)
+		s.tx.scheduleQueueCheck(queue, due)
 	}
 }

@@ -34,7 +34,7 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	switch {
 	case w.Parked != "":
 		return waitqueue.Passes
-	case refusal == nil && s.areEarlierWaitersLoaded(w) && !s.namesDeferredDevice(w):
+	case refusal == nil && s.areEarlierWaitersLoaded(w) && !s.devices.namesDeferredDevice(w):
 		s.grantAllScopes(f, w)
 		s.recordPassedSet(w)
 		return waitqueue.Done
@@ -152,7 +152,7 @@ func (s *txState) planGrant(f lease.Facts, holder lease.Session, w waitqueue.Wai
 		}
 	}
 	a.Receipt = s.decider.sealReceipt(*a.Lease)
-	s.addListing(f, &ch, a.Lease)
+	s.devices.addListing(f, &ch, a.Lease)
 	s.addUnlistedMarks(f, &ch, a.Lease)
 	addParallelMark(s.policyOf(sc), &ch, a.Lease)
 	addWaitedMark(s.measureWait(f, w), &ch, a.Lease)

@@ -237,7 +237,7 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 
 func (s *txState) findDeadlock(waiting []waitqueue.Waiter, held []lease.Lease, party string) []string {
 	units := func(sc scope.Scope) int { return s.policyOf(sc).Slots() }
-	return waitqueue.FindDeadlock(waiting, held, units, s.decider.Devices.FindBlockingDevice(s.currentInventory()), party)
+	return waitqueue.FindDeadlock(waiting, held, units, s.devices.known.FindBlockingDevice(s.devices.inventory), party)
 }
 
 // isLineageWaitedFor reports whether any request may wait for what the operation of w holds. If none

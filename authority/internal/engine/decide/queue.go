@@ -29,19 +29,17 @@ type queues struct {
 	devicesServed bool // nothing has changed since the queues of devices were served
 	awaitMerge    bool // the transaction is a part of a merge, and serves none
 
-	deferredDevices map[scope.Scope]bool // free ones that a request for any device may get first
 }
 
 func newQueues() queues {
 	return queues{
-		newRequests:     map[string]bool{},
-		answers:         map[string][]lease.Answer{},
-		dueNow:          map[scope.ID]bool{},
-		dueAt:           map[scope.ID]time.Time{},
-		changedScopes:   map[scope.ID]bool{},
-		heads:           map[scope.ID]queueHead{},
-		undecided:       map[string]bool{},
-		deferredDevices: map[scope.Scope]bool{},
+		newRequests:   map[string]bool{},
+		answers:       map[string][]lease.Answer{},
+		dueNow:        map[scope.ID]bool{},
+		dueAt:         map[scope.ID]time.Time{},
+		changedScopes: map[scope.ID]bool{},
+		heads:         map[scope.ID]queueHead{},
+		undecided:     map[string]bool{},
 	}
 }
 
@@ -151,7 +149,7 @@ func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 
 // serveQueues grants the scopes to the requests that wait for them, in order.
 func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
-	s.grantFreeDevices(f) // a request for any device goes before later ones that name it
+	s.devices.grantFreeDevices(f) // a request for any device goes before later ones that name it
 	loaded := s.waitersFor(scopes)
 	s.allowGrantBatches(loaded)
 	var waiting []waitqueue.Waiter
@@ -195,8 +193,8 @@ func (s *txState) serveAllQueues(f lease.Facts) {
 	clear(s.queues.dueAt)
 	s.expireOverdueWaiters(f, queued)
 	s.serveQueues(f, queued)
-	s.serveDeviceQueues(f, true) // a request that has left may have kept a device from them
-	for _, sc := range appendMissing(queued, s.listDueDevices()...) {
+	s.devices.serveDeviceQueues(f, true) // a request that has left may have kept a device from them
+	for _, sc := range appendMissing(queued, s.devices.listDueDevices()...) {
 		s.storeQueueDueTime(f, sc)
 	}
 }
@@ -209,10 +207,10 @@ func (s *txState) storeQueueDueTime(f lease.Facts, sc scope.Scope) {
 		s.scheduleQueueCheck(sc, at)
 	}
 	if device.IsQueue(sc) {
-		s.schedulePoolRecheck(f, sc)
+		s.devices.schedulePoolRecheck(f, sc)
 	}
 	due := s.queues.dueAt[id]
-	hasDevices := len(s.currentInventory().Pool(sc)) > 0 // offerToUnloadedWaiters serves the rest of such a queue
+	hasDevices := len(s.devices.inventory.Pool(sc)) > 0 // offerToUnloadedWaiters serves the rest of such a queue
 	if !hasDevices && s.mayUnloadedWaiterBeNext(f, sc) {
 		s.requestFollowUpTx([]scope.Scope{sc})
 	}

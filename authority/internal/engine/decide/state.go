@@ -22,7 +22,7 @@ type txState struct {
 	missingLocks []scope.Scope
 	// missingQueues has those of missingLocks whose whole queue is needed.
 	missingQueues []scope.Scope
-	devices       lockedDevices
+	devices       txDevices
 	batches       grantBatches
 
 	// ids has the ids of the loaded scopes, because computing an id is slow.
@@ -67,7 +67,7 @@ func newState(d Decider, l store.Loaded) *txState {
 	for id, rec := range l.Scopes {
 		s.ids[rec.Scope] = id
 	}
-	s.indexLockedDevices()
+	s.devices = newTxDevices(s, d.Devices)
 	for _, held := range []map[scope.ID][]lease.Lease{l.Leases, l.Unsettled} {
 		for _, leases := range held {
 			for _, l := range leases {
@@ -245,7 +245,7 @@ func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
 	}
 	s.audit = append(s.audit, ch.Audit...)
 	s.updateUnlisted(a, before, ch)
-	s.dropEndedListing(a.Scope)
+	s.devices.dropEndedListing(a.Scope)
 }
 
 // findUnlockedChange finds a scope that was changed although it was not loaded: written

@@ -41,7 +41,7 @@ func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answe
 		return nil
 	}
 	if w.AsksForDevices() {
-		return s.checkDevicesHere(f, w)
+		return s.devices.checkDevicesHere(f, w)
 	}
 	for _, a := range w.Asks {
 		if refused := f.CheckOwnedHere(a.Scope); refused != nil {
@@ -230,7 +230,7 @@ func (s *txState) asksThatCouldServe(w waitqueue.Waiter) []waitqueue.Ask {
 	}
 	var asks []waitqueue.Ask
 	for _, d := range s.devices.byQueue[w.Asks[0].Scope] {
-		if d.FitsAnySelector(w) && s.decider.Devices.MayUse(w, d) {
+		if d.FitsAnySelector(w) && s.devices.known.MayUse(w, d) {
 			asks = append(asks, waitqueue.Ask{Scope: d.Scope, Units: 1})
 		}
 	}
