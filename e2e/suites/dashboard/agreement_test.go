@@ -155,7 +155,7 @@ func (a agreementStack) previewAPlannedFreeze(b *browser) {
 
 func (a agreementStack) freezeATimedBlock(b *browser) {
 	a.cancelWithEightConnections(a.node, prod)
-	waiter := a.JobCommand(a.node, "run", "--scope", prod, "--wait", "3h", "--patient", "--holder", "run:hotfix", "--", "true")
+	waiter := a.JobCommand(a.node, "run", "--scope", prod, "--wait", "1h", "--patient", "--holder", "run:hotfix", "--", "true")
 	require.NoError(a.t, waiter.Start())
 	a.t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
 	a.waitForOutput("hotfix", "waiters")

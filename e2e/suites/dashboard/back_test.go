@@ -20,6 +20,8 @@ func TestChromiumGoesBackToARefusedForm(t *testing.T) {
 	b.runStep("see", "Nothing was changed.")
 	b.runStep("fill", "Scope", prod)
 	b.runStep("click", "Reserve it")
+	b.runStep("see", "Check the new preview")
+	b.runStep("click", "Reserve it")
 	b.runStep("see", "is in force")
 
 	b.runStep("run", "setTimeout(() => history.back())")

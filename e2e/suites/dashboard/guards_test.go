@@ -85,9 +85,8 @@ func TestADecisionFromAnotherSiteIsRefused(t *testing.T) {
 	require.Equal(t, http.StatusOK, v.open(action+"&"+fields.Encode()).Status)
 	require.NotContains(t, s.mustRun("audit", prod), "force-released")
 
-	for range 2 {
-		require.Equal(t, "/scope", v.requirePage(v.Post(t.Context(), action, fields)).URL.Path)
-	}
+	require.Equal(t, "/scope", v.requirePage(v.Post(t.Context(), action, fields)).URL.Path)
+	require.Contains(t, v.requirePage(v.Post(t.Context(), action, fields)).Text(), "sent before")
 	require.Equal(t, 1, strings.Count(s.mustRun("audit", prod, "--action", "force-released"), "hangs"))
 }
 

@@ -146,7 +146,7 @@ func TestIncidentC_AFailoverBlocks42Scopes(t *testing.T) {
 		s := failedOver(t)
 		v := s.signInAs("oncall-1")
 		form := v.followLinks("42 scopes are closed because the database was restored or failed over", "Decide 42", "tick all")
-		require.Contains(t, v.press(form, "Reopen the ticked", "seen", "all run").Text(), "No scope was opened.", "node-a was not named")
+		require.Contains(t, v.press(form, "Reopen the ticked", "seen", "all run").Text(), "Nothing was changed. 41 stay closed.", "node-a was not named")
 		done := v.press(form, "Reopen the ticked", "seen", "all run", "without", form.Value("without"), "command", v.open("/blocked").Value("command"))
 		require.Contains(t, done.Text(), "41 scopes are open again. Back to the other 1")
 	})

@@ -102,7 +102,7 @@ func TestReopenForm_FromBeforeTheReportOpensNothing(t *testing.T) {
 	require.NoError(t, node.Resume())
 	s.waitForOutput("was killed", "explain", prod)
 	s.waitForOutput("was killed", "explain", billing)
-	require.Contains(t, v.press(group, "Reopen the ticked scopes", "seen", "nothing runs").Text(), "No scope was opened.")
+	require.Contains(t, v.press(group, "Reopen the ticked scopes", "seen", "nothing runs").Text(), "Nothing was changed. 2 stay closed.")
 	require.Contains(t, v.press(single, "Reopen prod", "seen", "nothing runs").Text(), "esolve these effects first")
 	require.Contains(t, v.press(v.open(scopePage(prod)), "Reopen prod", "seen", "nothing runs").Text(), "1 scope is open again.")
 }
