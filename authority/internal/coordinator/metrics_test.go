@@ -148,7 +148,7 @@ func TestTheMetricsOfOwnershipExistBeforeTheFirstRequest(t *testing.T) {
 func listUncountedReasons() []lease.Reason {
 	beforeTransaction := []lease.Reason{lease.CommandTooOld, lease.ForeignTenant, lease.RateLimited, lease.UpgradeNeeded}
 	ofRegistration := []lease.Reason{lease.NodeConflict, lease.WrongSite}
-	ofOtherCommands := []lease.Reason{lease.NotWaiting, lease.WrongOrdinal}
+	ofOtherCommands := []lease.Reason{lease.NotWaiting, lease.WrongOrdinal, lease.OutcomeConflict, lease.Unchanged}
 	ofParkedRequests := []lease.Reason{lease.ScopeKept} // it refuses nobody
 	ofOtherPackages := []lease.Reason{lease.NoReason, "keys-unseen", "defect", "denied", "key-missing", "certificate-expired"}
 	return slices.Concat(beforeTransaction, ofRegistration, ofOtherCommands, ofParkedRequests, ofOtherPackages)

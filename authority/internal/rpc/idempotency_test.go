@@ -177,9 +177,10 @@ func TestFC66_APersonResolvesWhatALostNodeBegan(t *testing.T) {
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))
 	lines, err := b.as("reader").ListAudit(t.Context(), &pb.ListAuditRequest{Scope: began.GetAttempt()})
 	require.NoError(t, err)
-	require.Len(t, lines.GetEntries(), 2)
-	require.Equal(t, "idempotency-resolved", lines.GetEntries()[0].GetAction())
-	require.Contains(t, lines.GetEntries()[0].GetReason(), "nothing was deployed")
+	require.Len(t, lines.GetEntries(), 3)
+	require.Equal(t, "idempotency-contradicted", lines.GetEntries()[0].GetAction())
+	require.Equal(t, "idempotency-resolved", lines.GetEntries()[1].GetAction())
+	require.Contains(t, lines.GetEntries()[1].GetReason(), "nothing was deployed")
 	other.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
 }
 
