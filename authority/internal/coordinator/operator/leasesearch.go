@@ -13,10 +13,13 @@ import (
 // leasesPerSearchStep is how many leases one query of a search reads. No index serves a search for a text.
 const leasesPerSearchStep = 50_000
 
+// ulidTimeLength is how many leading characters of a ULID encode its time.
+const ulidTimeLength = 10
+
 // leaseRows is what a read has found for one page.
 type leaseRows struct {
 	rows []lease.Lease
-	// stoppedAt is the id of the oldest lease that a search has read, if it stopped before the end of the history.
+	// stoppedAt is set if a search stopped before the end of the history. It has read no id below this bound.
 	stoppedAt string
 }
 
@@ -59,23 +62,25 @@ func searchInSteps(ctx context.Context, s store.Store, f store.LeaseFilter, step
 		if err != nil {
 			return found, fmt.Errorf("find the next leases to search: %w", err)
 		}
-		f.FromID = oldest
+		// The caller sees the bound in its token, and the lease may be another tenant's. So use only its time.
+		bound := oldest[:min(len(oldest), ulidTimeLength)]
+		f.FromID = bound
 		rows, err := s.Leases(ctx, f)
 		if err != nil {
 			return found, fmt.Errorf("search leases: %w", err)
 		}
 		found.rows = append(found.rows, rows...)
 		f.Limit -= len(rows)
-		if oldest == "" || f.Limit == 0 {
+		if bound == "" || f.Limit == 0 {
 			return found, nil
 		}
 		select {
 		case <-stop:
-			found.stoppedAt = oldest
+			found.stoppedAt = bound
 			return found, nil
 		default:
 		}
-		before = oldest
-		f.After = &store.Cursor{ID: oldest}
+		before = bound
+		f.After = &store.Cursor{ID: bound}
 	}
 }

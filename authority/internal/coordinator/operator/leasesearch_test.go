@@ -2,6 +2,8 @@ package operator
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -65,4 +67,47 @@ func TestSearchInSteps_EndsWithFullPage(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "uoi", joinLeaseIDs(found.rows))
 	require.Empty(t, found.stoppedAt)
+}
+
+// idStore has these leases, the newest first. All of them match.
+type idStore struct {
+	store.Store
+	ids []string
+}
+
+func (s idStore) LeaseIDBefore(_ context.Context, id string, n int) (string, error) {
+	older := slices.DeleteFunc(slices.Clone(s.ids), func(other string) bool { return id != "" && other >= id })
+	if len(older) < n {
+		return "", nil
+	}
+	return older[n-1], nil
+}
+
+func (s idStore) Leases(_ context.Context, f store.LeaseFilter) (found []lease.Lease, _ error) {
+	for _, id := range s.ids {
+		if id >= f.FromID && (f.After == nil || id < f.After.ID) {
+			found = append(found, lease.Lease{ID: id})
+		}
+	}
+	return found, nil
+}
+
+func TestSearchInSteps_RevealsNoIDAndKeepsLeasesOfOneMillisecond(t *testing.T) {
+	t.Parallel()
+	s := idStore{ids: []string{
+		"01K0000003AAAAAAAAAAAAAAAA",
+		"01K0000002CCCCCCCCCCCCCCCC",
+		"01K0000002BBBBBBBBBBBBBBBB",
+		"01K0000001DDDDDDDDDDDDDDDD",
+	}}
+	stopped := make(chan struct{})
+	close(stopped)
+	first, err := searchInSteps(t.Context(), s, store.LeaseFilter{Limit: 10}, 2, stopped)
+	require.NoError(t, err)
+	require.Equal(t, "01K0000002", first.stoppedAt)
+
+	rest, err := searchInSteps(t.Context(), s, store.LeaseFilter{Limit: 10, After: &store.Cursor{ID: first.stoppedAt}}, 2, stopped)
+	require.NoError(t, err)
+	require.Empty(t, rest.stoppedAt)
+	require.Equal(t, strings.Join(s.ids, ""), joinLeaseIDs(first.rows)+joinLeaseIDs(rest.rows))
 }
