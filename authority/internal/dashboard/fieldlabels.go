@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 )
@@ -24,11 +23,7 @@ func describeError(err error) string {
 	if !ok {
 		return err.Error()
 	}
-	field := wrong.Field
-	if _, element, isInList := strings.Cut(field, "]."); isInList { // as in scopes[3].scope
-		field = element
-	}
-	label, hasLabel := fieldLabels[field]
+	label, hasLabel := fieldLabels[wrong.FieldName()]
 	switch {
 	case hasLabel && wrong.Value == "":
 		return label + " is missing: " + wrong.Problem

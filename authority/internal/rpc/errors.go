@@ -47,7 +47,7 @@ func addFieldViolation(st *status.Status, err error) *status.Status {
 	if !ok {
 		return st
 	}
-	violation := &errdetails.BadRequest_FieldViolation{Field: wrong.Field, Description: wrong.WithoutField()}
+	violation := &errdetails.BadRequest_FieldViolation{Field: wrong.FieldName(), Description: wrong.WithoutField()}
 	detailed, err := st.WithDetails(&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{violation}})
 	if err != nil {
 		return st

@@ -3,6 +3,7 @@ package input
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Error says which field of a request is wrong. Field is its name in the API: a form or a command
@@ -15,6 +16,14 @@ type Error struct {
 
 // Error implements error.
 func (e *Error) Error() string { return e.Field + " " + e.WithoutField() }
+
+// FieldName returns Field without the list that it is in: scope for scopes[3].scope.
+func (e *Error) FieldName() string {
+	if _, name, isInList := strings.Cut(e.Field, "]."); isInList {
+		return name
+	}
+	return e.Field
+}
 
 // WithoutField returns the value and its problem.
 func (e *Error) WithoutField() string { return fmt.Sprintf("%q: %s", e.Value, e.Problem) }

@@ -40,9 +40,6 @@ func describeInvalidField(s *status.Status, flags *pflag.FlagSet) string {
 }
 
 func labelOfField(field string, flags *pflag.FlagSet) string {
-	if _, element, isInList := strings.Cut(field, "]."); isInList { // as in scopes[3].scope
-		field = element
-	}
 	label := fieldLabels[field]
 	for _, name := range append([]string{strings.ReplaceAll(field, "_", "-")}, label.flags...) {
 		if flags != nil && flags.Changed(name) {
