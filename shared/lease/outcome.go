@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -43,6 +44,29 @@ func (s StoredOutcome) String() string {
 		return name + " was closed without an outcome"
 	}
 	return DescribeDecision(s.By, fmt.Sprintf("recorded the outcome %s for %s", s.Outcome, name), s.At, s.Seen)
+}
+
+// The parts of a Detail that says why a request has stored nothing.
+const (
+	OpenAlready     = "the scope is open already"
+	TextNotRecorded = ", so your text was not recorded"
+)
+
+// DescribeConflict returns the Detail of OutcomeConflict. stored says who has stored what. auditNote says
+// whether the audit log has the refused outcome.
+func DescribeConflict(said, stored, auditNote string) string {
+	text := AppendSentence("your outcome "+said+" contradicts the stored one, and was refused", stored)
+	text = AppendSentence(text, "that outcome stays, and a retry acts on it")
+	text = AppendSentence(text, auditNote)
+	return AppendSentence(text, "check the provider again, and stop the retry if you are right")
+}
+
+// AppendSentence joins two sentences. Neither has a full stop, and the second begins with a lower-case word.
+func AppendSentence(text, next string) string {
+	if text == "" {
+		return next
+	}
+	return text + ". " + strings.ToUpper(next[:1]) + next[1:]
 }
 
 // DescribeDecision returns a sentence without its full stop. did is in the past tense, and text may be empty.

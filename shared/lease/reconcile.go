@@ -156,7 +156,7 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 	}
 	if c.Scope.State == Open { // its node has accounted for everything meanwhile
 		ch = ch.merge(f.endOperatorLease(p, c, &l, by))
-		return ch, Answer{Code: AlreadyEnded, Lease: &l, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}
+		return ch, Answer{Code: AlreadyEnded, Lease: &l, Epoch: c.Scope.Epoch, Detail: OpenAlready}
 	}
 	if c.Scope.State == Quarantined && r.Actor == "" { // the scope was quarantined after the controller's grant
 		return ch, Answer{Code: Rejected, Reason: ScopeQuarantined, Detail: c.Scope.Reason, Epoch: c.Scope.Epoch}
@@ -375,7 +375,7 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 	}
 	switch {
 	case f.EffectiveRecord(p, c.Scope).State == Open:
-		return Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}, false
+		return Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: OpenAlready}, false
 	case c.Scope.Epoch != r.Epoch:
 		return Answer{
 			Code:   Rejected,

@@ -38,20 +38,18 @@ func HasAction(actions ...string) func(lease.Audit) bool {
 	return func(line lease.Audit) bool { return slices.Contains(actions, line.Action) }
 }
 
-// AppendDecision adds to text who did something, when and why. A nil line adds nothing.
+// AppendDecision adds to text who did something, and when. A nil line adds nothing.
+//
+// The reason of a line is not quoted as the words of its actor, because the authority can have added its own.
 func AppendDecision(text string, line *lease.Audit, did string) string {
 	if line == nil {
 		return text
 	}
-	return AppendSentence(text, lease.DescribeDecision(ActorName(line.Actor), did, line.At, line.Reason))
-}
-
-// AppendSentence joins two sentences. Neither has a full stop, and the second begins with a lower-case word.
-func AppendSentence(text, next string) string {
-	if text == "" {
-		return next
+	text = lease.AppendSentence(text, lease.DescribeDecision(ActorName(line.Actor), did, line.At, ""))
+	if line.Reason == "" {
+		return text
 	}
-	return text + ". " + strings.ToUpper(next[:1]) + next[1:]
+	return lease.AppendSentence(text, "the audit log says: "+line.Reason)
 }
 
 // ActorName returns an actor as users know it.
@@ -71,11 +69,9 @@ func (c *Core) RecordConflict(ctx context.Context, line lease.Audit) error {
 	return nil
 }
 
-// ConflictDetail is the Detail of lease.OutcomeConflict. stored says who has stored what.
+// ConflictDetail is the Detail of a lease.OutcomeConflict that RecordConflict has written to the audit log.
 func ConflictDetail(said, stored string) string {
-	text := AppendSentence("your outcome "+said+" contradicts the stored one, and was refused", stored)
-	return text + ". That outcome stays, and a retry acts on it. The audit log has your outcome and your text. " +
-		"Check the provider again, and stop the retry if you are right"
+	return lease.DescribeConflict(said, stored, "the audit log has your outcome and your text")
 }
 
 // UnstoredFinding is a request about a closed scope of which the rules have stored nothing.
@@ -102,7 +98,7 @@ func (c *Core) ExplainUnstored(ctx context.Context, f UnstoredFinding) (lease.An
 	}
 	a := f.Answer
 	if a.Code == lease.AlreadyEnded {
-		a.Detail += ", so your text was not recorded"
+		a.Detail += lease.TextNotRecorded
 	}
 	opening, err := c.findOpening(ctx, f)
 	if err != nil {
@@ -111,7 +107,7 @@ func (c *Core) ExplainUnstored(ctx context.Context, f UnstoredFinding) (lease.An
 	a.Detail = AppendDecision(a.Detail, opening, "reopened it")
 	for _, said := range f.Resolutions {
 		if outcome, ok := stored[said.Effect]; ok {
-			a.Detail = AppendSentence(a.Detail, outcome.String())
+			a.Detail = lease.AppendSentence(a.Detail, outcome.String())
 			break // `forgeyard evidence` lists all of them
 		}
 	}

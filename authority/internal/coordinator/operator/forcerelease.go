@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -61,41 +61,34 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 		}, requests)
 	}, zap.Stringer("epoch", r.Epoch))
 	if err == nil && (a.Code == lease.AlreadyEnded || a.Reason == lease.WrongEpoch) {
-		a.Detail += c.describeEarlierForceRelease(ctx, p, r)
+		a.Detail = c.appendEarlierForceRelease(ctx, p, r, a.Detail)
 	}
 	return a, replayed, err
 }
 
-// The part of the audit log that is searched for the decision that a force release came too late for.
-const (
-	earlierDecisionPeriod = 24 * time.Hour
-	earlierDecisionLines  = 50
-)
-
-// describeEarlierForceRelease returns a clause that names who has decided about the epoch of r before,
-// or "". The response is right without it, so a failed read is only logged.
-func (c *Coordinator) describeEarlierForceRelease(ctx context.Context, p access.Person, r ForceRelease) string {
-	f := store.AuditFilter{
-		On:      new(canonicalPattern(r.Scope)),
-		By:      store.People,
-		Since:   c.StoreNow().Add(-earlierDecisionPeriod),
-		Actions: []string{string(lease.ForceReleased), string(lease.ForcedUnreconciled), auditaction.ReopenUnreconciled, auditaction.ScopeReopened},
-	}
-	lines, err := c.cfg.Store.FindAudit(ctx, f, nil, earlierDecisionLines)
+// appendEarlierForceRelease adds to detail who has decided about the epoch of r before. The response is
+// right without that, so a failed read is only logged.
+func (c *Coordinator) appendEarlierForceRelease(ctx context.Context, p access.Person, r ForceRelease, detail string) string {
+	endsLease := coordinator.HasAction(string(lease.ForceReleased), string(lease.ForcedUnreconciled))
+	opensScope := coordinator.HasAction(auditaction.ReopenUnreconciled, auditaction.ScopeReopened)
+	line, err := c.core.FindEarlierDecision(ctx, canonicalPattern(r.Scope), func(line lease.Audit) bool {
+		if opensScope(line) {
+			return r.AcceptUnreconciled && line.Epoch > r.Epoch
+		}
+		isByOperator := strings.HasPrefix(line.Actor, access.PersonPrefix)
+		return endsLease(line) && isByOperator && line.Epoch == r.Epoch
+	})
 	if err != nil {
 		c.cfg.Log.Warn("earlier force releases were not read", zap.Error(err))
 	}
-	for _, line := range slices.Backward(lines) {
-		isReopening := line.Action == auditaction.ReopenUnreconciled || line.Action == auditaction.ScopeReopened
-		when, why := formatTime(line.At), ViewOf(p).Text(line.Reason)
-		switch {
-		case !isReopening && line.Epoch == r.Epoch:
-			return fmt.Sprintf("; %s force-released this lease at %s: %q", line.Actor, when, why)
-		case isReopening && r.AcceptUnreconciled && line.Epoch > r.Epoch:
-			return fmt.Sprintf("; %s reopened the scope at %s: %q", line.Actor, when, why)
-		}
+	if line == nil {
+		return detail
 	}
-	return ""
+	line.Reason = ViewOf(p).Text(line.Reason)
+	if opensScope(*line) {
+		return coordinator.AppendDecision(detail, line, "reopened the scope")
+	}
+	return coordinator.AppendDecision(detail, line, "force-released this lease")
 }
 
 // LowerOrdinal is an operator's decision that the highest ordinal of a scope was a mistake: exact

@@ -156,7 +156,7 @@ func (c *Coordinator) explainUnstoredKey(ctx context.Context, p access.Person, f
 	by, outcome, stored := describeKeyOutcome(rec)
 	stored = ViewOf(p).Text(stored)
 	if a.Reason != lease.OutcomeConflict {
-		a.Detail = coordinator.AppendSentence("the outcome is known already, so your text was not recorded", stored)
+		a.Detail = lease.AppendSentence("the outcome is known already"+lease.TextNotRecorded, stored)
 		return a, nil
 	}
 	said := formatKeyOutcome(found.Outcome.State, found.Outcome.Ref, found.Rerun)

@@ -68,7 +68,7 @@ func (c *Coordinator) describeSamePriority(ctx context.Context, p access.Person,
 		// An audit line has no field for a request.
 		return line.Action == auditaction.PriorityChanged && strings.HasPrefix(line.Reason, "request "+w.ID+" ")
 	})
-	return ViewOf(p).Text(coordinator.AppendDecision(detail+", so your text was not recorded", line, "moved it")), err
+	return ViewOf(p).Text(coordinator.AppendDecision(detail+lease.TextNotRecorded, line, "moved it")), err
 }
 
 // checkPriorityChange checks rights and values, and finds the request.

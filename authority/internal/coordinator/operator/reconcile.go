@@ -214,10 +214,12 @@ func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) 
 		}
 	}
 	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
-		one, failure := &out[sent[i]], reply.Err
+		at := sent[i]
+		one := &out[at]
+		failure := reply.Err
 		if failure == nil {
 			one.Replayed = reply.Result.Replayed
-			one.Answer, failure = c.explainReopening(ctx, p, one.Scope, r.Scopes[sent[i]].Resolutions, reply.Result.Answer)
+			one.Answer, failure = c.explainReopening(ctx, p, one.Scope, r.Scopes[at].Resolutions, reply.Result.Answer)
 		}
 		if failure != nil {
 			err = fmt.Errorf("reopen %s: %w", one.Scope, failure)
