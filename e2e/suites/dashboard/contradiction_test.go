@@ -24,6 +24,7 @@ func TestContradiction_IsRefusedAndAudited(t *testing.T) {
 	}
 	cases := map[string]func(*twoOperators){
 		"after a reopening": contradictAfterReopening,
+		"after a later job": giveOutcomeAfterLaterJob,
 		"under a claim":     contradictUnderClaim,
 		"of a key":          contradictKey,
 	}
@@ -86,6 +87,24 @@ func contradictAfterReopening(o *twoOperators) {
 	require.Contains(o.t, got.HTML, `"outcome-conflict"`)
 	require.NotRegexp(o.t, `"open": *true`, got.HTML)
 	require.Equal(o.t, 1, o.countContradictions("bob"))
+}
+
+func giveOutcomeAfterLaterJob(o *twoOperators) {
+	o.blockWithUnknownOrder()
+	o.mustRun("reconcile", prod, "--reason", "a long check")
+	o.mustRun("reopen", prod, "--outcome", "succeeded", "--seen", "order 7")
+	code, out := o.RunAsOperator("reopen", prod, "--outcome", "failed", "--seen", "no order")
+	require.Equal(o.t, 118, code, out)
+	require.NotContains(o.t, out, "--outcome is not recorded")
+	require.Equal(o.t, 1, o.countContradictions("admin"))
+
+	code, out = o.RunAsJob(o.node, "run", "--scope", prod, "true")
+	require.Zero(o.t, code, out)
+	cleanup := []string{"reopen", prod, "--outcome", "failed", "--seen", "a cleanup"}
+	o.requireCommand(0, "--outcome is not recorded", cleanup...)
+	code, out = o.RunAsJob(o.node, cleanup...)
+	require.Zero(o.t, code, out)
+	require.Equal(o.t, 1, o.countContradictions("admin"))
 }
 
 func contradictUnderClaim(o *twoOperators) {

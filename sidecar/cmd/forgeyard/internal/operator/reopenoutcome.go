@@ -28,7 +28,9 @@ func (r *reopenRun) chooseEffects(a *cli.App, args []string) error {
 		return nil
 	}
 	if len(r.listed) == 0 { // the authority says whether it is open, or unknown
-		a.Say("%s is not in the list of blocked scopes, so --outcome is not recorded", args[0])
+		if len(r.checked[0].GetResolutions()) == 0 { // otherwise the result says what was recorded
+			a.Say("%s is not in the list of blocked scopes, so --outcome is not recorded", args[0])
+		}
 		return nil
 	}
 	s := r.listed[0]
