@@ -30,6 +30,7 @@ func allowedProseReaders() map[string]string {
 		"sidecar/cmd/forgeyard/internal/show/epochs.go ShortenEpochs":                  "stored reasons and the messages of daemons have the long epoch; it only shortens a message",
 		"sidecar/internal/egress/proxy/grpc.go replayGRPCOutcome":                      "a stored effect has no field for a gRPC status; the outcome itself is typed",
 		"authority/internal/coordinator/operator/jointoken.go checkTokenRevokedBefore": "an audit line has no field for a token; the whole text is compared",
+		"authority/internal/coordinator/operator/priority.go describeSamePriority":     "an audit line has no field for a request; it only adds a name to a message",
 	}
 }
 
@@ -37,6 +38,7 @@ func allowedProseReaders() map[string]string {
 func allowedTextComparisons() map[string]string {
 	const isCopied = "it only stores, sends or prints the text again when that has changed"
 	return map[string]string{
+		"authority/internal/coordinator/earlier.go RecordConflict": "it only leaves out an audit line that equals an earlier one",
 		"authority/internal/coordinator/quota/admit.go Settle":     "both are of the type lease.Reason",
 		"authority/internal/dashboard/audit.go isContinuedBy":      "it only shows equal lines as one row",
 		"authority/internal/engine/decide/waiting.go storeParking": isCopied,

@@ -142,9 +142,7 @@ func (c *Coordinator) explainUnstored(ctx context.Context, p access.Person, text
 		return a, err
 	}
 	explained, err := c.core.ExplainUnstored(ctx, coordinator.UnstoredFinding{Scope: s, Actor: p.Principal(), Resolutions: said, Answer: a})
-	if explained.Detail != a.Detail {
-		explained.Detail = ViewOf(p).Text(explained.Detail)
-	}
+	explained.Detail = ViewOf(p).Text(explained.Detail)
 	return explained, err
 }
 
