@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -225,10 +226,16 @@ func TestForecast_FreezeOutlastsTimedBlock(t *testing.T) {
 	b.freeze(time.Hour)
 	end := b.clock.Now().Add(time.Hour)
 	require.Contains(t, b.readPage(b.dashboard.showHomePage, "/"), "prod reopens at "+end.Format(time.DateTime))
-	page := b.readPage(b.dashboard.showScopePage, "/scope?s="+benchScope)
-	require.Contains(t, page, "It reopens by itself in about 1 h.")
-	require.Contains(t, page, "So it stays closed until "+moment.Format(end))
+	text := b.readPage(b.dashboard.showScopePage, "/scope?s="+benchScope)
+	require.Contains(t, text, "It reopens by itself in about 1 h.")
+	require.Contains(t, text, "So it stays closed until "+moment.Format(end))
 	require.NotContains(t, b.readExplanation(), "It reopens by itself in about")
+
+	blocked, err := b.Operator.Blocked(t.Context(), b.reader, "", page.Request{})
+	require.NoError(t, err)
+	left, err := b.Operator.FindTimeUntilOpen(t.Context(), b.reader, blocked.Rows[0])
+	require.NoError(t, err)
+	require.Equal(t, time.Hour, left)
 }
 
 func TestForecast_PlannedFreeze(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
@@ -54,6 +55,22 @@ func (c *Coordinator) ScopeForecast(ctx context.Context, p access.Person, s scop
 		return forecast.Scope{}, err
 	}
 	return c.forecastWithQueue(ctx, in)
+}
+
+// FindTimeUntilOpen is Closure.ReopensIn, extended by the freezes and drains that outlast the block. One without an
+// end does not extend it.
+func (c *Coordinator) FindTimeUntilOpen(ctx context.Context, p access.Person, closure Closure) (time.Duration, error) {
+	if closure.ReopensIn == 0 {
+		return 0, nil
+	}
+	of, err := c.ScopeForecast(ctx, p, closure.Record.Scope)
+	if err != nil {
+		return 0, err
+	}
+	if !of.OpensAt().After(closure.ReopensAt) {
+		return closure.ReopensIn, nil
+	}
+	return (closure.ReopensIn + of.OpensAt().Sub(closure.ReopensAt)).Round(time.Second), nil
 }
 
 // DescribeWait returns the forecast for the log of a waiting job. It is empty if only other jobs are in the way,

@@ -32,6 +32,9 @@ func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedR
 	out := &pb.ListBlockedResponse{NextPageToken: closed.Next, Total: int32(closed.Total)}
 	now := s.Coordinator.StoreNow()
 	for _, c := range closed.Rows {
+		if c.ReopensIn, err = s.Coordinator.FindTimeUntilOpen(ctx, p, c); err != nil {
+			return nil, rpc.ToStatus(err)
+		}
 		row := rpc.ToClosedState(c, operator.MayReopen(p, c.Record), now)
 		row.Closure.Waiting = int32(c.Record.Queued + len(c.WaitersByLabel))
 		row.Closure.TurnedAway = int32(c.TurnedAway)
