@@ -71,10 +71,15 @@ func (j jobData) Shut() *reservation.Reservation {
 }
 
 // Ahead returns the first of those who are served before the job.
-func (j jobData) Ahead() []waitqueue.Waiter { return firstN(j.Of.Queue[:j.Index], shownAhead) }
+func (j jobData) Ahead() []waitqueue.Waiter { return firstN(j.listAllAhead(), shownAhead) }
+
+func (j jobData) listAllAhead() []waitqueue.Waiter {
+	letsJobPass := func(w waitqueue.Waiter) bool { return !j.Forecast.IsBehind(w) }
+	return slices.DeleteFunc(slices.Clone(j.Of.Queue[:j.Index]), letsJobPass)
+}
 
 // Between counts the others of them.
-func (j jobData) Between() int { return max(j.Index, j.Position-1) - len(j.Ahead()) }
+func (j jobData) Between() int { return max(len(j.listAllAhead()), j.Position-1) - len(j.Ahead()) }
 
 // Behind returns the first of those who are served after it.
 func (j jobData) Behind() []waitqueue.Waiter {

@@ -3,7 +3,10 @@
 // commands and the API only print them.
 //
 // A forecast assumes that nobody acts: no operator decides, no new request arrives, a silent node stays silent,
-// and nobody uses a keep or a reservation. No decision depends on a forecast.
+// and only a job that already waits uses a keep or a reservation. No decision depends on a forecast.
+//
+// One simulation gives each start. It goes through the ends of holders, keeps and reservations in order of time, and
+// serves the queue as the engine does. A result is certain only if it is the same however long running jobs take.
 //
 // The package reads no store and no clock. Its sentences name no scope, so a user who reads the scope may read them.
 //

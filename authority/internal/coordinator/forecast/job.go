@@ -50,7 +50,15 @@ func (s Scope) Job(w waitqueue.Waiter) Job {
 	if at := slices.IndexFunc(s.Jobs, func(j Job) bool { return j.Waiter.ID == w.ID }); at >= 0 {
 		return s.Jobs[at]
 	}
-	return s.forecastJob(w, earlierJobs{isIncomplete: true})
+	j := s.newJob(w, earlierJobs{})
+	j.decideOutcome(startTime{doubt: doubt{isUnknown: true}, earliest: s.findEarliestStart(j)})
+	return j
+}
+
+// IsBehind reports whether a request with an earlier position in the queue has its turn before the job. A parked
+// request lets a job pass that is not parked.
+func (j Job) IsBehind(earlier waitqueue.Waiter) bool {
+	return earlier.Parked == "" || j.Waiter.Parked != ""
 }
 
 // Combine returns the forecast of a job from those for each of its scopes: the first failure, or else the first
@@ -85,7 +93,6 @@ type earlierJobs struct {
 	hasOrdinary bool
 	// hasSharedBeforeTail is true if a shared job is before an ordinary one.
 	hasSharedBeforeTail bool
-	isIncomplete        bool
 }
 
 func (e *earlierJobs) add(w waitqueue.Waiter) {
@@ -100,20 +107,30 @@ func (e *earlierJobs) add(w waitqueue.Waiter) {
 }
 
 func (s Scope) forecastQueue() []Job {
-	var earlier earlierJobs
+	if len(s.in.Queue) == 0 {
+		return nil
+	}
+	var all, unparked earlierJobs // see [Job.IsBehind]
 	jobs := make([]Job, len(s.in.Queue))
 	for i, w := range s.in.Queue {
-		jobs[i] = s.forecastJob(w, earlier)
-		letsOthersPass := w.Parked != "" && w.ParkedBy != s.in.Record.Scope
-		leavesFirst := jobs[i].Outcome == TimesOut && !jobs[i].IsEstimate
-		if !letsOthersPass && !leavesFirst {
-			earlier.add(w)
+		if w.Parked == "" {
+			jobs[i] = s.newJob(w, unparked)
+			unparked.add(w)
+		} else {
+			jobs[i] = s.newJob(w, all)
 		}
+		if !s.isParkedElsewhere(w) {
+			all.add(w)
+		}
+	}
+	for i, start := range s.findStarts(jobs) {
+		jobs[i].decideOutcome(start)
 	}
 	return jobs
 }
 
-func (s Scope) forecastJob(w waitqueue.Waiter, earlier earlierJobs) Job {
+// newJob returns a Job whose outcome is not decided yet.
+func (s Scope) newJob(w waitqueue.Waiter, earlier earlierJobs) Job {
 	j := Job{Waiter: w, Ahead: earlier.count, Outcome: Unknown, isUsualKnown: s.in.Usual > 0}
 	hasShared := earlier.hasSharedBeforeTail
 	if w.Options.Shared {
@@ -128,14 +145,6 @@ func (s Scope) forecastJob(w waitqueue.Waiter, earlier earlierJobs) Job {
 	} else {
 		j.hasBothModesAhead = hasShared && len(s.in.Leases) > 0
 	}
-
-	start := s.findStart(j)
-	dependsOnMore := len(w.Asks) > 1 || w.AsksForDevices() || w.Heir
-	if dependsOnMore || earlier.isIncomplete || j.hasBothModesAhead {
-		start.isUnknown = true
-	}
-	start.skipPlanned(j.Obstacles)
-	j.decideOutcome(start)
 	return j
 }
 
@@ -155,11 +164,11 @@ func (j *Job) decideOutcome(start startTime) {
 	case mayBeRejected && !start.likely.Before(rejection):
 		j.Outcome = Rejected
 		j.At = rejection
-		j.IsEstimate = true
+		j.IsEstimate = start.isEstimate
 	case !start.likely.Before(waitEnd):
 		j.Outcome = TimesOut
 		j.At = waitEnd
-		j.IsEstimate = true
+		j.IsEstimate = start.isEstimate
 	default:
 		j.Outcome = Starts
 		j.At = start.likely

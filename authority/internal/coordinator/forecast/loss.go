@@ -34,7 +34,8 @@ type Loss struct {
 // IsSilent reports whether the session of a holder has expired. Its Loss then depends on Input.Effects.
 func IsSilent(rules lease.Facts, l lease.Lease, sessions map[string]lease.Session) bool {
 	session, hasSession := sessions[l.Session]
-	return hasSession && l.Session != "" && l.State != lease.Draining && !rules.AppearsAlive(session)
+	dependsOnSession := hasSession && l.Session != "" && l.State != lease.Draining
+	return dependsOnSession && !rules.AppearsAlive(session)
 }
 
 // forecastLoss runs the rules of package lease at the time at which they end l.

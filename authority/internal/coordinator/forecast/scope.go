@@ -56,11 +56,15 @@ const (
 	Silent Kind = "silent" // the session of the holder has expired
 )
 
+// endsAtUnknownTime reports whether k closes a scope until something happens that needs no operator.
+func (k Kind) endsAtUnknownTime() bool {
+	return k == AwaitsReset || k == AwaitsReport || k == AwaitsSite
+}
+
 // Obstacle is one thing that keeps jobs from a scope.
 type Obstacle struct {
 	Kind Kind
-	// From is zero unless the obstacle has not begun. In a Job, it is also set for a silent holder that the job does
-	// not wait for, but whose loss closes the scope.
+	// From is zero unless the obstacle has not begun.
 	From time.Time
 	// Until is zero if the end is not known. For Held and Shared it is an estimate.
 	Until time.Time
@@ -68,6 +72,9 @@ type Obstacle struct {
 	Lease       *lease.Lease             // of a holder
 	Loss        *Loss                    // with Silent
 	Reservation *reservation.Reservation // with Frozen, Drained and Reserved
+
+	// isClaimed is true for a keep or a reservation that a waiting job can use up before its end.
+	isClaimed bool
 }
 
 // rejectsJobs reports whether o ends the wait of a job without --patient.
@@ -93,6 +100,7 @@ type Scope struct {
 func Of(in Input) Scope {
 	s := Scope{in: in}
 	s.Obstacles = slices.Concat(ListClosures(in), listHolders(in))
+	s.markClaimed()
 	s.Jobs = s.forecastQueue()
 	s.cutGrace()
 	return s

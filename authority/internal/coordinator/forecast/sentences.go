@@ -3,10 +3,9 @@ package forecast
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
 
@@ -102,17 +101,16 @@ func (o Obstacle) describe() []Sentence {
 
 func (o Obstacle) describeReservation() []Sentence {
 	r := o.Reservation
-	owner := strings.TrimPrefix(r.Owner, access.PersonPrefix)
+	owner := coordinator.ActorName(r.Owner)
 	state := string(o.Kind) + " by " + owner
 	if o.Kind == Reserved {
 		state = "reserved for " + owner
 	}
 	planned := Sentence{"The scope will be " + state + " from ", r.StartsAt, "."}
-	isPlanned := o.isPlanned() || o.Until.Equal(r.StartsAt) // the second is the job's own reservation
 	switch {
-	case isPlanned && r.ExpiresAt.IsZero():
+	case o.isPlanned() && r.ExpiresAt.IsZero():
 		return []Sentence{planned}
-	case isPlanned:
+	case o.isPlanned():
 		return []Sentence{planned, {"That ends at ", r.ExpiresAt, "."}}
 	case o.Until.IsZero():
 		return []Sentence{{Before: "The scope is " + state + " until an operator lifts that."}}

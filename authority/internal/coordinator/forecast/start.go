@@ -5,116 +5,97 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// startTime is what is known of the time at which a job gets its scope.
+// startTime is what is known of the time at which a job gets its scope. If the job leaves the queue first, the times
+// are when it leaves.
 type startTime struct {
-	earliest time.Time // whatever running jobs do
-	likely   time.Time // never before earliest
+	doubt // of likely
 
-	isEstimate    bool // likely depends on how long jobs usually take
-	isUnknown     bool // likely says nothing
-	needsOperator bool // it does not start unless somebody acts
+	earliest time.Time // whatever other jobs do
+	likely   time.Time
 }
 
-func (t startTime) isCertainlyAfter(at time.Time) bool {
-	return t.needsOperator || !t.earliest.Before(at)
-}
+func (t startTime) isCertainlyAfter(at time.Time) bool { return !t.earliest.Before(at) }
 
-func (t *startTime) delayTo(at time.Time) {
-	t.earliest = timeorder.PickLater(t.earliest, at)
-	t.likely = timeorder.PickLater(t.likely, at)
-}
-
-// await delays the start until o has ended.
-func (t *startTime) await(o Obstacle) {
-	switch {
-	case o.Loss != nil:
-		t.awaitLoss(*o.Loss)
-	case o.Until.IsZero() && o.rejectsJobs():
-		t.needsOperator = true
-	case o.Until.IsZero():
-		t.isUnknown = true
-	case o.isRunningJob():
-		t.likely = timeorder.PickLater(t.likely, o.Until)
-		t.isEstimate = true
-	default:
-		t.delayTo(o.Until)
+// findAsk returns what w asks of this scope.
+func (s Scope) findAsk(w waitqueue.Waiter) waitqueue.Ask {
+	ask := waitqueue.Ask{Units: 1}
+	if at := slices.Index(w.Scopes(), s.in.Record.Scope); at >= 0 {
+		ask = w.Asks[at]
 	}
-}
-
-func (t *startTime) awaitLoss(loss Loss) {
-	t.delayTo(loss.earliestEnd)
-	switch loss.Aftermath {
-	case AftermathOpen:
-	case AftermathTimed:
-		t.delayTo(loss.DecidedAt)
-	case AftermathReset:
-		t.isUnknown = true
-	case AftermathBlocked:
-		t.needsOperator = true
+	if s.in.Policy.Slots() == 0 {
+		ask.Units = 0
 	}
+	return ask
 }
 
-// skipPlanned moves the start behind each obstacle that begins before it.
-func (t *startTime) skipPlanned(obstacles []Obstacle) {
-	planned := slices.DeleteFunc(slices.Clone(obstacles), func(o Obstacle) bool { return !o.isPlanned() })
-	slices.SortStableFunc(planned, func(a, b Obstacle) int { return a.From.Compare(b.From) })
-	for _, o := range planned {
-		if !t.earliest.Before(o.From) {
-			t.await(o)
-		} else if !t.likely.Before(o.From) {
-			t.awaitProbably(o)
+func (s Scope) isParkedElsewhere(w waitqueue.Waiter) bool {
+	return w.Parked != "" && w.ParkedBy != s.in.Record.Scope
+}
+
+func (s Scope) newRequest(j Job) *request {
+	r := &request{waiter: j.Waiter, ask: s.findAsk(j.Waiter), leavesAt: j.Waiter.WaitUntil}
+	r.isParkedElsewhere = s.isParkedElsewhere(j.Waiter)
+	if rejection := j.findRejection(); !rejection.IsZero() {
+		r.leavesAt = timeorder.PickEarlier(r.leavesAt, rejection)
+	}
+	return r
+}
+
+// findStarts simulates the queue. It returns an entry for each job.
+func (s Scope) findStarts(jobs []Job) []startTime {
+	requests := make([]*request, len(jobs))
+	for i, j := range jobs {
+		requests[i] = s.newRequest(j)
+	}
+	sim := newSimulation(s.in, s.Obstacles)
+	sim.doubt.isEstimate = sim.doubt.isEstimate || s.mayUnreadJobsPass()
+	sim.run(requests)
+
+	starts := make([]startTime, len(jobs))
+	for i, r := range requests {
+		starts[i] = startTime{doubt: r.doubt, earliest: s.findEarliestStart(jobs[i]), likely: r.doneAt}
+		if r.dependsOnMore() || jobs[i].hasBothModesAhead {
+			starts[i].isUnknown = true
 		}
 	}
+	return starts
 }
 
-// awaitProbably is await for an obstacle that the job meets only if others take their usual time.
-func (t *startTime) awaitProbably(o Obstacle) {
-	met := *t
-	met.await(o)
-	t.likely = met.likely
-	t.isUnknown = met.isUnknown
-	if met.needsOperator {
-		t.likely = t.likely.Add(lease.MaxWait)
+// mayUnreadJobsPass reports whether a request beyond Input.Queue can start before a parked one.
+func (s Scope) mayUnreadJobsPass() bool {
+	canPark := func(o Obstacle) bool { return o.Reservation != nil }
+	return s.in.Record.Queued > len(s.in.Queue) && slices.ContainsFunc(s.Obstacles, canPark)
+}
+
+// findEarliestStart simulates j alone, as if all that has no known end were over at once.
+func (s Scope) findEarliestStart(j Job) time.Time {
+	r := s.newRequest(j)
+	r.isParkedElsewhere = false
+	mayEndAnyTime := func(o Obstacle) bool {
+		isOwnReservation := o.Kind == Reserved && r.ownsReservation(o)
+		return o.isRunningJob() || (o.isClaimed && !isOwnReservation)
 	}
+	sim := newSimulation(s.in, slices.DeleteFunc(slices.Clone(s.Obstacles), mayEndAnyTime))
+	sim.closures = slices.DeleteFunc(sim.closures, func(c closure) bool { return c.kind.endsAtUnknownTime() })
+	sim.run([]*request{r})
+	return r.doneAt
 }
 
-// findStart takes the obstacles that have begun, and the jobs ahead.
-func (s Scope) findStart(j Job) startTime {
-	t := startTime{earliest: s.in.Rules.Now, likely: s.in.Rules.Now}
-	var holders []Obstacle
-	for _, o := range j.Obstacles {
-		switch {
-		case o.isPlanned():
-		case o.Lease != nil && s.in.Policy.Slots() > 1:
-			holders = append(holders, o)
-		default:
-			t.await(o)
+// markClaimed sets Obstacle.isClaimed.
+func (s Scope) markClaimed() {
+	for _, w := range s.in.Queue {
+		ask := s.findAsk(w)
+		for i, o := range s.Obstacles {
+			usesKeep := o.Kind == Kept && o.Lease.KeptFor(w.Lineage) && !w.Options.Shared
+			usesReservation := o.Kind == Reserved && o.Reservation.ID == ask.Reservation
+			if usesKeep || usesReservation {
+				s.Obstacles[i].isClaimed = true
+			}
 		}
 	}
-	t.awaitAnyHolder(holders)
-	if j.Ahead > 0 {
-		turns := j.Ahead / max(s.in.Policy.Slots(), 1)
-		t.likely = t.likely.Add(time.Duration(turns) * s.in.Usual)
-		t.isEstimate = true
-		t.isUnknown = t.isUnknown || s.in.Usual == 0
-	}
-	return t
-}
-
-// awaitAnyHolder is for a scope with a capacity, where the first holder that ends may make room.
-func (t *startTime) awaitAnyHolder(holders []Obstacle) {
-	if len(holders) == 0 {
-		return
-	}
-	running := slices.DeleteFunc(slices.Clone(holders), func(o Obstacle) bool { return !o.isRunningJob() })
-	if len(running) > 0 {
-		holders = running
-	}
-	t.await(slices.MinFunc(holders, func(a, b Obstacle) int { return a.Until.Compare(b.Until) }))
 }
 
 func (s Scope) hasSharedHolder() bool {
@@ -123,33 +104,26 @@ func (s Scope) hasSharedHolder() bool {
 
 // listObstaclesOf leaves out what does not apply to w, such as its own keep, or a freeze that it overrides.
 func (s Scope) listObstaclesOf(w waitqueue.Waiter, isBehindOthers bool) []Obstacle {
-	ask := waitqueue.Ask{Units: 1}
-	if at := slices.Index(w.Scopes(), s.in.Record.Scope); at >= 0 {
-		ask = w.Asks[at]
-	}
-	held, reserved := s.countUnits(ask)
-	slots := s.in.Policy.Slots()
-	waitsForHolders := isBehindOthers || ask.Units+held > slots
-	waitsForReserved := ask.Units+reserved > slots || !waitsForHolders && ask.Units+held+reserved > slots
-	mayPassSilentHolder := slots > 1 && (!waitsForHolders || slices.ContainsFunc(s.Obstacles, Obstacle.isRunningJob))
+	ask := s.findAsk(w)
+	lacksUnits := ask.Units > 0 && ask.Units+s.countTakenUnits(ask) > s.in.Policy.Slots()
 
 	var out []Obstacle
 	for _, o := range s.Obstacles {
+		isOwnReservation := o.Kind == Reserved && o.Reservation.ID == ask.Reservation
 		applies := true
 		switch {
-		case o.isPlanned() && o.Reservation.ID == ask.Reservation: // the job waits until its own reservation begins
-			o = Obstacle{Kind: Reserved, Until: o.From, Reservation: o.Reservation}
-		case o.isPlanned() && o.From.After(w.WaitUntil):
+		case isOwnReservation:
+			applies = o.isPlanned() // the job waits until it begins
+		case o.From.After(w.WaitUntil):
 			applies = false
 		case o.Kind == Frozen:
 			applies = ask.Override == ""
 		case o.Kind == Reserved:
-			applies = o.Reservation.ID != ask.Reservation && waitsForReserved
-		case o.Loss != nil && o.Loss.Aftermath != AftermathOpen && mayPassSilentHolder:
-			o.From = o.Loss.EndsAt
+			applies = lacksUnits
+		case o.Loss != nil && o.Loss.Aftermath != AftermathOpen: // the loss closes the whole scope
 		case o.Lease != nil:
-			runsBeside := w.Options.Shared && o.Lease.IsShared() && !isBehindOthers
-			applies = waitsForHolders && o.Lease.Units() > 0 && !runsBeside && !o.Lease.KeptFor(w.Lineage)
+			waitsForHolders := isBehindOthers || lacksUnits
+			applies = waitsForHolders && isHolderInTheWay(o, w, isBehindOthers)
 		}
 		if applies {
 			out = append(out, o)
@@ -158,15 +132,20 @@ func (s Scope) listObstaclesOf(w waitqueue.Waiter, isBehindOthers bool) []Obstac
 	return out
 }
 
-// countUnits returns the units that are held, and those that are reserved for others than ask.
-func (s Scope) countUnits(ask waitqueue.Ask) (held, reserved int) {
+func isHolderInTheWay(o Obstacle, w waitqueue.Waiter, isBehindOthers bool) bool {
+	runsBeside := w.Options.Shared && o.Lease.IsShared() && !isBehindOthers
+	return o.Lease.Units() > 0 && !runsBeside && !o.Lease.KeptFor(w.Lineage)
+}
+
+// countTakenUnits returns the units that are held, or reserved for others than ask.
+func (s Scope) countTakenUnits(ask waitqueue.Ask) (units int) {
 	for _, o := range s.Obstacles {
 		switch {
 		case o.Lease != nil:
-			held += o.Lease.Units()
+			units += o.Lease.Units()
 		case o.Kind == Reserved && o.Reservation.ID != ask.Reservation:
-			reserved += o.Reservation.Units
+			units += o.Reservation.Units
 		}
 	}
-	return held, reserved
+	return units
 }
