@@ -23,3 +23,5 @@ func (n *Node) RememberedOfSharing() int {
 	jobs := len(n.jobs.runs) + len(n.jobs.all) + len(n.jobs.detached)
 	return len(n.sharing.byLineage) + turns + ties + jobs
 }
+
+var DescribeQueued = describeQueued

@@ -49,7 +49,7 @@ func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 	r.queueState = queued
 	r.FormerRequest = r.id
 	r.waitCause = a.Reason
-	n.requests.markBusy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
+	n.requests.markBusy(r, a.Holder, describeQueued(a), &ownership.Place{Request: r.id})
 	n.turns.onRequestQueued(r)
 	n.startPolling(r)
 	isFetching := n.sets.message != 0
@@ -131,6 +131,15 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 	default:
 		n.notifyParked(r, s.Place)
 	}
+}
+
+// describeQueued returns why a request waits. The detail of a reservation, freeze or drain only says by whom and
+// until when, so it gets its cause, as in a refusal.
+func describeQueued(a *lease.Answer) string {
+	if slices.Contains([]lease.Reason{lease.ScopeReserved, lease.ScopeFrozen, lease.ScopeDrained}, a.Reason) {
+		return string(a.Reason) + ": " + a.Detail
+	}
+	return a.Detail
 }
 
 // waitsWhileParked reports whether r keeps waiting although the authority has parked it.

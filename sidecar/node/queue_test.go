@@ -42,3 +42,9 @@ func TestStoreFailure_EndsWithTheGrant(t *testing.T) {
 	b.applyEvent(b.newGrant())
 	require.Empty(t, b.currentTerm(key).StoreFailure)
 }
+
+func TestQueue_NamesAReservationAsTheCauseOfTheWait(t *testing.T) {
+	t.Parallel()
+	response := &lease.Answer{Code: lease.Queued, Reason: lease.ScopeReserved, Detail: "for al until 12:00"}
+	require.Equal(t, "reserved: for al until 12:00", node.DescribeQueued(response))
+}

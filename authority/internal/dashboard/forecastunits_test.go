@@ -172,12 +172,3 @@ func TestForecast_CertainOutcomeHappensHoweverLongJobsTake(t *testing.T) {
 		})
 	}
 }
-
-func TestForecast_FirstResponseSaysThatTheScopeIsReserved(t *testing.T) {
-	t.Parallel()
-	b := startForecastBench(t, 3)
-	b.keepUnits(time.Minute, time.Minute)
-	b.reserveUnits(1, time.Hour)
-	response := b.healthy.Acquire(b.healthy.Acquisition(benchScope, "next", time.Minute), lease.Queued)
-	require.Contains(t, response.Detail, "reserved for ")
-}

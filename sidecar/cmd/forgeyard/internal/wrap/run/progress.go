@@ -222,7 +222,7 @@ func describeWaitReason(e client.Event, a scopeRequest) string {
 	case e.Detail != "" && len(a.selectors) > 0: // it names them
 		return e.Detail
 	case e.Detail != "":
-		return a.String() + ": " + e.Detail
+		return a.String() + ": " + detailAsPhrase(e.Detail)
 	}
 	return a.String() + " is granted to other requests first"
 }
