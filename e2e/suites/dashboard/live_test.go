@@ -92,10 +92,68 @@ func TestChromiumKeepsTheFirstPageLive(t *testing.T) {
 		desktop.runStep("hover", ".brand")
 		desktop.runStep("run", clickAfterUpdate)
 		desktop.runStep("hover", rowLink(rows[2]))
-		table.removeRow(rows[1])
+		table.removeRow(rows[2])
 		requireScopePage(desktop, rows[2])
 
 		desktop.runStep("open", "/")
 		desktop.checkShownPage(name + "-live")
 	})
+}
+
+func holderLink(name string) string {
+	return fmt.Sprintf(`%s a:has-text("job-of-%s")`, busyTable, name)
+}
+
+// watchPointer defines linkAtPointer, and records whether the latest click was allowed to open its link.
+const watchPointer = `addEventListener("pointermove", ({ clientX, clientY }) => {
+	window.linkAtPointer = () => document.elementFromPoint(clientX, clientY).closest("a");
+});
+addEventListener("click", (e) => { window.wasClickRejected = e.defaultPrevented; }, { capture: true })`
+
+func TestChromiumKeepsTheRowUnderARestingPointer(t *testing.T) {
+	t.Parallel()
+	findChromium(t)
+	rule := map[string]any{"match": prod, "reopen_after": "30m"}
+	s := startStack(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{rule}}})
+	table := &liveTable{stack: s, node: s.startNodeWithHosts(), holdKeys: map[string]string{}}
+	for _, row := range []string{"alpha", "bravo", "delta"} {
+		table.addRow(row)
+	}
+	s.signInAs("oncall-1")
+	b := s.newSignedInBrowser(t, "oncall-1", "desktop")
+	b.runStep("see", "job-of-delta")
+	b.runStep("run", watchPointer)
+	requireLinkAtPointer := func(text string) {
+		t.Helper()
+		require.Contains(t, b.runStep("run", "linkAtPointer()?.textContent"), text)
+	}
+
+	b.runStep("hover", holderLink("bravo"))
+	s.cancelWithEightConnections(table.node, prod)
+	b.runStep("see", "Timed blocks")
+	requireLinkAtPointer("job-of-bravo")
+
+	b.runStep("hover", ".nav a")
+	require.Equal(t, "0", b.runStep("run", "scrollY"), "the spacer below has gone")
+	b.runStep("hover", holderLink("bravo"))
+	s.mustRun("reopen", prod, "--seen", "nothing runs")
+	b.runStep("waitForAbsence", ".timed")
+	requireLinkAtPointer("job-of-bravo")
+
+	b.runStep("hover", ".nav a")
+	require.Equal(t, "0", b.runStep("run", `document.querySelector("main").clientTop`), "the spacer above has gone")
+	first := listRows(b)[0]
+	b.runStep("hover", rowLink(first))
+	table.removeRow(first)
+	b.runStep("waitForAbsence", rowLink(first))
+	requireLinkAtPointer(listRows(b)[0])
+	b.runStep("run", "new Promise((resolve) => setTimeout(resolve, 600))") // longer than reactionTime in live.js
+	b.runStep("pressMouse")
+	b.runStep("releaseMouse")
+	require.Equal(t, "true", b.runStep("run", "window.wasClickRejected"), "the next row takes no click")
+
+	b.runStep("click", "job-of-")
+	b.runStep("waitForPath", "/lease")
+	b.runStep("open", scopePage(prod))
+	b.checkShownPage("scope-earlier-holders")
 }

@@ -50,14 +50,14 @@
 
   // An update waits while the pointer moves or is pressed. One that rests holds nothing back.
   const restTime = 1500;
-  const pointer = { x: NaN, y: NaN, activeAt: -Infinity, isPressed: false };
+  const pointer = { x: NaN, y: NaN, activeAt: -Infinity, isPressed: false, isOverPage: false };
   const trackPointer = (e) => {
     const hasMoved = e.clientX !== pointer.x || e.clientY !== pointer.y;
-    if (e.type === "pointermove" && !hasMoved) return;
-    Object.assign(pointer, { x: e.clientX, y: e.clientY, isPressed: e.buttons !== 0 });
+    if (["pointermove", "pointerover"].includes(e.type) && !hasMoved) return;
+    Object.assign(pointer, { x: e.clientX, y: e.clientY, isPressed: e.buttons !== 0, isOverPage: e.pointerType !== "touch" });
     if (e.target.closest?.("main")) pointer.activeAt = performance.now();
   };
-  for (const type of ["pointermove", "pointerdown", "pointerup", "pointercancel"]) addEventListener(type, trackPointer);
+  for (const type of ["pointerover", "pointermove", "pointerdown", "pointerup", "pointercancel"]) addEventListener(type, trackPointer);
   for (const type of ["contextmenu", "blur"]) addEventListener(type, () => { pointer.isPressed = false; }); // no pointerup follows
   const pointerRests = async () => {
     while (pointer.isPressed || performance.now() - pointer.activeAt < restTime) {
@@ -68,11 +68,11 @@
   // A finger or a resting pointer gives no warning. So a click just after an update means what was there before.
   const reactionTime = 500;
   const controls = "a, button, summary, label";
-  const identify = (el) => el?.href ?? el?.textContent;
+  const identify = (el) => el?.href ?? el?.dataset.copy ?? el?.textContent;
   let before = { at: -Infinity };
   const rememberControls = () => {
     const places = $$(controls, $("main")).map((el) => ({ id: identify(el), href: el.href, boxes: [...el.getClientRects()] }));
-    before = { at: performance.now(), x: pointer.x, y: pointer.y, scrollY, places };
+    before = { at: performance.now(), x: pointer.x, y: pointer.y, places };
   };
   let meant = null; // the place that the current press was aimed at, if an update has just preceded it
   addEventListener("pointerdown", (e) => {
@@ -89,6 +89,78 @@
     const wantsNewTab = e.ctrlKey || e.metaKey || e.shiftKey;
     if (meant.href) open(meant.href, wantsNewTab ? "_blank" : "_self");
   }, { capture: true });
+
+  // The row under a resting pointer keeps its place in the window. An update scrolls the page for that,
+  // and adds a spacer above or below if the page cannot scroll far enough.
+  const rows = ".holding, tr, li";
+  const elementAtPointer = () => {
+    const el = pointer.isOverPage ? document.elementFromPoint(pointer.x, pointer.y) : null;
+    return $("main").contains(el) ? el : null;
+  };
+  // A key finds a control again after an update: its part, the first link of its row, and its own target.
+  const keyOf = (control) => {
+    const row = control.closest(rows);
+    return [control.closest("[data-live]")?.dataset.live, row && $("a", row)?.href, identify(control)].join(" ");
+  };
+  const topOf = (el) => el.getBoundingClientRect().top;
+  // listAnchors returns the control under the pointer, and then the first link of each row around it.
+  const listAnchors = () => {
+    const el = elementAtPointer();
+    const anchors = [el?.closest(controls)];
+    for (let row = el?.closest(rows); row; row = row.parentElement.closest(rows)) anchors.push($("a", row));
+    return anchors.filter((a) => a?.checkVisibility()).map((a) => ({ key: keyOf(a), top: topOf(a) }));
+  };
+  // measureShift returns how far the first anchor that still exists has moved down, or undefined.
+  const measureShift = (anchors) => {
+    for (const { key, top } of anchors) {
+      const matches = $$(controls, $("main")).filter((el) => keyOf(el) === key && el.checkVisibility());
+      const shifts = matches.map((el) => topOf(el) - top).sort((a, b) => Math.abs(a) - Math.abs(b));
+      if (shifts.length > 0) return shifts[0];
+    }
+  };
+  let spacerAbove = 0;
+  const setSpacers = (above, scrollTop) => {
+    spacerAbove = above;
+    document.body.style.setProperty("--spacer-above", `${above}px`);
+    document.body.style.setProperty("--spacer-below", `${Math.ceil(scrollTop)}px`);
+  };
+  const restoreAnchors = (anchors) => {
+    const shift = measureShift(anchors);
+    if (shift === undefined) return setSpacers(0, 0);
+    if (Math.abs(shift) < 1) return;
+    const wantedScroll = scrollY + shift - spacerAbove;
+    const scrollTop = Math.max(wantedScroll, 0);
+    setSpacers(scrollTop - wantedScroll, scrollTop);
+    scrollTo(scrollX, scrollTop);
+  };
+  addEventListener("pointermove", (e) => {
+    if (!e.target.closest?.("main")) setSpacers(0, 0);
+  });
+  document.documentElement.addEventListener("pointerleave", () => {
+    Object.assign(pointer, { x: NaN, y: NaN, isOverPage: false });
+    setSpacers(0, 0);
+  });
+
+  // If the row itself has gone, another control may be under the pointer. It takes no click until the user aims again.
+  const jitter = 4; // pixels that a hand moves during a click
+  let aim = null; // what was under the pointer before the first update since it came to rest
+  const rememberAim = () => {
+    const el = elementAtPointer();
+    if (el) aim ??= { x: pointer.x, y: pointer.y, id: identify(el.closest(controls)) };
+  };
+  const forgetAimIfMoved = (e) => {
+    if (aim && Math.hypot(e.clientX - aim.x, e.clientY - aim.y) > jitter) aim = null;
+  };
+  const rejectUnaimedClick = (e) => {
+    const isByKeyboard = e.detail === 0;
+    const control = e.target.closest(controls);
+    if (!aim || isByKeyboard || !$("main").contains(control) || aim.id === identify(control)) return;
+    e.preventDefault();
+    e.stopPropagation();
+  };
+  for (const type of ["pointermove", "pointerdown"]) addEventListener(type, forgetAimIfMoved);
+  addEventListener("wheel", () => { aim = null; }, { passive: true });
+  for (const type of ["click", "auxclick"]) addEventListener(type, rejectUnaimedClick, { capture: true });
 
   const more = document.createElement("button");
   more.textContent = "This page has changed. Show";
@@ -111,7 +183,9 @@
   // A form is never replaced silently: its hidden fields say what the person has seen.
   const apply = (page, force) => {
     const [old, now] = [$("main"), $("main", page)];
+    const anchors = listAnchors();
     rememberControls();
+    rememberAim();
     const reshaped = old.dataset.shape !== now.dataset.shape;
     let waits = reshaped && !force && (typed || used(old) || !!$("form[method=post]", old));
     if (reshaped && !waits) { replace(old, now); typed = false; }
@@ -124,6 +198,8 @@
     document.title = page.title;
     more.hidden = !waits;
     prepare();
+    restoreAnchors(anchors);
+    before.scrollY = scrollY;
   };
 
   const stale = () => {
