@@ -136,3 +136,11 @@ func Short(d time.Duration) string {
 	}
 	return text
 }
+
+// InDays is Short, except that it writes several whole days as such: 168h as "7 days".
+func InDays(d time.Duration) string {
+	if d > day && d%day == 0 {
+		return fmt.Sprintf("%d days", d/day)
+	}
+	return Short(d)
+}

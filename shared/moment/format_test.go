@@ -46,6 +46,8 @@ func TestNextAndLast_NameTheRealCause(t *testing.T) {
 		{moment.Last, "tomorrow 18:00", "is in the future"},
 		{moment.Last, "in 2 hours", "is in the future"},
 		{moment.Last, "ten minutes ago", `"ten" is not understood here: must be a number in digits`},
+		{moment.Next, "ten minutes ago", `that time is in the past. Enter "now" or a later time`},
+		{moment.Last, "in an hour", `that time is in the future. Enter "now" or an earlier time`},
 		{moment.Next, "in an hour", `"an" is not understood here: must be a number in digits`},
 		{moment.Last, "early morning", `"early" is not understood here`},
 	} {

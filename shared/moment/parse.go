@@ -103,14 +103,16 @@ func parseTimePhrase(phrase string, now time.Time, way direction) (time.Time, er
 func (way direction) checkDirection(phrase string) error {
 	opposite := timeParts{way: -way}
 	d, err := parseDurationPhrase(opposite.way.trimDirectionWords(phrase))
-	isLength := err == nil && d > 0
+	hasOppositeWords := opposite.way.trimDirectionWords(phrase) != phrase
+	isSpelledLength := hasOppositeWords && checkNumberInDigits(phrase) != nil // digits would not help
+	isLength := isSpelledLength || err == nil && d > 0
 	switch {
 	case !isLength && opposite.parseParts(phrase) != nil:
 		return nil
 	case way == forward:
-		return errors.New("is in the past: must be now or a later time")
+		return errors.New(`that time is in the past. Enter "now" or a later time`)
 	}
-	return errors.New("is in the future: must be now or an earlier time")
+	return errors.New(`that time is in the future. Enter "now" or an earlier time`)
 }
 
 // checkNumberInDigits rejects a word that stands where a unit needs its number, as in "ten minutes ago".

@@ -84,7 +84,7 @@ func (c Calendar) checkFields(r Reservation, now time.Time) error {
 		}
 		longest := c.Longest + c.Doubt.Ahead + c.Doubt.Behind // one that starts now spans the doubt too
 		if c.Longest > 0 && r.ExpiresAt.Sub(r.StartsAt) > longest {
-			allowed := fmt.Sprintf("at most %s after the start, %s: the policy allows no longer reservation", moment.Short(c.Longest), formatTime(r.StartsAt))
+			allowed := fmt.Sprintf("at most %s after the start, %s: the policy allows no longer reservation", moment.InDays(c.Longest), formatTime(r.StartsAt))
 			return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), allowed}
 		}
 	case Freeze:

@@ -43,12 +43,12 @@ func TestRefusal_NamesTheFieldAsThePageDoes(t *testing.T) {
 	v := startStack(t, cluster.Serving{}).signInAs("oncall-1")
 	reserve := func(fields ...string) *web.Page { return v.press(v.open("/reserve"), "Reserve it", fields...) }
 	for want, p := range map[string]*web.Page{
-		`Nothing was changed. Scope "hsm": `:                    reserve("on", "hsm", "for", "2h"),
-		`Nothing was changed. From "yesterday": is in the past`: reserve("on", prod, "from", "yesterday", "for", "2h"),
-		"must be at most 168h after the start":                  reserve("on", prod, "for", "30d"),
-		"The end is missing":                                    reserve("on", prod),
-		"The reason is missing":                                 v.press(v.open("/freeze?on=acme/*&until=2h"), "Freeze 0"),
-		"What you checked is missing":                           v.requirePage(v.Post(t.Context(), "/blocked", v.guardedFields("scope", "1 "+prod))),
+		`Nothing was changed. Scope "hsm": `:                              reserve("on", "hsm", "for", "2h"),
+		`Nothing was changed. From "yesterday": that time is in the past`: reserve("on", prod, "from", "yesterday", "for", "2h"),
+		"must be at most 7 days after the start":                          reserve("on", prod, "for", "30d"),
+		"The end is missing":                                              reserve("on", prod),
+		"The reason is missing":                                           v.press(v.open("/freeze?on=acme/*&until=2h"), "Freeze 0"),
+		"What you checked is missing":                                     v.requirePage(v.Post(t.Context(), "/blocked", v.guardedFields("scope", "1 "+prod))),
 	} {
 		assert.Contains(t, p.Text(), want)
 		v.requireNoInternalName(p, want)
@@ -63,14 +63,14 @@ func TestRefusal_NamesTheFlagOfTheCommand(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, cluster.Serving{})
 	for want, args := range map[string][]string{
-		`scope "hsm": `:                        {"reserve", "hsm", "--for", "2h"},
-		`--for "-1h": must be above 0`:         {"reserve", prod, "--for", "-1h"},
-		"must be at most 168h after the start": {"reserve", prod, "--for", "30d"},
-		`--reason "": must be`:                 {"freeze", prod, "--for", "1h", "--reason", " "},
-		`--from "yesterday": is in the past`:   {"freeze", prod, "--from", "yesterday", "--for", "1h", "--reason", "sale"},
-		`--search "a\tb": must be one line`:    {"audit", "--search", "a\tb"},
-		`--valid-for "90000h": must be above`:  {"token", "create", "--tenant", "acme", "--valid-for", "90000h"},
-		`which is not before --until "2h ago"`: {"leases", "--since", "1h ago", "--until", "2h ago"},
+		`scope "hsm": `:                                {"reserve", "hsm", "--for", "2h"},
+		`--for "-1h": must be above 0`:                 {"reserve", prod, "--for", "-1h"},
+		"must be at most 7 days after the start":       {"reserve", prod, "--for", "30d"},
+		`--reason "": enter a text`:                    {"freeze", prod, "--for", "1h", "--reason", " "},
+		`--from "yesterday": that time is in the past`: {"freeze", prod, "--from", "yesterday", "--for", "1h", "--reason", "sale"},
+		`--search "a\tb": must be one line`:            {"audit", "--search", "a\tb"},
+		`--valid-for "90000h": must be above`:          {"token", "create", "--tenant", "acme", "--valid-for", "90000h"},
+		`which is not before --until "2h ago"`:         {"leases", "--since", "1h ago", "--until", "2h ago"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			code, out := s.RunAsOperator(args...)
