@@ -73,7 +73,7 @@ func TestBadInputNamesFieldAndValue(t *testing.T) {
 		`command_id "nonsense": must be a ULID`:                                                  change(func(c *pb.Command) { c.CommandId = "nonsense" }),
 		`lease_id "x": must be a ULID`:                                                           change(func(c *pb.Command) { c.GetAcquire().LeaseId = "x" }),
 		`holder.kind "dog": must be one of`:                                                      change(func(c *pb.Command) { c.GetAcquire().Holder.Kind = "dog" }),
-		`holder.id "": must be 1 to 200 bytes`:                                                   change(func(c *pb.Command) { c.GetAcquire().Holder.Id = "" }),
+		`holder.id "": enter a text of at most 200 bytes`:                                        change(func(c *pb.Command) { c.GetAcquire().Holder.Id = "" }),
 		`holder.id "a\x00b": must not have control characters`:                                   change(func(c *pb.Command) { c.GetAcquire().Holder.Id = "a\x00b" }),
 		`holder.id "a\u202eb": must not have characters that end a line or change its direction`: change(func(c *pb.Command) { c.GetAcquire().Holder.Id = "a\u202eb" }),
 		`holder.id "a\u2028b": must not have characters that end a line or change its direction`: change(func(c *pb.Command) { c.GetAcquire().Holder.Id = "a\u2028b" }),

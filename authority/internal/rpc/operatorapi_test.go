@@ -71,7 +71,7 @@ func TestFC84_ForceReleaseNeedsRoleExactEpochAndReason(t *testing.T) {
 		"no token":     {"", force(prod, epoch, "x"), codes.Unauthenticated, "bearer token"},
 		"no role":      {"reader", force(prod, epoch, "x"), codes.PermissionDenied, "lacks the role concurrency.force_release"},
 		"other tenant": {"umbrella", force(prod, epoch, "x"), codes.NotFound, "never used, or its tenant is not one of yours"},
-		"no reason":    {"sre", force(prod, epoch, "  "), codes.InvalidArgument, "reason \"\": must be 1 to 500 bytes"},
+		"no reason":    {"sre", force(prod, epoch, "  "), codes.InvalidArgument, "reason \"\": enter a text of at most 500 bytes"},
 		"long reason":  {"sre", force(prod, epoch, strings.Repeat("x", 501)), codes.InvalidArgument, "must be 1 to 500 bytes"},
 		"no epoch":     {"sre", force(prod, 0, "x"), codes.InvalidArgument, "epoch \"0\": must be the epoch"},
 		"wrong epoch": {"sre", force(prod, epoch-1, "x"), codes.Aborted,

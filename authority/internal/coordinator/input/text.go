@@ -39,7 +39,10 @@ func ScopeError(field, text string, err error) error {
 
 // CheckText rejects an empty text, and what CheckOptionalText rejects.
 func CheckText(field, text string, limit int) error {
-	if text == "" || len(text) > limit {
+	if text == "" {
+		return &Error{Field: field, Problem: fmt.Sprintf("enter a text of at most %d bytes", limit)}
+	}
+	if len(text) > limit {
 		return &Error{Field: field, Value: Clip(text), Problem: fmt.Sprintf("must be 1 to %d bytes", limit)}
 	}
 	return CheckOptionalText(field, text, limit)
