@@ -11,12 +11,15 @@ import (
 
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -61,7 +64,7 @@ func writeReservationRows(g *show.Grid, rs []*pb.Reservation) {
 	g.Header("RESERVATION", "KIND", "ON", "UNITS", "OWNER", "STATE", "FROM", "UNTIL", "WHY")
 	for _, r := range rs {
 		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), formatReservedScopes(r), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
-			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "lifted", show.When(r.GetExpiresAt())), formatReservationReason(r))
+			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "no end", show.When(r.GetExpiresAt())), formatReservationReason(r))
 	}
 }
 
@@ -198,8 +201,22 @@ func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationR
 		if err == nil {
 			warnIfTenantHasNoNode(a, ctx, c, on)
 		}
+		if r.GetKind() == string(reservation.Drain) {
+			err = withoutConflictCode(err)
+		}
 		return made, made.GetReservation(), err
 	})
+}
+
+// withoutConflictCode drops the code from the message of a repeated drain, which says the cause in words.
+// The status and its details stay, so the exit code does too.
+func withoutConflictCode(err error) error {
+	if status.Code(err) != codes.Aborted {
+		return err
+	}
+	rejection := status.Convert(err).Proto()
+	rejection.Message = strings.Replace(rejection.GetMessage(), ": "+string(lease.ReservationConflict)+": ", ": ", 1)
+	return status.ErrorProto(rejection)
 }
 
 func newRenewReservationCommand(a *cli.App) *cobra.Command {
