@@ -171,7 +171,13 @@ func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLin
 		if row.Job != nil {
 			on += " (" + describeAffectedLease(*row.Job) + ")"
 		}
-		line := fmt.Sprintf("%s  %s %s %s: %s", moment.FormatWithWeekday(row.At.UTC()), actorDisplayName(row.Actor), row.Verb, on, row.Reason)
+		line := fmt.Sprintf("%s  %s %s", moment.FormatWithWeekday(row.At.UTC()), formatActor(row.Actor), row.Verb)
+		if on != "" {
+			line += " " + on
+		}
+		if row.Reason != "" {
+			line += ": " + row.Reason
+		}
 		text.WriteString(plaintext.Visible(line) + "\n")
 	}
 	if lines.Next != "" {
@@ -214,7 +220,7 @@ type auditRow struct {
 // IsActorLong reports whether the name of the actor needs more than one line in a table.
 func (row auditRow) IsActorLong() bool {
 	const maxOnOneLine = 30
-	return len(actorDisplayName(row.Actor)) > maxOnOneLine
+	return len(formatActor(row.Actor)) > maxOnOneLine
 }
 
 // buildAuditRows takes lines, the newest first. It leaves out those that only repeat a user's decision.

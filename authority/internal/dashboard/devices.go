@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 type devicesData struct {
@@ -64,6 +65,9 @@ type drainData struct {
 	Preview *operator.Forecast
 }
 
+// IsDevice reports whether jobs can get the scope by its labels, and resets apply to it.
+func (d drainData) IsDevice() bool { return d.Scope.Kind() == scope.Device }
+
 func (d *Dashboard) showDrainForm(r *request) (view, error) {
 	s, err := d.loadScopeData(r, r.Value("s"))
 	if err != nil {
@@ -71,7 +75,7 @@ func (d *Dashboard) showDrainForm(r *request) (view, error) {
 	}
 	want := r.parseDrainForm()
 	want.Why = cmp.Or(want.Why, "drained") // the preview does not wait for a reason
-	forecast, err := d.Operator.ForecastReservation(r.Context(), r.Person, want)
+	forecast, err := d.forecastReservation(r, want)
 	data := drainData{scopeData: s}
 	data.Preview, err = toPreview(r, forecast, err)
 	return view{Template: "drain", Nav: "devices", Data: data}, err

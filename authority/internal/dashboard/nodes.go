@@ -244,7 +244,7 @@ func (n nodeData) Renewals() template.HTML {
 		return min(limit*float64(d)/float64(max(n.Health.UncertainAfter, 1)), 100)
 	}
 	return picture.New(34).Box("own", 0, x(n.Health.Renewal.Usual), -9, 8).Box("past-bar", 0, x(n.Health.Renewal.Slowest), 1, 8).
-		Rule("limit", limit).Text(limit+1, 4, "start", "limit: "+words.Span(n.Health.UncertainAfter)).HTML()
+		Rule("limit", limit).Text(limit+1, 4, "start", "limit: "+words.ExactSpan(n.Health.UncertainAfter)).HTML()
 }
 
 // Shown returns the leases that get a line, the worst first.

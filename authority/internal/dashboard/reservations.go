@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -24,13 +25,13 @@ const (
 )
 
 type reservationsData struct {
-	Rows   []reservation.Reservation
-	Pager  pager
-	Week   int // from this one
-	Window picture.Window
-	Freeze *reservation.Reservation  // the first one that is active
-	AtRisk []reservation.Reservation // of units of a scope that is closed
-	Stored *reservation.Reservation  // the one that the address names, as the result of a form
+	Rows    []reservation.Reservation
+	Pager   pager
+	Week    int // from this one
+	Window  picture.Window
+	Freezes []reservation.Reservation // those in force
+	AtRisk  []reservation.Reservation // of units of a scope that is closed
+	Stored  *reservation.Reservation  // the one that the address names, as the result of a form
 }
 
 func (d *Dashboard) showReservationsPage(r *request) (view, error) {
@@ -41,9 +42,9 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 	from := b.Now.UTC().Truncate(24 * time.Hour).Add(time.Duration(data.Week) * week)
 	data.Window = picture.Window{From: from, To: from.Add(week), Now: b.Now}
 	data.Rows, data.Pager = paginateRows(r, filterRows(b.Reservations, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
-	for i, p := range b.Reservations {
-		if p.Kind == reservation.Freeze && p.State == reservation.Active && data.Freeze == nil {
-			data.Freeze = &b.Reservations[i]
+	for _, p := range b.Reservations {
+		if p.Kind == reservation.Freeze && p.State == reservation.Active {
+			data.Freezes = append(data.Freezes, p)
 		}
 		if p.Kind == reservation.Units && r.BoardScope(p.On).Closure != nil && len(data.AtRisk) < shownRisk {
 			data.AtRisk = append(data.AtRisk, p)
@@ -57,6 +58,16 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 		data.Stored = &stored
 	}
 	return view{Template: "reservations", Nav: "reservations", Shape: fixedShape, Data: data}, nil
+}
+
+// FrozenPatterns returns what the freezes in force are on, each pattern once.
+func (d reservationsData) FrozenPatterns() []string {
+	var patterns []string
+	for _, p := range d.Freezes {
+		patterns = append(patterns, p.On)
+	}
+	slices.Sort(patterns)
+	return slices.Compact(patterns)
 }
 
 // Lane draws the time of a reservation.
@@ -86,6 +97,7 @@ func (r *request) LacksToReserve(p reservation.Reservation) *missingRole {
 
 // showReservationResult leads to the stored reservation, unless the response warns of other sites or of delegations.
 func (r *request) showReservationResult(a lease.Answer, replayed bool, err error) (view, error) {
+	a.Detail = withOwnerDisplayNames(a.Detail)
 	if err := errorIfRejected(a, replayed, err); err != nil {
 		return view{}, err
 	}

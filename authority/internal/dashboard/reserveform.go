@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
@@ -61,9 +62,25 @@ func (d *Dashboard) previewReservation(r *request, parse func() (operator.Promis
 		want.For = time.Minute
 	}
 	if err == nil {
-		forecast, err = d.Operator.ForecastReservation(r.Context(), r.Person, want)
+		forecast, err = d.forecastReservation(r, want)
 	}
 	return toPreview(r, forecast, err)
+}
+
+func (d *Dashboard) forecastReservation(r *request, want operator.Promise) (operator.Forecast, error) {
+	forecast, err := d.Operator.ForecastReservation(r.Context(), r.Person, want)
+	for i, text := range forecast.Rejections {
+		forecast.Rejections[i] = withOwnerDisplayNames(text)
+	}
+	return forecast, err
+}
+
+// withOwnerDisplayNames names the owners in the text of a conflict as the rest of a page does.
+func withOwnerDisplayNames(text string) string {
+	for _, word := range []string{" of ", " by ", " for "} {
+		text = strings.ReplaceAll(text, word+access.PersonPrefix, word)
+	}
+	return text
 }
 
 func (r *request) parseFreezeForm() (operator.Promise, error) {

@@ -116,14 +116,14 @@ func (d *Dashboard) templateFuncs() template.FuncMap {
 		}
 	}
 	return template.FuncMap{
-		"num": words.Number, "count": words.Count, "plural": words.Plural, "span": words.Span, "ordinal": words.Ordinal,
+		"num": words.Number, "count": words.Count, "plural": words.Plural, "span": words.ExactSpan, "ordinal": words.Ordinal,
 		"list": words.List, "sentence": words.Sentence,
 		"now": now, "at": stamp(words.Clock), "second": stamp(words.Second),
 		"since": func(t time.Time) string { return words.Span(now().Sub(t)) },
-		"until": func(t time.Time) string { return words.Span(t.Sub(now())) },
+		"until": func(t time.Time) string { return words.Remaining(t, now()) },
 		"add":   func(a, b int) int { return a + b },
 		"sub":   func(a, b int) int { return a - b },
-		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
+		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": formatActor, "split": splitScope,
 		"heldBy": formatLeaseHolder, "holderName": formatShortHolder, "label": formatLabel, "shared": formatSharedMark,
 		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
 		"linkLease": leasePageURL, "forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
@@ -204,6 +204,14 @@ func formatShortHolder(h lease.Holder, node string) string {
 }
 
 func actorDisplayName(actor string) string { return strings.TrimPrefix(actor, access.PersonPrefix) }
+
+// formatActor is actorDisplayName for the audit log, where a join token can act too.
+func formatActor(actor string) string {
+	if fingerprint, isToken := strings.CutPrefix(actor, "token:"); isToken {
+		return "join token " + fingerprint
+	}
+	return actorDisplayName(actor)
+}
 
 // scopeName is a scope or a pattern in the two parts that a page shows differently.
 type scopeName struct {

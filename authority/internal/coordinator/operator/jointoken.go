@@ -64,7 +64,11 @@ func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Pers
 	if err := c.cfg.Store.PutJoinToken(ctx, t); err != nil {
 		return "", "", fmt.Errorf("store join token: %w", err)
 	}
-	detail := fmt.Sprintf("token %s for %s, %d uses, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), uses, valid)
+	usesText := fmt.Sprintf("%d uses", uses)
+	if uses == 1 {
+		usesText = "1 use"
+	}
+	detail := fmt.Sprintf("token %s for %s, %s, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), usesText, moment.InDays(valid))
 	if len(nodes) > 0 {
 		detail += ", for the nodes " + strings.Join(nodes, ", ")
 	}

@@ -32,9 +32,10 @@ func Plural(n int, one, many string) string {
 	return many
 }
 
-// Span says how long something takes, in the one or two units that matter.
+const day = 24 * time.Hour
+
+// Span says about how long something takes, in the one or two units that matter. It rounds down.
 func Span(d time.Duration) string {
-	const day = 24 * time.Hour
 	switch {
 	case d < time.Second:
 		return "<1 s"
@@ -45,9 +46,39 @@ func Span(d time.Duration) string {
 	case d < 2*day && d%time.Hour < time.Minute:
 		return fmt.Sprintf("%d h", d/time.Hour)
 	case d < 2*day:
-		return fmt.Sprintf("%d h %02d", d/time.Hour, d%time.Hour/time.Minute)
+		return fmt.Sprintf("%d h %d min", d/time.Hour, d%time.Hour/time.Minute)
 	}
 	return fmt.Sprintf("%d days", d/day)
+}
+
+// ExactSpan says how long something takes, to the second: "1 min 30 s". It suits a configured time.
+func ExactSpan(d time.Duration) string {
+	if d < time.Minute {
+		return Span(d)
+	}
+	var parts []string
+	if d >= 2*day {
+		parts = append(parts, fmt.Sprintf("%d days", d/day))
+		d %= day
+	}
+	for _, unit := range []struct {
+		length time.Duration
+		name   string
+	}{{time.Hour, "h"}, {time.Minute, "min"}, {time.Second, "s"}} {
+		if d >= unit.length {
+			parts = append(parts, fmt.Sprintf("%d %s", d/unit.length, unit.name))
+		}
+		d %= unit.length
+	}
+	return strings.Join(parts, " ")
+}
+
+// Remaining says how long it is until t. Like Clock, it has seconds for a time in the next minutes.
+func Remaining(t, now time.Time) string {
+	if t.Sub(now) <= soon {
+		return ExactSpan(t.Sub(now))
+	}
+	return Span(t.Sub(now))
 }
 
 // soon is how far ahead a time has seconds. Without them, one in the current minute would read as past.
@@ -66,12 +97,11 @@ func Clock(t, now time.Time) string {
 func Second(t, now time.Time) string { return dayPrefix(t, now) + t.UTC().Format(time.TimeOnly) }
 
 func dayPrefix(t, now time.Time) string {
-	const whole = 24 * time.Hour
 	t, now = t.UTC(), now.UTC()
-	switch apart := t.Truncate(whole).Sub(now.Truncate(whole)).Abs(); {
+	switch apart := t.Truncate(day).Sub(now.Truncate(day)).Abs(); {
 	case apart == 0:
 		return ""
-	case apart < 6*whole:
+	case apart < 6*day:
 		return t.Format("Mon ")
 	case t.Year() == now.Year():
 		return t.Format("Mon 2 Jan ")
