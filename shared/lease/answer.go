@@ -141,6 +141,17 @@ func newRejection(r Reason, detail string) Answer {
 	return Answer{Code: Rejected, Reason: r, Detail: detail}
 }
 
+// DescribeLiveness says whether a holder still renews its lease, as a clause.
+func DescribeLiveness(state State, isAlive bool) string {
+	switch {
+	case isAlive:
+		return "its node is alive"
+	case state == Draining: // a revoked node is not alive, though it need not be silent
+		return "its lease is ending"
+	}
+	return "its node is silent"
+}
+
 // Summarize describes the holder of l, and whether it is alive.
 func (f Facts) Summarize(l Lease, s Session) *Summary {
 	sum := &Summary{

@@ -289,7 +289,7 @@ func TestReopenAfterTime_BeginsAgainWithAFurtherLease(t *testing.T) {
 func TestTimedBlock_SaysWhenItEnds(t *testing.T) {
 	t.Parallel()
 	block := lease.TimedBlock{ReopensAt: start.Add(reopenAfter), After: reopenAfter}
-	require.Equal(t, "It reopens by itself at 2026-06-01 12:05:00 UTC", block.Describe(start))
+	require.Equal(t, "The block ends by itself at 2026-06-01 12:05:00 UTC", block.Describe(start))
 	require.Equal(t, 4*time.Minute, block.ReopensIn(start.Add(time.Minute)))
 	require.Equal(t, reopenAfter, block.ReopensIn(start.Add(-time.Hour)), "the clock was set back")
 	require.Equal(t, time.Second, block.ReopensIn(block.ReopensAt))

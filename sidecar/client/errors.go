@@ -60,12 +60,8 @@ func (e *BusyError) Error() string {
 	if h.Holder.Kind == lease.HolderDelegation {
 		return plaintext.Visible(fmt.Sprintf("%s is delegated to node %s, which has not given it back in time", e.Scope, h.Node))
 	}
-	alive := "alive"
-	if !h.Alive {
-		alive = "silent"
-	}
-	text := fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; its node is %s",
-		e.Scope, h.Holder, h.Node, h.Epoch, moment.Format(h.Since), alive)
+	text := fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; %s",
+		e.Scope, h.Holder, h.Node, h.Epoch, moment.Format(h.Since), lease.DescribeLiveness(h.State, h.Alive))
 	if h.Shared {
 		text += "; its lease is shared, so it may be one of several holders"
 	}

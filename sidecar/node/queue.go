@@ -163,7 +163,11 @@ func (n *queue) notifyParked(r *request, now ownership.Place) {
 		p.ParkedFor = now.ParkedFor
 		p.BlockID = now.BlockID
 		p.Forecast = "" // it is out of date until the next poll
-		n.requests.notifyWaiting(r, t.Successor, t.Detail, &p)
+		detail := t.Detail
+		if t.Place.ParkedFor != lease.NoReason && now.Parked == "" {
+			detail = "" // it says why the scope was closed
+		}
+		n.requests.notifyWaiting(r, t.Successor, detail, &p)
 	}
 }
 

@@ -9,11 +9,32 @@ import (
 )
 
 // textPart is a part of a text. With a Link, a page shows it as a link.
-type textPart struct{ Text, Link string }
+type textPart struct {
+	Text   string
+	Link   string
+	IsCode bool
+}
 
 // BlockReason returns the stored reason of a closed scope, with links to its jobs and leases.
 func (r *request) BlockReason(c *operator.Closure) []textPart {
-	return linkLeases(r.Hide(c.Record.Reason), append(slices.Clone(c.Unsettled), c.Last))
+	return markCode(linkLeases(r.Hide(c.Record.Reason), append(slices.Clone(c.Unsettled), c.Last)))
+}
+
+// markCode gives each text between two backticks a part of its own.
+func markCode(parts []textPart) []textPart {
+	var out []textPart
+	for _, part := range parts {
+		pieces := strings.Split(part.Text, "`")
+		hasUnpairedBacktick := len(pieces)%2 == 0
+		if part.Link != "" || hasUnpairedBacktick {
+			out = append(out, part)
+			continue
+		}
+		for i, piece := range pieces {
+			out = append(out, textPart{Text: piece, IsCode: i%2 == 1})
+		}
+	}
+	return out
 }
 
 // linkLeases makes links of what a text says about these leases: the address of a job, and "lease ID", which

@@ -145,6 +145,12 @@ func TestForecast_AllViewsAgreeAndItThenHappens(t *testing.T) {
 			})
 		}
 	}
+	for name, event := range listLaterEvents() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			startForecastBench(t, 1).checkLaterEvent(event)
+		})
+	}
 }
 
 func (b *forecastBench) readJobForecast(id string) forecast.Job {
@@ -201,14 +207,14 @@ func (b *forecastBench) checkViewsOfScope(s states, id, leaseID string) {
 		assert.Equal(b.t, s.has(forecast.Silent), !strings.Contains(page, "The job still runs"), "lease page")
 	}
 	home := b.readPage(d.showHomePage, "/")
-	if s.has(forecast.TimedBlock) && !s.has(forecast.Silent) {
+	if s.String() == string(forecast.TimedBlock) {
 		assert.Contains(b.t, home, "reopens at "+of.OpensAt().UTC().Format(time.DateTime), "first page")
-	}
-	if s.String() != string(forecast.TimedBlock) {
+	} else {
 		assert.Contains(b.t, home, obstacles, "first page")
 	}
 	list := b.readPage(d.showScopesPage, "/scopes")
 	assert.Equal(b.t, s.has(forecast.Blocked, forecast.TimedBlock), strings.Contains(list, "blocked"), list)
+	assert.Equal(b.t, s.has(forecast.Silent), strings.Contains(list, "silent"), list)
 	assert.Equal(b.t, s.has(forecast.Frozen), strings.Contains(list, "frozen"), list)
 	assert.Equal(b.t, s.has(forecast.Reserved), strings.Contains(list, "reserved"), list)
 }
@@ -225,10 +231,12 @@ func TestForecast_FreezeOutlastsTimedBlock(t *testing.T) {
 	b.healthy.CutConnection(b.hold(b.healthy, "cancelled", holding{}))
 	b.freeze(time.Hour)
 	end := b.clock.Now().Add(time.Hour)
-	require.Contains(t, b.readPage(b.dashboard.showHomePage, "/"), "prod reopens at "+end.Format(time.DateTime))
+	b.enqueue("next", time.Minute, true)
+	home := b.readPage(b.dashboard.showHomePage, "/")
+	require.Equal(t, 1, strings.Count(home, "frozen by admin until "+moment.Format(end)), home)
+	require.Contains(t, b.readPage(b.dashboard.showBlockedPage, "/blocked"), "prod frozen")
 	text := b.readPage(b.dashboard.showScopePage, "/scope?s="+benchScope)
-	require.Contains(t, text, "It reopens by itself in about 1 h.")
-	require.Contains(t, text, "So it stays closed until "+moment.Format(end))
+	require.Contains(t, text, "is blocked and frozen. The block ends by itself in about 4 min, but the scope stays closed.")
 	require.NotContains(t, b.readExplanation(), "It reopens by itself in about")
 
 	blocked, err := b.Operator.Blocked(t.Context(), b.reader, "", page.Request{})
@@ -303,5 +311,5 @@ func TestJobPage_HasNoEmptyHeading(t *testing.T) {
 	first := b.enqueue("first", time.Hour, false)
 	second := b.enqueue("second", time.Hour, false)
 	require.NotContains(t, b.readPage(b.dashboard.showJobPage, "/job?id="+first), "What you can do")
-	require.Contains(t, b.readPage(b.dashboard.showJobPage, "/job?id="+second), "What you can do It cannot wait")
+	require.Contains(t, b.readPage(b.dashboard.showJobPage, "/job?id="+second), "What you can do Raise its priority")
 }

@@ -200,6 +200,7 @@ func buildForecastRows(f operator.Forecast) []forecastRow {
 		{Label: "Leases that end", Items: holderItems(f.Ended), namesAll: true},
 		{Label: "Leases that continue", Items: holderItems(f.Kept), namesAll: true},
 		{Label: "Scopes blocked", Items: scopeItems(f.Blocked), Note: "until what the holder left has been checked"},
+		{Label: "Scopes blocked for a time", Items: scopeItems(f.Timed), Note: "the block ends by itself (reopen_after), unless a write needs a check"},
 		{Label: "Scopes reset", Items: scopeItems(f.Reset), Note: "by a reset hook, before the next job starts"},
 		{Label: "Scopes reopened", Items: scopeItems(f.Reopened)},
 		{Label: "Jobs that start", Items: waiterItems(f.Granted)},

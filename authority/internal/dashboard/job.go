@@ -2,8 +2,10 @@ package dashboard
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -60,6 +62,18 @@ func (d *Dashboard) showJobPage(r *request) (view, error) {
 		v.Template = "job-ended"
 	}
 	return v, err
+}
+
+// DescribeEnd returns the detail of a request that has ended without a grant, as a sentence.
+func (j jobData) DescribeEnd() []textPart {
+	text := j.Detail
+	for _, preposition := range []string{"by ", "for "} { // the detail of a freeze, a drain or a reservation continues its reason
+		owner, continuesReason := strings.CutPrefix(j.Detail, preposition)
+		if continuesReason && slices.Contains([]string{"frozen", "drained", "reserved"}, string(j.Reason)) {
+			text = "the scope was " + string(j.Reason) + " " + preposition + actorDisplayName(owner)
+		}
+	}
+	return markCode([]textPart{{Text: words.Sentence(text)}})
 }
 
 // Shut returns the freeze, drain or reservation that keeps the job waiting, or nil.

@@ -210,7 +210,7 @@ func smallDecisions(b *browser, n *incidentStack) {
 	n.startJob(n.east, "deployment:docs-5", "acme/environment:docs")
 	n.startJob(n.east, "deployment:docs-6", "acme/environment:docs")
 	b.runStep("open", "/find?q=docs-6")
-	b.runStep("click", "It cannot wait")
+	b.runStep("click", "Raise its priority")
 	b.runStep("fill", "New priority", "30")
 	b.runStep("click", "Preview")
 	b.checkPage("priority", "docs-6 is then 1st in the queue")

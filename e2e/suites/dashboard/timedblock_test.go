@@ -26,7 +26,7 @@ func TestChromiumShowsThatATimedBlockNeedsNobody(t *testing.T) {
 	b.runStep("begin", true)
 	b.runStep("open", "/")
 	b.signIn(tokenOf("oncall-1"))
-	b.visitPage("/blocked", "blocked-timed", "1 scope reopens by itself.")
+	b.visitPage("/blocked", "blocked-timed", "1 scope has a timed block")
 	b.visitPage(scopePage(prod), "scope-timed", "It reopens by itself in about")
 	b.runStep("see", "reopen_after: 30m0s")
 	b.runStep("click", "What its job sees")

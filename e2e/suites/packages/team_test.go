@@ -136,7 +136,7 @@ func reopenByMessages(runner container) {
 	}
 	jobWithoutWait := strings.Replace(fencedJob, " --wait 30m", "", 1)
 	rejection := runner.failScript(118, jobWithoutWait)
-	require.Contains(runner, rejection, "It reopens by itself at")
+	require.Contains(runner, rejection, "The block ends by itself at")
 	require.Contains(runner, rejection, "ada's job ("+jobLink+") was cancelled during ssh to web1")
 
 	explanation := runner.runScript(findCommand("`(forgeyard [^`]+)`", rejection))

@@ -52,7 +52,7 @@ func TestTimedBlock_SaysWhenItEndsAndHowToEndItNow(t *testing.T) {
 	node := b.startNodeWithServers(t, longSession())
 	b.cancelWithEightConnections(t, node, prod, "")
 
-	require.Contains(t, b.runScriptAsJob(node, 118, "forgeyard run --scope "+prod+" true"), "It reopens by itself at ")
+	require.Contains(t, b.runScriptAsJob(node, 118, "forgeyard run --scope "+prod+" true"), "The block ends by itself at ")
 	require.Contains(t, b.runScriptAsJob(node, 113, "forgeyard run --wait 6s --scope "+prod+" true"), "the wait ended while the scope was reopening")
 	for _, way := range b.bothWays() {
 		require.Contains(t, b.runScriptAsJob(node, 0, "forgeyard blocked"+way), "It reopens by itself in about ")
@@ -76,7 +76,7 @@ func (b *bench) reopenAsAWaiterAdvises(t *testing.T, node *cluster.Sidecar, scop
 	log := bufio.NewReader(stderr)
 	waits, err := log.ReadString('\n')
 	require.NoError(t, err)
-	require.Contains(t, waits, "It reopens by itself at ")
+	require.Contains(t, waits, "The block ends by itself at ")
 
 	b.runScriptAsJob(node, 0, strings.TrimSuffix(findAdvisedReopen(t, waits), "`"))
 	rest, err := io.ReadAll(log)

@@ -49,11 +49,7 @@ func (e *refusedError) Error() string {
 	if h := ev.GetHolder(); h != nil && busy {
 		text = fmt.Sprintf("%s is held by %s:%s on node %s with epoch %d since %s",
 			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), moment.Format(h.GetSince().AsTime()))
-		if h.GetAlive() {
-			text += "; its node is alive"
-		} else {
-			text += "; its node is silent"
-		}
+		text += "; " + lease.DescribeLiveness(lease.State(h.GetState()), h.GetAlive())
 		if h.GetShared() {
 			text += "; its lease is shared, so it may be one of several holders"
 		}

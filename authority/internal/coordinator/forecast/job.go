@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -28,7 +27,8 @@ type Job struct {
 	Ahead int
 
 	Outcome Outcome
-	// At is the time of the outcome. It is zero with Unknown.
+	// At is the time of the outcome. It is zero with Unknown, and with Rejected if the job is rejected at the
+	// unknown end of a holder or a block.
 	At time.Time
 	// IsEstimate is true if the outcome depends on how long jobs usually take.
 	IsEstimate bool
@@ -37,6 +37,7 @@ type Job struct {
 
 	hasBothModesAhead bool
 	isUsualKnown      bool
+	rejectedBy        trigger
 }
 
 // Fails reports whether the job does not get its scope.
@@ -177,29 +178,5 @@ func (j *Job) decideOutcome(start startTime) {
 	if mayBeRejected && (j.Outcome == Unknown || j.Outcome == Rejected) {
 		j.RejectsAt = rejection
 	}
-}
-
-// findRejection returns when the scope next closes in a way that ends the wait of the job, or the zero time.
-func (j Job) findRejection() (first time.Time) {
-	if j.Waiter.Heir {
-		return time.Time{}
-	}
-	for _, o := range j.Obstacles {
-		var at time.Time
-		switch {
-		case o.rejectsJobs() && !o.isPlanned(): // it still waits, so it has --patient
-			return time.Time{}
-		case o.rejectsJobs():
-			at = o.From
-		case o.Loss != nil && o.Loss.Aftermath == AftermathBlocked:
-			at = o.Loss.DecidedAt
-		default:
-			continue
-		}
-		if first.IsZero() {
-			first = at
-		}
-		first = timeorder.PickEarlier(first, at)
-	}
-	return first
+	j.addRejectionTrigger()
 }

@@ -19,8 +19,19 @@ const (
 	AftermathBlocked Aftermath = "blocked" // it is closed until somebody reopens it
 )
 
-// Loss is what happens to a holder if its node stays silent.
+// LossCause says why a lease ends without a release.
+type LossCause string
+
+// The causes.
+const (
+	CauseSilence     LossCause = "silence"
+	CauseRevoked     LossCause = "revoked"     // its node was revoked
+	CauseUnconfirmed LossCause = "unconfirmed" // it drains, and its node does not confirm that the job has stopped
+)
+
+// Loss is what happens to a holder if the authority hears no more from its node.
 type Loss struct {
+	Cause     LossCause
 	Lease     lease.Lease
 	EndsAt    time.Time
 	Aftermath Aftermath
@@ -44,7 +55,7 @@ func forecastLoss(in Input, l lease.Lease) *Loss {
 	pauseEnd := in.Rules.Now.Add(in.Pause)
 	rules := in.Rules
 	rules.Now = timeorder.PickLater(pauseEnd, in.Rules.ForecastEnd(in.Policy, l, session))
-	loss := &Loss{Lease: l, EndsAt: rules.Now, DecidedAt: rules.Now, earliestEnd: rules.Now}
+	loss := &Loss{Cause: findLossCause(l, session), Lease: l, EndsAt: rules.Now, DecidedAt: rules.Now, earliestEnd: rules.Now}
 
 	c := settleAlone(in, rules, l)
 	block, isTimed := rules.FindTimedBlock(in.Policy, c.Scope, c.Unsettled)
@@ -64,6 +75,32 @@ func forecastLoss(in Input, l lease.Lease) *Loss {
 		loss.DecidedAt = timeorder.PickLater(loss.EndsAt, reportDue)
 	}
 	return loss
+}
+
+func findLossCause(l lease.Lease, session lease.Session) LossCause {
+	switch {
+	case session.End == lease.SessionRevoked:
+		return CauseRevoked
+	case l.State == lease.Draining:
+		return CauseUnconfirmed
+	}
+	return CauseSilence
+}
+
+// IsDraining reports whether a lease of a node was ended early, and waits for its holder to stop. Its Loss then
+// depends on Input.Effects.
+func IsDraining(l lease.Lease, sessions map[string]lease.Session) bool {
+	session, hasSession := sessions[l.Session]
+	isEnding := l.State == lease.Draining || session.End == lease.SessionRevoked
+	return hasSession && l.Session != "" && isEnding
+}
+
+func newDrainingObstacle(in Input, l *lease.Lease) Obstacle {
+	loss := forecastLoss(in, *l)
+	if in.Rules.AppearsAlive(in.Sessions[l.Session]) {
+		return Obstacle{Kind: Draining, Lease: l, unconfirmedLoss: loss}
+	}
+	return Obstacle{Kind: Draining, Lease: l, Loss: loss, Until: loss.earliestEnd}
 }
 
 // settleAlone returns what the sweeper leaves of an open scope whose only holder is l.

@@ -50,6 +50,8 @@ const (
 
 // The kinds of holders.
 const (
+	Draining Kind = "draining" // its lease was ended early, as by a revocation or a force release
+
 	Held   Kind = "held"
 	Shared Kind = "shared"
 	Kept   Kind = "kept"
@@ -70,9 +72,12 @@ type Obstacle struct {
 	Until time.Time
 
 	Lease       *lease.Lease             // of a holder
-	Loss        *Loss                    // with Silent
+	Loss        *Loss                    // with Silent, and with Draining unless the node is alive
 	Reservation *reservation.Reservation // with Frozen, Drained and Reserved
 
+	// unconfirmedLoss is set with Draining if the node is alive. That node usually confirms much sooner, so no
+	// outcome of a job depends on it.
+	unconfirmedLoss *Loss
 	// isClaimed is true for a keep or a reservation that a waiting job can use up before its end.
 	isClaimed bool
 }
@@ -85,6 +90,9 @@ func (o Obstacle) rejectsJobs() bool {
 func (o Obstacle) isPlanned() bool { return !o.From.IsZero() }
 
 func (o Obstacle) isRunningJob() bool { return o.Kind == Held || o.Kind == Shared }
+
+// mayEndAnyTime reports whether o is a holder whose live node decides when it ends.
+func (o Obstacle) mayEndAnyTime() bool { return o.isRunningJob() || o.unconfirmedLoss != nil }
 
 // Scope is the forecast of a scope.
 type Scope struct {
@@ -150,6 +158,8 @@ func listHolders(in Input) []Obstacle {
 		case l.IsKeep():
 			o.Kind = Kept
 			o.Until = l.MaxUntil
+		case IsDraining(*l, in.Sessions):
+			o = newDrainingObstacle(in, l)
 		case IsSilent(in.Rules, *l, in.Sessions):
 			o.Kind = Silent
 			o.Loss = forecastLoss(in, *l)
@@ -182,7 +192,7 @@ func areAllRunningJobs(obstacles []Obstacle) bool {
 	return !slices.ContainsFunc(obstacles, func(o Obstacle) bool { return !o.isRunningJob() })
 }
 
-// FirstLoss returns the loss that comes first, or nil if no holder is silent.
+// FirstLoss returns the loss that comes first, or nil if all holders have a live node.
 func (s Scope) FirstLoss() (first *Loss) {
 	for _, o := range s.Obstacles {
 		if o.Loss != nil && (first == nil || o.Loss.EndsAt.Before(first.EndsAt)) {

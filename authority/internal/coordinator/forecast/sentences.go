@@ -1,11 +1,13 @@
 package forecast
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/shared/moment"
 )
 
@@ -37,12 +39,23 @@ func Strings(sentences []Sentence) []string {
 }
 
 // Describe says what is in the way beside running jobs, and when each obstacle ends.
-func (s Scope) Describe() []Sentence {
-	out := describeObstacles(s.Obstacles)
-	if opens := s.OpensAt(); !opens.IsZero() && s.in.Block != nil && opens.After(s.in.Block.Until) {
-		out = append(out, Sentence{"So it stays closed until ", opens, "."})
+func (s Scope) Describe() []Sentence { return describeObstacles(s.Obstacles) }
+
+// WithoutDistantPlans leaves out the planned obstacles that begin after the scope has opened and all waits have ended.
+func (s Scope) WithoutDistantPlans() Scope {
+	horizon := s.OpensAt()
+	for _, j := range s.Jobs {
+		horizon = timeorder.PickLater(horizon, j.Waiter.WaitUntil)
 	}
-	return out
+	s.Obstacles = slices.DeleteFunc(slices.Clone(s.Obstacles), func(o Obstacle) bool { return o.From.After(horizon) })
+	return s
+}
+
+// ListStopsInForce returns Frozen and Drained, each if the scope is that now.
+func (s Scope) ListStopsInForce() []Kind {
+	return slices.DeleteFunc([]Kind{Frozen, Drained}, func(kind Kind) bool {
+		return !slices.ContainsFunc(s.Obstacles, func(o Obstacle) bool { return o.Kind == kind && !o.isPlanned() })
+	})
 }
 
 // DescribeObstacles says what is in the way of the job beside other jobs.
@@ -94,6 +107,8 @@ func (o Obstacle) describe() []Sentence {
 		return []Sentence{{"The scope is kept for the next job of " + o.Lease.Holder.ID + ". If none comes, the keep ends at ", o.Until, "."}}
 	case Silent:
 		return o.Loss.Describe()
+	case Draining:
+		return cmp.Or(o.Loss, o.unconfirmedLoss).Describe()
 	case Held, Shared:
 	}
 	return nil
@@ -111,22 +126,29 @@ func (o Obstacle) describeReservation() []Sentence {
 	case o.isPlanned() && r.ExpiresAt.IsZero():
 		return []Sentence{planned}
 	case o.isPlanned():
-		return []Sentence{planned, {"That ends at ", r.ExpiresAt, "."}}
+		return []Sentence{planned, {"The " + o.nameReservation() + " ends at ", r.ExpiresAt, "."}}
 	case o.Until.IsZero():
-		return []Sentence{{Before: "The scope is " + state + " until an operator lifts that."}}
+		return []Sentence{{Before: "The scope is " + state + " until an operator lifts the " + o.nameReservation() + "."}}
 	}
 	return []Sentence{{"The scope is " + state + " until ", o.Until, "."}}
 }
 
+func (o Obstacle) nameReservation() string {
+	if o.Kind == Reserved {
+		return "reservation"
+	}
+	return string(o.Reservation.Kind)
+}
+
 // Describe says when the holder loses its lease, and what then becomes of the scope.
 func (l Loss) Describe() []Sentence {
-	lost := Sentence{fmt.Sprintf("If node %s stays silent, %s loses its lease at ", l.Lease.Node, l.Lease.Holder), l.EndsAt, "."}
+	lost := Sentence{l.describeCause(), l.EndsAt, "."}
 	switch l.Aftermath {
 	case AftermathOpen:
 		if l.earliestEnd.Before(l.EndsAt) {
-			return []Sentence{lost, {Before: "That blocks nothing, and a new request can end the lease sooner."}}
+			return []Sentence{lost, {Before: "The scope is not blocked by that, and a new request can end the lease sooner."}}
 		}
-		return []Sentence{lost, {Before: "That blocks nothing."}}
+		return []Sentence{lost, {Before: "The scope is not blocked by that."}}
 	case AftermathReset:
 		return []Sentence{lost, {Before: "The scope is then blocked until it has been reset."}}
 	case AftermathTimed:
@@ -134,6 +156,19 @@ func (l Loss) Describe() []Sentence {
 	case AftermathBlocked:
 	}
 	return []Sentence{lost, {Before: "The scope is then blocked until an operator has checked what the holder left behind."}}
+}
+
+// describeCause returns the words before the time of the loss.
+func (l Loss) describeCause() string {
+	node, holder := l.Lease.Node, l.Lease.Holder
+	switch l.Cause {
+	case CauseRevoked:
+		return fmt.Sprintf("Node %s was revoked, so %s loses its lease at ", node, holder)
+	case CauseUnconfirmed:
+		return fmt.Sprintf("If node %s does not confirm that %s has stopped, the lease ends at ", node, holder)
+	case CauseSilence:
+	}
+	return fmt.Sprintf("If node %s stays silent, %s loses its lease at ", node, holder)
 }
 
 // DescribeOutcome says what happens to the job, and when.
@@ -149,13 +184,10 @@ func (j Job) DescribeOutcome() []Sentence {
 	case TimesOut:
 		return []Sentence{{job + "fails at ", j.At, ", because its wait ends first."}}
 	case Rejected:
-		if !j.IsEstimate {
-			return []Sentence{{"The job is rejected at ", j.At, ", unless it has --patient."}}
-		}
-		return []Sentence{{"The job is probably rejected at ", j.At, ", unless it has --patient."}}
+		return j.describeRejection()
 	case Unknown:
 	}
-	out := []Sentence{{Before: "Its start is not known" + j.describeUnknownCause() + "."}}
+	out := []Sentence{{Before: "The start of the job is not known" + j.describeUnknownCause() + "."}}
 	if !j.RejectsAt.IsZero() {
 		out = append(out, Sentence{"If it still waits at ", j.RejectsAt, ", it is rejected, unless it has --patient."})
 	}

@@ -68,13 +68,13 @@ func newSimulation(in Input, obstacles []Obstacle) *simulation {
 
 func (s *simulation) addObstacle(o Obstacle) {
 	switch {
-	case o.isRunningJob():
+	case o.mayEndAnyTime():
 		s.addRunningJob(s.loadOfLease(o.Lease), o.Until)
 	case o.Kind == Kept:
 		s.keeps = append(s.keeps, o.Lease)
 		s.fixed = s.fixed.plus(s.loadOfLease(o.Lease))
 		s.schedule(o.Until, func() { s.endKeep(o.Lease) })
-	case o.Kind == Silent:
+	case o.Loss != nil:
 		s.addSilentHolder(o)
 	case o.Kind == Reserved:
 		s.reservations = append(s.reservations, o)

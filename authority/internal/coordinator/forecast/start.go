@@ -76,7 +76,7 @@ func (s Scope) findEarliestStart(j Job) time.Time {
 	r.isParkedElsewhere = false
 	mayEndAnyTime := func(o Obstacle) bool {
 		isOwnReservation := o.Kind == Reserved && r.ownsReservation(o)
-		return o.isRunningJob() || (o.isClaimed && !isOwnReservation)
+		return o.mayEndAnyTime() || (o.isClaimed && !isOwnReservation)
 	}
 	sim := newSimulation(s.in, slices.DeleteFunc(slices.Clone(s.Obstacles), mayEndAnyTime))
 	sim.closures = slices.DeleteFunc(sim.closures, func(c closure) bool { return c.kind.endsAtUnknownTime() })

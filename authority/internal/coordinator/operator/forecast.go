@@ -30,6 +30,7 @@ type Forecast struct {
 	Ended    []lease.Lease
 	Kept     []lease.Lease // of the scopes of the decision, that go on
 	Blocked  []scope.Scope // that were open, and then need an operator
+	Timed    []scope.Scope // that were open, and then have a timed block
 	Reset    []scope.Scope // that were open, and then wait for their reset hook
 	Reopened []scope.Scope
 
@@ -104,6 +105,8 @@ func (f *forecaster) compareScopes(out *Forecast) {
 			out.Reopened = append(out.Reopened, sc)
 		case f.policy(f.Scopes[sc]).ResetsBlockedScope():
 			out.Reset = append(out.Reset, sc)
+		case f.HasTimedBlock(sc):
+			out.Timed = append(out.Timed, sc)
 		default:
 			out.Blocked = append(out.Blocked, sc)
 		}
@@ -133,7 +136,7 @@ func (f *forecaster) compareQueues(out *Forecast) {
 			to = &out.Granted
 		case w.State == waitqueue.Left:
 			to = &out.Failed
-		case needsPatience(w) && !needsPatience(f.before.Waiters[w.ID]): // otherwise it has shown that it is patient
+		case w.NeedsPatience() && !f.before.Waiters[w.ID].NeedsPatience(): // otherwise it has shown that it is patient
 			to = &out.Parked
 		case !slices.ContainsFunc(w.Scopes(), func(sc scope.Scope) bool { return slices.Contains(f.scopes, sc) }):
 			continue
@@ -143,11 +146,6 @@ func (f *forecaster) compareQueues(out *Forecast) {
 }
 
 func compareQueueOrder(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key()) }
-
-// needsPatience reports whether the sidecar of w gives up, unless its job is patient.
-func needsPatience(w waitqueue.Waiter) bool {
-	return w.Parked != "" && !w.Heir && !waitqueue.ReopensAutomatically(w.ParkedFor)
-}
 
 // previewText stands for the reason that the user has not typed yet.
 const previewText = "preview"

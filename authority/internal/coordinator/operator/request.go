@@ -131,7 +131,7 @@ func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, erro
 	case rec != nil:
 		return refusalToRequest(*rec, true), nil
 	case w.State == waitqueue.Left:
-		return refusalToRequest(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[0].Scope, At: w.EndedAt, Reason: w.Reason, Detail: w.Detail}, false), nil
+		return refusalToRequest(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[0].Scope, At: w.EndedAt, Reason: w.ShownReason(), Detail: w.Detail}, false), nil
 	}
 	l, err := c.cfg.Store.Lease(ctx, id)
 	if l == nil {

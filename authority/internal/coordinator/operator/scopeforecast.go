@@ -167,7 +167,8 @@ func (c *Coordinator) NewForecastInput(rec lease.Record, closure *Closure) forec
 	}
 }
 
-// newForecastInput adds the holders. It reads the store only for a silent one whose effects can prevent a timed block.
+// newForecastInput adds the holders. It reads the store only for a silent or draining one, whose effects
+// can prevent a timed block.
 func (c *Coordinator) newForecastInput(ctx context.Context, view store.ScopeView, closure *Closure) (forecast.Input, error) {
 	in := c.NewForecastInput(view.Record, closure)
 	in.Leases = view.Leases
@@ -176,12 +177,13 @@ func (c *Coordinator) newForecastInput(ctx context.Context, view store.ScopeView
 		return in, nil
 	}
 	for _, l := range view.Leases {
-		if l.IsShared() || !forecast.IsSilent(in.Rules, l, view.Sessions) {
+		mayBeLost := forecast.IsSilent(in.Rules, l, view.Sessions) || forecast.IsDraining(l, view.Sessions)
+		if l.IsShared() || !mayBeLost {
 			continue
 		}
 		effects, err := c.cfg.Store.EffectsUnder(ctx, l, maxForecastEffects)
 		if err != nil {
-			return in, fmt.Errorf("read the effects of a silent holder: %w", err)
+			return in, fmt.Errorf("read the effects of a holder: %w", err)
 		}
 		in.Effects = append(in.Effects, effects...)
 	}
@@ -227,7 +229,7 @@ func (c *Coordinator) addForecast(ctx context.Context, view store.ScopeView, s *
 func adviseForecast(x Explanation) []string {
 	var out []string
 	if !x.Forecast.IsRoutine() {
-		out = append(out, "If nobody acts: "+strings.Join(forecast.Strings(x.Forecast.Describe()), " "))
+		out = append(out, "Forecast: "+strings.Join(forecast.Strings(x.Forecast.Describe()), " "))
 	}
 	for _, job := range x.Forecast.Jobs[:min(len(x.Forecast.Jobs), maxAdvisedJobs)] {
 		if job.IsRoutine() && job.Outcome == forecast.Unknown {

@@ -30,7 +30,7 @@ const (
 type ListedScope struct {
 	Scope       scope.Scope
 	State       DeviceState   // every scope has the states of a device
-	OtherStates []DeviceState // what else closes it
+	OtherStates []DeviceState // what else closes it, and "silent" if the node of a holder is
 	Holders     []lease.Holder
 	IsShared    bool             // it is held in shared mode
 	Keeps       []*lease.Summary // of those holders that are keeps
@@ -160,6 +160,9 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 		facts := c.collectDeviceFacts(f, records, d)
 		rows[i].State, _ = facts.deriveState()
 		rows[i].OtherStates = listOtherStates(facts, rows[i].State)
+		if facts.hasSilentHolder() {
+			rows[i].OtherStates = append(rows[i].OtherStates, DeviceState(forecast.Silent))
+		}
 		if rows[i].State == DeviceFree && findBlockingSet(queues[s], s, f.Now) != nil {
 			rows[i].State = DeviceKept
 		}
@@ -175,6 +178,13 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 		}
 	}
 	return rows, nil
+}
+
+func (d deviceFacts) hasSilentHolder() bool {
+	return slices.ContainsFunc(d.leases, func(l lease.Lease) bool {
+		needsRenewal := l.Session != "" && l.State != lease.Draining
+		return needsRenewal && d.nodes.areAllSilent(l.Scope.Tenant(), []string{l.Node})
+	})
 }
 
 // listOtherStates returns what closes a scope now, apart from the state that the list shows first.

@@ -327,6 +327,9 @@ func (b *Board) WithReservation(s *Scope) *Scope {
 
 func (s *Scope) applyReservation(r *reservation.Reservation) {
 	s.Shut = r
+	if s.State == Reopening { // as for a timed block that no job waits for
+		return
+	}
 	if state := ReservationState(*r); s.State == Kept || state.Compare(s.State) < 0 {
 		s.State = state
 	}

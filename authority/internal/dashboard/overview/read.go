@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -55,7 +56,7 @@ func readerOfAllTenants() access.Person {
 func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	r := &records{newForecastInput: w.coordinator.NewForecastInput}
 	s := w.store
-	var errs [9]error
+	var errs [10]error
 	r.leases, errs[0] = s.Leases(ctx, store.LeaseFilter{})
 	if errs[0] != nil { // the other reads would wait for the unreachable store too
 		return nil, fmt.Errorf("read the overview: %w", errs[0])
@@ -70,6 +71,7 @@ func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	r.faults, errs[7] = w.coordinator.ListDeviceFaults(ctx)
 	r.nodes, errs[8] = w.coordinator.Fleet(ctx, readerOfAllTenants()) // last, so that no renewal looks older than it is
 	r.sessions = indexSessions(r.nodes)
+	errs[9] = w.readEndedSessions(ctx, r)
 	facts := w.coordinator.Facts()
 	r.now = facts.Now
 	for i, stored := range r.reservations {
@@ -87,6 +89,27 @@ func indexSessions(nodes []operator.NodeRow) map[string]lease.Session {
 		sessions[n.Session.ID] = n.Session
 	}
 	return sessions
+}
+
+// maxEndedSessions limits the reads of readEndedSessions. The holders of further sessions get no forecast in a list.
+const maxEndedSessions = 20
+
+// readEndedSessions adds the sessions that have ended and still have a lease, such as that of a revoked node.
+func (w *Watcher) readEndedSessions(ctx context.Context, r *records) error {
+	reads := 0
+	for _, l := range r.leases {
+		_, isKnown := r.sessions[l.Session]
+		if isKnown || l.Session == "" || reads == maxEndedSessions {
+			continue
+		}
+		view, err := w.store.Scope(ctx, l.Scope)
+		if err != nil {
+			return err
+		}
+		maps.Copy(r.sessions, view.Sessions)
+		reads++
+	}
+	return nil
 }
 
 // readClosedScopes describes those closed scopes first that are waited for, or that a lease has closed.

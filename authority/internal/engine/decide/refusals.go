@@ -14,10 +14,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// cancelAsTimeoutMargin is how long before the end of its wait a cancelled request counts as timed out. A
-// sidecar counts the wait from before it has sent the request, so it usually gives up first.
-const cancelAsTimeoutMargin = time.Second
-
 // Refused is a request that ended without a grant, with what its transaction knew at that moment.
 // Nothing is written for it in the transaction.
 type Refused struct {
@@ -59,7 +55,7 @@ func (s *txState) recordDequeueRefusal(f lease.Facts, w waitqueue.Waiter, why le
 // recordCancellation records why a sidecar has taken a request out of its queues.
 func (s *txState) recordCancellation(f lease.Facts, w waitqueue.Waiter) {
 	switch {
-	case w.WaitUntil.Sub(f.Now) <= cancelAsTimeoutMargin:
+	case w.IsCancelATimeout(f.Now):
 		s.recordRefusal(f, w, lease.WaitOver, describeWaitTimeout(w))
 	case lease.Reasons()[w.ParkedFor].NeedsOperator:
 		s.recordRefusal(f, w, w.ParkedFor, strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "))
@@ -71,7 +67,14 @@ func (s *txState) recordCancellation(f lease.Facts, w waitqueue.Waiter) {
 // describeWaitTimeout says that the wait of w has timed out, and why w was parked if it was.
 func describeWaitTimeout(w waitqueue.Waiter) string {
 	wait := w.WaitUntil.Sub(w.EnqueuedAt).Round(100 * time.Millisecond)
-	return strings.TrimSuffix("not granted within "+wait.String()+"; "+w.Parked, "; ")
+	if wait > 5*time.Second { // the sidecar has used up a part of a second before it sent the request
+		wait = wait.Round(time.Second)
+	}
+	cause := w.Parked
+	if w.ParkedFor == lease.ScopeReopening { // that text has a forecast and a next step, which are soon out of date
+		cause = w.ParkedBy.String() + " was still blocked"
+	}
+	return strings.TrimSuffix("not granted within "+wait.String()+"; "+cause, "; ")
 }
 
 // recordReplacement records that a newer request has taken the place of w.

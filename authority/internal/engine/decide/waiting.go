@@ -158,6 +158,8 @@ func (s *txState) isAnyLockedScopeBusy(f lease.Facts, w waitqueue.Waiter) bool {
 func (s *txState) waitEndReason(f lease.Facts, w waitqueue.Waiter) (lease.Reason, string) {
 	v, ok := s.lookupSession(w.Session)
 	switch {
+	case v.End == lease.SessionRevoked:
+		return lease.SessionEnded, "its node " + w.Node + " was revoked or removed"
 	case !ok || v.End != lease.SessionOpen:
 		return lease.SessionEnded, "its session has ended"
 	case f.HasExpired(v):

@@ -19,8 +19,8 @@ func TestExplainRequest_PrintsTheForecastOfTheAuthority(t *testing.T) {
 		require.NoError(t, g.Write(&out))
 		return out.String()
 	}
-	require.Contains(t, explain("The scope is frozen.", "The job fails."), "if nobody acts: The scope is frozen. The job fails.")
-	require.NotContains(t, explain(), "if nobody acts", "an authority of 0.8 sends no forecast")
+	require.Contains(t, explain("The scope is frozen.", "The job fails."), "forecast: The scope is frozen. The job fails.")
+	require.NotContains(t, explain(), "forecast", "an authority of 0.8 sends no forecast")
 }
 
 func TestScopeRows_NameAllThatClosesAScope(t *testing.T) {

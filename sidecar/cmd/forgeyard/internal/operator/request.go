@@ -80,7 +80,7 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 			g.Line("  others may pass it: %s", strings.TrimPrefix(x.GetReason()+": "+x.GetDetail(), ": "))
 		}
 		if sentences := x.GetForecast(); len(sentences) > 0 { // Peer 0.8: its authority sends none
-			g.Line("  if nobody acts: %s", strings.Join(sentences, " "))
+			g.Line("  forecast: %s", strings.Join(sentences, " "))
 		}
 	default:
 		g.Line("%s asked for %s at %s", formatJob(job), scopes, show.When(job.GetSince()))

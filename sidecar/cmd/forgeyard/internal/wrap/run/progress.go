@@ -156,7 +156,7 @@ func (p *waitProgress) printForecastIfChanged() {
 	}
 	p.printedForecast = text
 	p.clearStatusLines()
-	fmt.Fprintln(p.out, plaintext.Visible("forgeyard: if nobody acts: "+text))
+	fmt.Fprintln(p.out, plaintext.Visible("forgeyard: forecast: "+text))
 }
 
 // reprintIfDue prints the reason again when the queue position has changed, or after a long silence.

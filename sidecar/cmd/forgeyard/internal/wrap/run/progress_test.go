@@ -130,7 +130,7 @@ func TestWaitProgress_PrintsEachForecastOnce(t *testing.T) {
 		p.event.Place.Forecast = text
 		p.printForecastIfChanged()
 	}
-	require.Equal(t, "forgeyard: if nobody acts: The job starts.\nforgeyard: if nobody acts: The job fails.\n", out.String())
+	require.Equal(t, "forgeyard: forecast: The job starts.\nforgeyard: forecast: The job fails.\n", out.String())
 }
 
 func TestWaitProgress_DoesNotRoundAShortWaitToZero(t *testing.T) {
