@@ -40,7 +40,7 @@ func listLaterEvents() map[string]laterEvent {
 		"kept, then freeze":              {enter(forecast.Kept), freezeFor(time.Hour), forecast.Rejected, "is rejected when a holder's lease ends"},
 		"revoked, with a block":          {holdOnDoomedNode(false), (*forecastBench).revoke, forecast.Rejected, "Node doomed was revoked"},
 		"revoked, with a timed block":    {holdOnDoomedNode(true), (*forecastBench).revoke, forecast.Starts, "the block ends by itself"},
-		"force-released, then silent": {holdOnDoomedNode(false), (*forecastBench).forceReleaseUnconfirmed, forecast.Rejected, "does not confirm"},
+		"force-released, then silent":    {holdOnDoomedNode(false), (*forecastBench).forceReleaseUnconfirmed, forecast.Rejected, "does not confirm"},
 	}
 }
 

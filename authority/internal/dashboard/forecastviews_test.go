@@ -233,7 +233,7 @@ func TestForecast_FreezeOutlastsTimedBlock(t *testing.T) {
 	end := b.clock.Now().Add(time.Hour)
 	b.enqueue("next", time.Minute, true)
 	home := b.readPage(b.dashboard.showHomePage, "/")
-	require.Equal(t, 1, strings.Count(home, "frozen by admin until "+moment.Format(end)), home)
+	require.Equal(t, 1, strings.Count(home, "frozen by oncall-1 until "+moment.Format(end)), home)
 	require.Contains(t, b.readPage(b.dashboard.showBlockedPage, "/blocked"), "prod frozen")
 	text := b.readPage(b.dashboard.showScopePage, "/scope?s="+benchScope)
 	require.Contains(t, text, "is blocked and frozen. The block ends by itself in about 4 min, but the scope stays closed.")
