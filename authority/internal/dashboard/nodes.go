@@ -302,7 +302,7 @@ func (d *Dashboard) submitRevokeNode(r *request) (view, error) {
 	}
 	parting, err := d.Operator.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
 	if earlier := parting.Earlier; err == nil && !earlier.At.IsZero() {
-		text := fmt.Sprintf("%s revoked it %s. It stays revoked, and the audit log has your decision too",
+		text := fmt.Sprintf("it was revoked by %s %s. It stays revoked, and the audit log has your decision too",
 			actorDisplayName(earlier.By), r.describeDecision(earlier.At, earlier.Reason))
 		return messageView(http.StatusOK, n.Name+" was revoked already.", text), nil
 	}

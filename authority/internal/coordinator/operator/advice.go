@@ -207,7 +207,7 @@ func mayBlockWarning(x Explanation) string {
 		return ""
 	}
 	if x.Policy.TimesInterruptions() {
-		return fmt.Sprintf(" If the job may have started remote work, the scope first waits for %s (reopen_after).", x.Policy.ReopenAfter)
+		return fmt.Sprintf(" If the job may have started remote work, the scope first waits for %s (reopen_after).", moment.Short(x.Policy.ReopenAfter))
 	}
 	causes := "a command is killed or an outcome stays unknown"
 	if x.Policy.BlocksInterruptedJobs() {

@@ -72,6 +72,7 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 		next.requireNoFindings()
 		require.Len(t, next.runChecks().Replicas, 1)
 
+		next.Register("node-b", "forgeyard-sidecar/v1.5.0") // a transaction, in which the engine reads its clock again
 		next.doctor.core.Engine, next.doctor.carried.pause = longUp{next.Engine, next.engine}, span{} // and nothing changes after the pause
 		require.Equal(t, map[string]Severity{"unreconciled": Warning, "orphaned-waiters": Warning, "renewals": Warning}, failingChecks(next.runChecks()))
 	})
